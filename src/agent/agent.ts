@@ -33,7 +33,7 @@ import { createFencing } from "./fencing.ts";
 import { createHeartbeats } from "./heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
 import { createLaunchGate } from "./launch-gate.ts";
-import { createSlots } from "./slots.ts";
+import { createSlots } from "#model/slots.ts";
 import { createStatusReporter } from "./status-reporter.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { changeVmSnapshots } from "./vm-snapshots.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { createLaunchGate } from "./launch-gate.ts";
-import { createSlots } from "./slots.ts";
+import { createSlots } from "#model/slots.ts";
 
 /** Runs until it is called off or told to end. */
 function aLaunch() {

@@ -8,7 +8,7 @@
  */
 import { BlixardError } from "#model/errors.ts";
 import { unlessAborted } from "#model/waiting.ts";
-import type { Slots } from "./slots.ts";
+import type { Slots } from "#model/slots.ts";
 
 export interface LaunchGate {
   /**

@@ -18,7 +18,7 @@ import { atMost } from "#model/waiting.ts";
 import type { Machine, MachineUsage } from "#runtime/runtime.ts";
 import type { Observer, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "./agent.ts";
-import { createSlots } from "./slots.ts";
+import { createSlots } from "#model/slots.ts";
 
 export interface VmUsageMetricsOptions {
   readonly vms: () => readonly AgentVm[];

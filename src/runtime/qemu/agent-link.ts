@@ -14,6 +14,8 @@ import type { ReadinessWatch } from "./readiness-watch.ts";
 export interface AgentLink {
   /** The agent as the latest connection reaches it. Undefined before the first connection. */
   readonly current: GuestAgent | undefined;
+  /** For a guest from a template: resolves when the first attempt to renew its identity has ended. */
+  readonly renewed: Promise<void>;
   connect(stream: Duplex): void;
   /** Asks the guest to report that it is ready. A guest from a template gets its identity before. */
   greet(): void;
@@ -44,11 +46,15 @@ export interface AgentLinkOptions {
 // An agent answers quickly. The guest gets the remaining time to shut down.
 const ANSWER_MS = 2_000;
 const STATS_TIMEOUT_MS = 1_000;
+// Without KVM, the first answer costs a guest from a template almost as much CPU time as its start, because QEMU must
+// translate the agent's code again. The starts of other VMs come first.
+const FIRST_STATS_SECONDS = 10;
 
 export function createAgentLink(options: AgentLinkOptions): AgentLink {
   const { vmId, note, clock, readiness, isHalted } = options;
   const { machine } = note;
   const saved = machine?.plan.memory?.kind;
+  const renewed = Promise.withResolvers<void>();
   let agent: GuestAgent | undefined;
 
   const bootTimes = (): Pick<GuestBoot, "hypervisorStartTimeMs" | "receivedTimeMs"> => ({
@@ -81,7 +87,7 @@ export function createAgentLink(options: AgentLinkOptions): AgentLink {
   }
 
   function greet(): void {
-    if (saved === "private" && !readiness.isReady) void renewIdentity();
+    if (saved === "private" && !readiness.isReady) void renewIdentity().then(renewed.resolve);
     else agent?.hello();
   }
 
@@ -89,6 +95,7 @@ export function createAgentLink(options: AgentLinkOptions): AgentLink {
     get current() {
       return agent;
     },
+    renewed: renewed.promise,
     connect(stream) {
       const isAnew = agent !== undefined;
       agent = createGuestAgent({
@@ -117,6 +124,7 @@ export function createAgentLink(options: AgentLinkOptions): AgentLink {
     },
     async memory() {
       if (!readiness.isReady || isHalted() || !note.expectsAgent) return undefined;
+      if (saved === "private" && options.limits.ageSeconds() < FIRST_STATS_SECONDS) return undefined;
       return agent?.stats(STATS_TIMEOUT_MS).catch(() => undefined);
     },
   };

@@ -9,6 +9,7 @@ import type { Confinement } from "./confinement.ts";
 import type { EgressGuard } from "./egress-guard.ts";
 import type { InstanceNote } from "./instance-note.ts";
 import type { QemuMachine } from "./qemu-machine.ts";
+import type { RenewalQueue } from "./renewal-queue.ts";
 
 export interface LaunchHost {
   readonly capabilities: RuntimeCapabilities & { readonly accelerator: "kvm" | "tcg" };
@@ -23,6 +24,7 @@ export interface LaunchHost {
   readonly confinement: Confinement;
   /** Undefined: guests with egress may connect to this host. */
   readonly egressGuard: EgressGuard | undefined;
+  readonly renewals: RenewalQueue;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
   readonly client: () => Promise<GuardianClient>;

@@ -173,7 +173,8 @@ async function startMachine(
   try {
     const attributes = { ...identify(request), ...describe(request, host, command), "process.pid": machine.pid };
     await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(machine, client, signal));
-    if (request.arriving === undefined) await machine.begin();
+    if (saved?.memory === "private") await host.renewals.begin(machine, signal);
+    else if (request.arriving === undefined) await machine.begin();
     return machine;
   } catch (error) {
     await machine

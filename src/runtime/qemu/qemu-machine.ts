@@ -32,10 +32,11 @@ import type { QmpEvent } from "./qmp-client.ts";
 import { awaitGuest } from "./receive-guest.ts";
 import type { Readiness } from "./readiness-file.ts";
 import { createReadinessWatch } from "./readiness-watch.ts";
+import type { RenewingGuest } from "./renewal-queue.ts";
 import type { ConnectedGuest } from "./stay-connected.ts";
 import { openConsole } from "./vm-console.ts";
 
-export interface QemuMachine extends Machine, ConnectedGuest {
+export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   readonly note: InstanceNote;
   /** Resolves when the guardian has reported the exit. */
   readonly ended: Promise<VmExit>;
@@ -43,8 +44,6 @@ export interface QemuMachine extends Machine, ConnectedGuest {
   connect(client: GuardianClient): Promise<void>;
   /** Sets the kernel command line and lets QEMU create the machine. Idempotent. */
   assemble(): Promise<void>;
-  /** Starts the virtual CPUs. */
-  begin(): Promise<void>;
   /**
    * Runs `work` while the guest is halted and its programs are frozen, so that copies can renew their identity before
    * any program runs. @throws BlixardError VM_STATE_CONFLICT, GUEST_CHANNEL_UNAVAILABLE
@@ -222,6 +221,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     },
     assemble,
     begin,
+    renewed: agent.renewed,
     async resumeWatch(known) {
       const status = await endTransfer({ execute, clock, signal: lifetime.signal });
       const isRestored = saved === undefined || known !== undefined || status === "running";

@@ -11,6 +11,7 @@
  *   stop:    disconnects; guests keep running; a guardian without guests exits
  */
 import { rm } from "node:fs/promises";
+import { availableParallelism } from "node:os";
 import { join, resolve } from "node:path";
 import { ensureGuardian, type GuardianProgram } from "#guardian/ensure-guardian.ts";
 import { nodeStartGuardian } from "#gen/telemetry/spans.ts";
@@ -31,6 +32,7 @@ import type { LaunchHost } from "./launch-host.ts";
 import { type HostOptions, prepareHost } from "./prepare-host.ts";
 import type { QemuMachine } from "./qemu-machine.ts";
 import { createQemuMachines } from "./qemu-machines.ts";
+import { createRenewalQueue } from "./renewal-queue.ts";
 import { discardSave, type SavedFiles, saveGuest } from "./save-guest.ts";
 import { openSnapshotDisks, readSnapshotRecord } from "./snapshot-disks.ts";
 import { stayConnected } from "./stay-connected.ts";
@@ -143,6 +145,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
         guestAgentPath: options.guestAgentPath,
         telemetry,
         egressGuard,
+        renewals: createRenewalQueue(availableParallelism(), clock),
         client: link.client,
         adopt: machines.adopt,
       };
