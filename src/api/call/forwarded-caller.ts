@@ -14,13 +14,13 @@ export function formatForwardedCaller({ principal, certificate }: Pick<Caller, "
   return certificate.toString("base64url");
 }
 
-/** @throws BlixardError CERTIFICATE_INVALID */
-export function parseForwardedCaller(text: string, identify: (certificate: Buffer) => () => Principal): Principal {
+/** Returns the caller, or the caller's certificate. @throws BlixardError CERTIFICATE_INVALID */
+export function parseForwardedCaller(text: string): Principal | Buffer {
   if (text === "owner" || text === "anonymous") return { kind: text };
   if (!/^[\w-]{64,8192}$/.test(text)) {
     throw new BlixardError("CERTIFICATE_INVALID", "the forwarded call does not name its caller", {
       hint: "Install the same version on all nodes of the cluster.",
     });
   }
-  return identify(Buffer.from(text, "base64url"))();
+  return Buffer.from(text, "base64url");
 }

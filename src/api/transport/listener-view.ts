@@ -42,14 +42,14 @@ export function createTcpView(token: Secret, policy: TcpPolicy, certified: Certi
       const hasToken = isAuthorized(request.headers.authorization, token);
       const isPlainFromAfar =
         certified === undefined && !policy.plainFromAnywhere && !isLoopback(request.socket.remoteAddress);
-      const { principal, invalid } =
+      const { principal, certificate, invalid } =
         hasToken && !isPlainFromAfar
-          ? { principal: { kind: "owner" } as const }
+          ? { principal: { kind: "owner" } as const, certificate: undefined }
           : readCaller(certified, request.headers[CALLER_HEADER], policy.identify);
       const { origin } = request.headers;
       const error = refuseRequest({ host: hostOf(request), origin, scheme, principal, requiredRole }, policy);
       return {
-        caller: { listener: "tcp", principal, certificate: certified?.certificate },
+        caller: { listener: "tcp", principal, certificate },
         refusal: asRefusal(
           error?.code !== "UNAUTHENTICATED" ? error : isPlainFromAfar ? refusePlain() : (invalid ?? error),
         ),
@@ -68,15 +68,23 @@ function readCaller(
   identify: TcpPolicy["identify"],
 ): {
   readonly principal: Principal;
+  readonly certificate: Buffer | undefined;
   /** Why the certificate is not valid. */
   readonly invalid?: BlixardError;
 } {
+  // This node may forward the call again. With the certificate of the first node, the caller would get its permissions.
+  let certificate = forwardedFor === undefined ? certified?.certificate : undefined;
   try {
     const principal: Principal = certified?.principal() ?? { kind: "anonymous" };
-    if (principal.kind !== "node" || typeof forwardedFor !== "string") return { principal };
-    return { principal: parseForwardedCaller(forwardedFor, identify) };
+    if (principal.kind !== "node" || typeof forwardedFor !== "string") {
+      return { principal, certificate: certified?.certificate };
+    }
+    const caller = parseForwardedCaller(forwardedFor);
+    if (!Buffer.isBuffer(caller)) return { principal: caller, certificate: undefined };
+    certificate = caller;
+    return { principal: identify(caller)(), certificate };
   } catch (error) {
-    return { principal: { kind: "anonymous" }, invalid: toBlixardError(error, "CERTIFICATE_INVALID") };
+    return { principal: { kind: "anonymous" }, certificate, invalid: toBlixardError(error, "CERTIFICATE_INVALID") };
   }
 }
 
