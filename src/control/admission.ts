@@ -157,8 +157,9 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   async function updateVm(input: UpdateVmInput, signal?: AbortSignal): Promise<Vm> {
     const { spec, removedLabels } = input;
-    const plan = (current: VmIntent) => planVmUpdate(cache.snapshot(), viewOf(current), { spec, removedLabels });
+    const plan = (current: VmIntent) => planVmUpdate(cache.snapshot(), viewOf(current), input);
     const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
+    // The expected network is left out, because a repeated command reads the result of its first attempt.
     const requestDigest = digestRequest("update VM", { spec, removedLabels });
     return operate("update", input, signal, (reference, operation, found) =>
       vms.updateSettings(reference, { operation, requestDigest, plan, placementOf }, found),

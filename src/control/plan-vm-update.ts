@@ -1,7 +1,9 @@
 /** Decides whether the settings of a VM can change now. Pure. */
+import { isDeepStrictEqual } from "node:util";
 import { currentDiskCopy, mayStartElsewhere } from "#model/disk-copy.ts";
 import { BlixardError } from "#model/errors.ts";
 import type { NodeResources } from "#model/node.ts";
+import { parseVmNetwork } from "#model/vm-network.ts";
 import { resourcesOf } from "#model/vm-resources.ts";
 import { applyVmChanges, changedFields, requireGrowth, type VmChanges } from "#model/vm-update.ts";
 import { vmFields } from "#model/vm-fields.ts";
@@ -18,6 +20,7 @@ import { createPlacementPlanner } from "./scheduler/plan-placements.ts";
 export function planVmUpdate(view: StoreView, vm: Vm, changes: VmChanges): VmSettings {
   const { intent, placement } = vm;
   if (intent.desiredState === "deleted") throw stateConflict("update", vm);
+  requireExpectedNetwork(intent, changes);
   // An image cannot be deleted while a VM uses it.
   const image = view.images.get(intent.spec.image)?.value;
   if (image === undefined)
@@ -32,6 +35,17 @@ export function planVmUpdate(view: StoreView, vm: Vm, changes: VmChanges): VmSet
   const nodeIds = [placement.nodeId, currentDiskCopy(placement)?.toNodeId].filter((id) => id !== undefined);
   for (const nodeId of nodeIds) requireRoom(view, { ...intent, ...next }, nodeId);
   return next;
+}
+
+/** The update would otherwise undo a change that its caller has not seen. */
+function requireExpectedNetwork({ name, spec }: VmIntent, { expectedNetwork }: VmChanges): void {
+  if (expectedNetwork === undefined) return;
+  const expected = parseVmNetwork(expectedNetwork, "expectedNetwork");
+  if (isDeepStrictEqual(expected, parseVmNetwork(spec.network, "spec.network"))) return;
+  throw new BlixardError("VM_STATE_CONFLICT", `another request has changed the network of VM ${name} in the meantime`, {
+    field: "expectedNetwork",
+    hint: `This update has changed nothing. Check the network with \`blixard vm get ${name}\`, then repeat the update.`,
+  });
 }
 
 /**

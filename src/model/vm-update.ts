@@ -4,6 +4,7 @@ import { approximateSize } from "./quantity.ts";
 import type { VmSpec } from "./vm.ts";
 import type { VmDisk, VmDiskInput } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
+import type { VmNetworkInput } from "./vm-network.ts";
 import { isAbsent, parseVmSpecValues, type VmSpecInput } from "./vm-spec.ts";
 
 export interface VmChanges {
@@ -11,6 +12,8 @@ export interface VmChanges {
   readonly spec: VmSpecInput;
   /** Keys. */
   readonly removedLabels: readonly string[];
+  /** The network that the caller has read, and from which it made the new one. */
+  readonly expectedNetwork?: VmNetworkInput | undefined;
 }
 
 /** All others belong to the image, or to what the guest did at its first boot. */

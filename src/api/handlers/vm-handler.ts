@@ -10,6 +10,7 @@ import { createTurns, flatMapInTurns } from "#model/turns.ts";
 import type { Vm } from "#model/vm.ts";
 import type { SnapshotChange } from "#model/vm-snapshot.ts";
 import type { WatchCache } from "#store/watch-cache.ts";
+import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { estimateVmBytes, vmToMessage } from "#wire/vm-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
@@ -100,9 +101,10 @@ export function createVmHandler({
     async migrateVm({ vm, node, operationId }, { signal }) {
       return { vm: vmToMessage(await migrations.migrate({ vm, node }, { operationId, signal })) };
     },
-    async updateVm({ vm, spec, removedLabels, operationId }, context) {
+    async updateVm({ vm, spec, removedLabels, operationId, expectedNetwork: expected }, context) {
       const caller = callerOf(context.values);
-      const input = { vm, spec: vmSpecInputFromMessage(spec), removedLabels, operationId, caller };
+      const expectedNetwork = networkInputFromMessage(expected);
+      const input = { vm, spec: vmSpecInputFromMessage(spec), removedLabels, expectedNetwork, operationId, caller };
       return { vm: vmToMessage(await admission.updateVm(input, context.signal)) };
     },
     deleteVm: change("delete"),

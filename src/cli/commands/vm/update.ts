@@ -33,8 +33,10 @@ export const vmUpdate = defineCommand({
   ],
   run: async (context, { vm, command }, { removeLabel, operationId = "", ...options }) => {
     const { network, ...others } = vmDraftFromOptions({ ...options, command }, context.io.environment);
-    const spec = vmSpecToMessage({ ...others, network: await completeNetwork(context, vm, network) });
-    const request = create(UpdateVmRequestSchema, { vm, spec, removedLabels: [...removeLabel], operationId });
+    const { merged, expectedNetwork } = await completeNetwork(context, vm, network);
+    const spec = vmSpecToMessage({ ...others, network: merged });
+    const removedLabels = [...removeLabel];
+    const request = create(UpdateVmRequestSchema, { vm, spec, removedLabels, expectedNetwork, operationId });
     const vms = await context.node.client(VmService);
     const response = await vms.updateVm(request, { signal: context.signal });
     await context.printer.message(UpdateVmResponseSchema, response, () => [
@@ -43,10 +45,11 @@ export const vmUpdate = defineCommand({
   },
 });
 
-/** The API takes the whole network. */
+/** The API takes the whole network, and refuses it if another request changes the one that is read here. */
 async function completeNetwork({ node, signal }: CommandContext, vm: string, draft: NetworkDraft = {}) {
-  if (Object.values(draft).every((value) => value === undefined)) return undefined;
+  if (Object.values(draft).every((value) => value === undefined)) return {};
   const vms = await node.client(VmService);
   const { spec } = (await vms.getVm({ vm }, { signal })).vm ?? {};
-  return mergeNetworks(draft, spec === undefined ? {} : vmSpecFromMessage(spec).network);
+  const merged = mergeNetworks(draft, spec === undefined ? {} : vmSpecFromMessage(spec).network);
+  return { merged, expectedNetwork: spec?.network };
 }
