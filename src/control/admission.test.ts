@@ -178,6 +178,24 @@ describe("admission", () => {
     assert.equal(resumed.intent.desiredState, "running");
   });
 
+  test("treats a VM as suspended if it was stopped after it failed to continue", async (t) => {
+    const { admission, report } = await createBench(t);
+    const { intent } = await admission.createVm({ name: "web", spec: demo });
+    await report(intent.id, "running");
+    await admission.changeVm("suspend", { vm: "web" });
+    for (const kind of ["resume", "suspend"] as const) {
+      await admission.changeVm("start", { vm: "web" });
+      await report(intent.id, "failed");
+      await admission.changeVm("stop", { vm: "web" });
+      await report(intent.id, "stopped", "suspended");
+      await admission.changeVm(kind, { vm: "web", fromDisk: true });
+    }
+    await admission.changeVm("resume", { vm: "web" });
+    await report(intent.id, "running");
+    await admission.changeVm("stop", { vm: "web" });
+    await assert.rejects(admission.changeVm("suspend", { vm: "web" }), { code: "VM_STATE_CONFLICT" });
+  });
+
   test("returns the first response to a retry, whatever state the VM has by then", async (t) => {
     const { admission, report } = await createBench(t);
     const { intent } = await admission.createVm({ name: "web", spec: demo });
@@ -364,6 +382,19 @@ describe("an update of a VM", () => {
     );
     await assert.rejects(update(data), { field: "spec.disks[0].sizeBytes", hint: "Use at least 4 MiB." });
     await assert.rejects(update({ ...data, kind: "ephemeral" }), { field: "spec.disks[0].kind" });
+  });
+
+  test("is refused while the node has memory from which the VM could not continue", async (t) => {
+    const { admission, nodes, report } = await createBench(t);
+    await nodes.register({ registration: aRegistration(), instanceId: "i", leaseTtlMs: 15_000 });
+    const { intent } = await admission.createVm({ name: "web", spec: demo });
+    await report(intent.id, "running");
+    await admission.changeVm("suspend", { vm: "web" });
+    await admission.changeVm("resume", { vm: "web" });
+    await report(intent.id, "failed");
+    await admission.changeVm("stop", { vm: "web" });
+    await report(intent.id, "stopped", "suspended");
+    await assert.rejects(admission.updateVm({ vm: "web", spec: { vcpus: 2 }, removedLabels: [] }), /it is suspended/);
   });
 
   test("of labels keeps the memory of a suspended VM", async (t) => {

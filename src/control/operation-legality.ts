@@ -16,6 +16,8 @@ export type ChangeKind = Exclude<VmOperationKind, "create" | "update">;
 export function checkOperation(kind: ChangeKind, vm: Vm, fromDisk = false): void {
   if (vm.intent.desiredState === "deleted" && kind !== "delete") throw stateConflict(kind, vm);
   if (kind === "pause" && !(isIn(vm, "running") || vm.intent.desiredState === "paused")) throw stateConflict(kind, vm);
+  const needsMemory = kind === "suspend" || kind === "resume";
+  if (needsMemory && vm.intent.desiredState === "stopped" && !isSuspended(vm)) throw stateConflict(kind, vm);
   const mayBeSaved = isIn(vm, "running") || isIn(vm, "paused") || isSuspended(vm);
   if (kind === "suspend" && !mayBeSaved) throw stateConflict(kind, vm);
   const isHalted = !fromDisk && (isIn(vm, "paused") || vm.intent.desiredState === "paused");

@@ -76,9 +76,12 @@ function desiredStateAfter(current: VmIntent, operation: IntentOperation): Desir
   throw conflict(current, operation, "it should be stopped");
 }
 
-const keepsMemory: ReadonlySet<VmOperation["kind"]> = new Set(["stop", "update"]);
+const keepsMemory: ReadonlySet<VmOperation["kind"]> = new Set(["stop", "update", "start", "resume"]);
 
-/** It is stopped, but its node may have its memory: stopping a suspended VM again loses nothing. */
+/**
+ * It is stopped, but its node may have its memory: stopping a suspended VM again loses nothing, and neither does a start
+ * that fails. Only the node knows whether the guest has run since.
+ */
 export function mayBeSuspended({ desiredState, operations }: VmIntent): boolean {
   return desiredState === "stopped" && operations.find(({ kind }) => !keepsMemory.has(kind))?.kind === "suspend";
 }
