@@ -217,6 +217,22 @@ test("an incomplete file is created again", async (context) => {
   assert.deepEqual(await readFile(kernelPath), kernel);
 });
 
+test("the memory of a template is created again if something has written to it", async (context) => {
+  const fixture = await start(context);
+  const memory = aKernel(2 * CHUNK_SIZE_BYTES);
+  const imported = await importImage(fixture, { kernel: memory });
+  const manifest = { ...imported, files: imported.files.map((file) => ({ ...file, role: "memory" as const })) };
+  const path = join(fixture.directory, "files", sha256(memory));
+  await fixture.images.materialize(manifest, never);
+  const { ino } = await stat(path);
+  await fixture.images.materialize(manifest, never);
+  assert.equal((await stat(path)).ino, ino, "guests share the pages of one file");
+  await chmod(path, 0o600);
+  await writeFile(path, "damage", { flag: "r+" });
+  await fixture.images.materialize(manifest, never);
+  assert.equal(sha256(await readFile(path)), sha256(memory));
+});
+
 test("a stream with a wrong length, or without a kernel, leaves no files", async (context) => {
   const fixture = await start(context);
   const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
