@@ -57,7 +57,7 @@ export async function executeStep(
 
 async function launch(context: StepContext, order: StepOrder, byItself: boolean, signal: AbortSignal): Promise<void> {
   const { vm, environment, signals, image } = context;
-  const { clock, vmTelemetry } = environment;
+  const { clock, runtime, vmTelemetry } = environment;
   const { assignment } = order;
   try {
     await vm.copier.forgetCopies(assignment, "the guest was started again", signal);
@@ -66,11 +66,14 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
     throw error;
   }
   const { hasDisks } = vm.life.observed;
+  // A restart gives up the saved memory. Otherwise, only the host knows whether an earlier start has used it.
+  const mayContinue = hasDisks && assignment.operationKind !== "restart";
+  const hasSavedMemory = mayContinue && (await unlessStopped(vm, runtime.isSuspended(vm.life.vmId)));
   const startTimeMs = clock.now();
   const ended = byItself ? endBeforeLaunch(vm.life.observed, clock.monotonicMs()) : undefined;
   const began = launchBegan(vm.life.observed, assignment, byItself, startTimeMs);
   const boot = signals.beginBoot({ ...order, ended, restarts: began.restarts, startTimeMs });
-  vm.observe(began);
+  vm.observe({ ...began, hasSavedMemory });
   try {
     const launched = await launchMachine(environment, order, { image, hasDisks }, { boot: boot.context }, signal);
     boot.launched(launched);

@@ -99,6 +99,7 @@ export function guestBecameReady(observed: VmObservation, source: ReadinessSourc
   }
   const ready: VmObservation = {
     ...observed,
+    hasSavedMemory: false,
     machine: { ...observed.machine, phase: "ready", readiness: source, readyAtMs: now.monotonicMs },
   };
   // If it is being stopped or was paused, its state does not change.
@@ -168,7 +169,8 @@ export function stopBegan(
     suspend: "its memory is saved, and its hypervisor ends",
     delete: "asking the guest to shut down, to remove the VM",
   }[purpose];
-  return enterState(acknowledge(observed, assignment), "stopping", `${purpose}_requested`, message, nowMs);
+  const stopping = enterState(acknowledge(observed, assignment), "stopping", `${purpose}_requested`, message, nowMs);
+  return { ...stopping, hasSavedMemory: purpose === "suspend" };
 }
 
 /** The node ended the machine on purpose. */

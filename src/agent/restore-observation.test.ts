@@ -38,6 +38,7 @@ const status = (overrides: Partial<VmStatus>): VmStatus => ({
   observedGeneration: 3,
   observedRestartGeneration: 1,
   hasDisks: true,
+  hasSavedMemory: false,
   restarts: 0,
   reboots: 0,
   driver: "qemu",

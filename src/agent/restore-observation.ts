@@ -76,6 +76,7 @@ function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): Vm
     restarts: status.restarts,
     reboots: status.reboots,
     hasDisks: status.hasDisks,
+    hasSavedMemory: status.hasSavedMemory,
     lastExit: status.lastExit,
     errorCode: status.errorCode,
     snapshots: status.snapshots,

@@ -62,6 +62,8 @@ export interface VmObservation {
   readonly consecutiveReboots: number;
   /** A guest has started here, so the VM's disks must exist. */
   readonly hasDisks: boolean;
+  /** The guest was suspended here, and has not continued yet. This includes starts that have failed. */
+  readonly hasSavedMemory: boolean;
   readonly machine: MachineObservation | undefined;
   readonly rest: Rest | undefined;
   readonly lastExit: VmExit | undefined;
@@ -95,6 +97,7 @@ export function newObservation(nowMs: number): VmObservation {
     consecutiveEnds: 0,
     consecutiveReboots: 0,
     hasDisks: false,
+    hasSavedMemory: false,
     machine: undefined,
     rest: undefined,
     lastExit: undefined,
@@ -162,6 +165,7 @@ export function restStopped(
     : ["stop_requested", "stopped on request"];
   return {
     ...enterState(acknowledge(observed, assignment), "stopped", reason, message, nowMs),
+    hasSavedMemory: isSuspended,
     rest: { kind: "ended", generation: assignment.generation },
     errorCode: undefined,
   };
@@ -221,5 +225,13 @@ export const stateOfPhase = {
 } as const satisfies Readonly<Record<MachineObservation["phase"], VmState>>;
 
 export function vmRemoved(observed: VmObservation): VmObservation {
-  return { ...observed, hasDisks: false, snapshots: [], machine: undefined, rest: undefined, removed: true };
+  return {
+    ...observed,
+    hasDisks: false,
+    hasSavedMemory: false,
+    snapshots: [],
+    machine: undefined,
+    rest: undefined,
+    removed: true,
+  };
 }

@@ -39,6 +39,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan }: 
     restarts: observed.restarts,
     reboots: observed.reboots,
     hasDisks: observed.hasDisks,
+    hasSavedMemory: observed.hasSavedMemory,
     readiness: machine?.readiness,
     startTimeMs: machine?.startTimeMs,
     publishedPorts: machine?.publishedPorts ?? [],

@@ -4,7 +4,7 @@
  * Running guests move without a stop. If that fails, or if no suitable node can take them, VMs that may start elsewhere
  * are stopped: the node deletes the VM and reports that, then the scheduler places it on another node. VMs that must
  * stay, or that fit on no other node, are not touched. Neither are paused and suspended VMs: they would lose the memory
- * that their user wants to keep.
+ * that their user wants to keep. A suspended VM counts as such until its guest runs again, or its user restarts it.
  */
 import { BlixardError } from "#model/errors.ts";
 import { SUSPENDED, type Vm, type VmIntent } from "#model/vm.ts";
@@ -94,7 +94,7 @@ function mayMigrate(view: StoreView, nodeId: string, vm: Vm): boolean {
 /** The node has, or is about to save, the memory of a guest that does not run and cannot move without it. */
 function keepsMemory(vm: Vm): boolean {
   const { intent, status } = vm;
-  if (intent.desiredState === "paused") return true;
+  if (intent.desiredState === "paused" || status.hasSavedMemory) return true;
   return status.state === "stopped" ? status.reason === SUSPENDED : isSuspended(vm);
 }
 

@@ -54,6 +54,7 @@ function statusWithoutReport(intent: VmIntent, placement: VmPlacement | undefine
     restarts: 0,
     reboots: 0,
     hasDisks: false,
+    hasSavedMemory: false,
     driver: undefined,
     accelerator: undefined,
     readiness: undefined,

@@ -44,12 +44,22 @@ export interface ReportedVmStatus extends VmStatus {
 
 export function vmStatusRecordFromMessage(record: VmStatusRecord): ReportedVmStatus {
   const message = record.status ?? create(VmStatusSchema);
-  const { vmId, removed, hasDisks, instanceId, sequence } = record;
+  const { vmId, removed, hasDisks, hasSavedMemory, instanceId, sequence } = record;
   const epoch = Number(record.epoch);
   const order = instanceId === "" ? {} : { order: { instanceId, sequence: Number(sequence) } };
   const orphan = record.orphan === undefined ? {} : { orphan: keptVmFromMessage(record.orphan) };
   const exits = record.earlierExits.length === 0 ? {} : { earlierExits: record.earlierExits.map(exitFromMessage) };
-  return { ...vmStatusFromMessage(message), vmId, epoch, removed, hasDisks, ...exits, ...orphan, ...order };
+  return {
+    ...vmStatusFromMessage(message),
+    vmId,
+    epoch,
+    removed,
+    hasDisks,
+    hasSavedMemory,
+    ...exits,
+    ...orphan,
+    ...order,
+  };
 }
 
 export function vmStatusRecordToMessage(status: ReportedVmStatus): VmStatusRecord {
@@ -58,6 +68,7 @@ export function vmStatusRecordToMessage(status: ReportedVmStatus): VmStatusRecor
     status: vmStatusToMessage(status),
     removed: status.removed,
     hasDisks: status.hasDisks,
+    hasSavedMemory: status.hasSavedMemory,
     epoch: BigInt(status.epoch),
     orphan: status.orphan && keptVmToMessage(status.orphan),
     instanceId: status.order?.instanceId ?? "",
@@ -102,6 +113,7 @@ function vmStatusFromMessage(message: VmStatusMessage): VmStatus {
     restarts: message.restarts,
     reboots: message.reboots,
     hasDisks: false,
+    hasSavedMemory: false,
     driver: driverFrom(message.driver),
     accelerator: acceleratorFrom(message.accelerator),
     readiness: readinessCodec.fromWire(message.readiness),

@@ -309,6 +309,52 @@ describe("a drained node", () => {
     assert.deepEqual(cluster.violations, []);
   });
 
+  /** One suspended VM on a node that is drained. */
+  async function drainSuspendedVm(cluster: SimulatedCluster) {
+    const names = await createVms(cluster, 1);
+    const [name = ""] = names;
+    const [place] = whereabouts(cluster, names);
+    const home = cluster.members.find(({ id }) => id === place) ?? assert.fail("the VM runs");
+    const request = async (call: (admission: Admission) => Promise<unknown>): Promise<void> => {
+      const answered = ask(cluster, ({ admission }) => call(admission));
+      await cluster.pass(30_000);
+      await answered;
+    };
+    const change = (kind: "suspend" | "resume" | "restart") =>
+      request((admission) => admission.changeVm(kind, { vm: name }));
+    await change("suspend");
+    await request((admission) => admission.drainNode({ node: home.id, operationId: "drain" }));
+    return { name, home, change };
+  }
+
+  test("keeps the memory of a suspended VM that cannot continue, until its user restarts it", async (t) => {
+    const cluster = await startCluster(t);
+    const { name, home, change } = await drainSuspendedVm(cluster);
+    home.host.unusableMemoryVmIds.add(vmOf(cluster, name).intent.id);
+    await change("resume");
+    const { nodeId, errorCode } = vmOf(cluster, name).status;
+    assert.deepEqual([nodeId, errorCode], [home.id, "SAVED_STATE_UNUSABLE"]);
+    const view = cluster.serving()?.cache.snapshot() ?? assert.fail("a node serves");
+    assert.equal(explainDrain(view, home.id, 1000)[0]?.stays, true);
+
+    await change("restart");
+    const { status } = vmOf(cluster, name);
+    assert.equal(status.state, "running");
+    assert.notEqual(status.nodeId, home.id);
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("lets a suspended VM continue before it moves", async (t) => {
+    const cluster = await startCluster(t);
+    const { name, home, change } = await drainSuspendedVm(cluster);
+    await change("resume");
+    const { status } = vmOf(cluster, name);
+    assert.equal(status.state, "running");
+    assert.notEqual(status.nodeId, home.id);
+    assert.equal(cluster.telemetry.spans.filter((span) => span.name === "vm.receive").length, 1, "it has not booted");
+    assert.deepEqual(cluster.violations, []);
+  });
+
   test("says that a VM cannot leave the only node", async (t) => {
     const cluster = await startCluster(t, 1);
     await createVms(cluster, 1);

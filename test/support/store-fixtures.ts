@@ -114,6 +114,7 @@ export function aStatus(overrides: Partial<VmStatus> = {}): VmStatus & { readonl
     restarts: 0,
     reboots: 0,
     hasDisks: true,
+    hasSavedMemory: false,
     driver: "qemu",
     accelerator: "tcg",
     readiness: "guest",

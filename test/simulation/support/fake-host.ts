@@ -21,6 +21,8 @@ export interface FakeHost {
   readonly launches: number;
   /** VMs with a snapshot. */
   readonly snapshotVmIds: Set<string>;
+  /** VMs whose saved memory does not fit this host any more. */
+  readonly unusableMemoryVmIds: Set<string>;
   /** The guest of one VM ends by itself. */
   endGuest(vmId: string, cause: VmExitCause): void;
   /** Ends the guardian and all guests. */
@@ -39,6 +41,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
   const contents = new Map<string, number>();
   const snapshotVmIds = new Set<string>();
   const suspendedVmIds = new Set<string>();
+  const unusableMemoryVmIds = new Set<string>();
   const violations: string[] = [];
   let launches = 0;
   let deadlineMs: number | undefined;
@@ -55,6 +58,9 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
   function spawn(request: LaunchRequest): HostGuest {
     if (mayStartElsewhere(request.spec) && isPastDeadline()) {
       throw new BlixardError("LEASE_LOST", "the node has lost touch with the cluster");
+    }
+    if (unusableMemoryVmIds.has(request.vmId) && !request.forgetsMemory) {
+      throw new BlixardError("SAVED_STATE_UNUSABLE", "the VM was suspended on another machine");
     }
     launches++;
     const { vmId, vmName, spec, arriving } = request;
@@ -82,6 +88,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
   return {
     violations,
     snapshotVmIds,
+    unusableMemoryVmIds,
     get runningVmIds() {
       return new Set(
         guests
