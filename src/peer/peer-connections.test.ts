@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { createSecureServer } from "node:http2";
 import type { AddressInfo } from "node:net";
-import { createServer } from "node:tls";
+import { createServer, type TLSSocket } from "node:tls";
 import { test } from "node:test";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import type { BlixardError } from "#model/errors.ts";
@@ -44,4 +45,36 @@ test("a peer that accepts a connection but never answers is unreachable", async 
   const { code, hint = "" } = await callPeer(Date.now());
   assert.equal(code, "NODE_UNREACHABLE");
   assert.match(hint, /whether the node is running/);
+});
+
+test("a connection whose certificate has expired is replaced by one with the renewed certificate", async (context) => {
+  const cluster = await createTrustedCluster("c");
+  const server = createSecureServer(
+    { ...identityOptions(await cluster.node("node-1")), requestCert: true },
+    (_request, response) => response.writeHead(404).end(),
+  );
+  let connections = 0;
+  server.on("secureConnection", (socket: TLSSocket) => {
+    connections++;
+    socket.on("error", () => undefined);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  let material = await cluster.node("node-2", DAY_MS);
+  let nowMs = Date.now();
+  const telemetry = createMemoryTelemetry();
+  const peers = createPeerConnections({ clusterId: "c", trust: () => material, now: () => nowMs, telemetry });
+  context.after(() => {
+    peers.close();
+    server.close();
+  });
+  const { listNodes } = peers.client(NodeService, `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const call = () => assert.rejects(listNodes({}), /404/);
+  await call();
+  material = await cluster.node("node-2");
+  await call();
+  assert.equal(connections, 1, "a renewal does not interrupt calls");
+  nowMs += 2 * DAY_MS;
+  await call();
+  await call();
+  assert.equal(connections, 2);
 });

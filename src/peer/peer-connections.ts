@@ -2,6 +2,7 @@
  * Connections to the API of other nodes, over HTTP/2 with mutual TLS. There is one per address, opened by the first
  * call. Pings detect a lost peer within seconds, even while a stream is idle. Callers handle errors.
  */
+import { X509Certificate } from "node:crypto";
 import type { Http2Session } from "node:http2";
 import { connect as connectTcp, type Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
@@ -57,7 +58,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
   function open(text: string) {
     const address = requireAddress(text);
     const baseUrl = `https://${COMMON_SERVER_NAME}`;
-    const session = new PeerSession(baseUrl, () => connectTo(address, options));
+    const session = new PeerSession(baseUrl, address, options);
     const transport = createGrpcTransport({
       baseUrl,
       sessionManager: session,
@@ -119,12 +120,30 @@ function requireAddress(text: string): ServerAddress {
  */
 class PeerSession extends Http2SessionManager {
   readonly #seen = new WeakSet<object>();
+  readonly #options: PeerConnectionsOptions;
+  /** The certificate with which the connection was opened. */
+  #opened: { readonly material: TrustMaterial; readonly expireTimeMs: number } | undefined;
 
-  constructor(baseUrl: string, createConnection: () => TLSSocket) {
+  constructor(baseUrl: string, address: ServerAddress, options: PeerConnectionsOptions) {
+    const createConnection = (): TLSSocket => {
+      const material = options.trust();
+      this.#opened = { material, expireTimeMs: new X509Certificate(material.certificatePem).validToDate.getTime() };
+      return connectTo(address, options);
+    };
     super(baseUrl, {}, { createConnection, settings: { initialWindowSize: WINDOW_BYTES } });
+    this.#options = options;
+  }
+
+  /** A connection can outlive its certificate. The peer then refuses all its calls, although there is a renewed one. */
+  #closeIfExpired(): void {
+    const { trust, now } = this.#options;
+    if (this.#opened === undefined || this.#opened.material === trust() || now() <= this.#opened.expireTimeMs) return;
+    this.#opened = undefined;
+    this.abort();
   }
 
   override async request(...request: Parameters<Http2SessionManager["request"]>) {
+    this.#closeIfExpired();
     const stream = await super.request(...request);
     const { session } = stream;
     if (session !== undefined && !this.#seen.has(session)) {
