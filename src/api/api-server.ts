@@ -10,17 +10,18 @@ import type { Socket } from "node:net";
 import type { Clock } from "#model/clock.ts";
 import { toBlixardError } from "#model/errors.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { createCallTelemetry } from "./call/call-telemetry.ts";
 import { createDispatcher, type CallLimits, type ListenerView } from "./call/dispatcher.ts";
-import type { Principal } from "#model/principal.ts";
 import { atMost } from "#model/waiting.ts";
 import { createRoutes, type ServedService } from "./routes.ts";
 import { ensureTokenFile } from "./transport/bearer-token.ts";
 import { createHttpFront, type HttpFront, type HttpFrontLimits } from "./transport/http-front.ts";
 import { listenOnSocket, listenOnTcp, type Listener } from "./transport/listen.ts";
 import { type CertifiedPeer, createSocketView, createTcpView } from "./transport/listener-view.ts";
+import { afterCheck, createTunnelGate, nodeIdOf, type NodeTunnels } from "./transport/node-tunnels.ts";
 import { createTlsFront, type TlsFront } from "./transport/tls-front.ts";
 
 export interface ApiLimits extends CallLimits, HttpFrontLimits {}
@@ -73,19 +74,8 @@ export interface ApiTcpOptions {
 export interface ApiTlsOptions {
   /** Current certificate of this node, for new connections. */
   readonly material: () => TrustMaterial;
-  /**
-   * Returns the owner of a client certificate. The inner function is called at each call, so that role changes apply
-   * immediately. Both functions: @throws BlixardError CERTIFICATE_INVALID
-   */
-  readonly identify: (certificate: Buffer) => () => Principal;
-}
-
-/** Connections from other nodes that do not carry calls. */
-export interface NodeTunnels {
-  /** Protocol name (ALPN). */
-  readonly protocol: string;
-  /** @param raw the TCP connection below the encrypted one */
-  readonly accept: (encrypted: Socket, raw: Socket, nodeId: string) => void;
+  /** Returns the owner of a client certificate. @throws BlixardError CERTIFICATE_INVALID */
+  readonly identify: (certificate: Buffer) => CertificateHolder;
 }
 
 export interface ApiAddresses {
@@ -99,25 +89,15 @@ export interface ApiServer {
   start(): Promise<ApiAddresses>;
   /** Result of health checks. Initially false. */
   setServing(serving: boolean): void;
-  /** Ends calls of callers who have lost access since. */
+  /** Ends calls and tunnels of callers who have lost access since. */
   recheckCallers(): void;
   /** Refuses new calls, ends streams with UNAVAILABLE, and waits at most `timeoutMs` for other calls. */
   stop(options: { readonly timeoutMs: number }): Promise<void>;
 }
 
 /** Without TLS, there are no certificates. */
-function nobody(): () => Principal {
-  return () => ({ kind: "anonymous" });
-}
-
-/** Undefined for callers that are not nodes, or no longer belong to the cluster. */
-function nodeIdOf(identify: CertifiedPeer["principal"]): string | undefined {
-  try {
-    const principal = identify();
-    return principal.kind === "node" ? principal.nodeId : undefined;
-  } catch {
-    return undefined;
-  }
+function nobody(): CertificateHolder {
+  return { principal: () => ({ kind: "anonymous" }) };
 }
 
 interface FrontParts {
@@ -141,6 +121,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   });
   const callTelemetry = createCallTelemetry(telemetry, () => clock.monotonicMs());
   const dispatcher = createDispatcher({ ...routes, telemetry, callTelemetry, limits, clock });
+  const gate = createTunnelGate();
   const listeners: Listener[] = [];
   const fronts: HttpFront[] = [];
 
@@ -152,26 +133,17 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       limits,
       ...(host === undefined ? {} : { host }),
       ...(tls === undefined ? {} : { tls }),
-      tunnels: new Map(tunnels.map(forNodes)),
-      isNode: ({ principal }) => nodeIdOf(principal) !== undefined,
-      onRequest: (request, response, certified) => dispatcher.dispatch(viewOf(certified), request, response),
+      tunnels: new Map(
+        tunnels.map((kind) => [kind.protocol, (encrypted, raw, peer) => gate.admit(kind, encrypted, raw, peer)]),
+      ),
+      // This only decides which limit of connections applies, so it need not wait for a check.
+      isNode: (certified) => nodeIdOf(certified, true) !== undefined,
+      onRequest: (request, response, certified) =>
+        afterCheck(certified, () => dispatcher.dispatch(viewOf(certified), request, response)),
       onOverload: () => callTelemetry.rejected("overload"),
     });
     fronts.push(front);
     return (socket) => front.accept(socket);
-  }
-
-  function forNodes({ protocol, accept }: NodeTunnels) {
-    const acceptNode = (encrypted: Socket, raw: Socket, { principal }: CertifiedPeer): void => {
-      const nodeId = nodeIdOf(principal);
-      encrypted.on("error", () => undefined);
-      // Node.js crashes if the TCP connection is reset during the event (`findings/node-26-reset-in-handshake.sh`).
-      setImmediate(() => {
-        if (nodeId === undefined) encrypted.destroy();
-        else accept(encrypted, raw, nodeId);
-      });
-    };
-    return [protocol, acceptNode] as const;
   }
 
   function createTls(
@@ -181,7 +153,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     return createTlsFront<CertifiedPeer>({
       material,
       otherProtocols: tunnels.map(({ protocol }) => protocol),
-      identify: (certificate) => ({ certificate, principal: identify(certificate) }),
+      identify: (certificate) => ({ certificate, ...identify(certificate) }),
       anonymous: { certificate: undefined, principal: () => ({ kind: "anonymous" }) },
       refuse(reason, address) {
         telemetry.logger.warn(
@@ -237,9 +209,13 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       }
     },
     setServing: (serving) => routes.health.setServing(serving),
-    recheckCallers: () => dispatcher.recheckCallers(),
+    recheckCallers() {
+      dispatcher.recheckCallers();
+      gate.recheck();
+    },
     async stop({ timeoutMs }) {
       routes.health.setServing(false);
+      gate.stop();
       await stopListening();
       dispatcher.drain();
       for (const front of fronts) front.drain();

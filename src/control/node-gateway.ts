@@ -100,6 +100,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       serverPart: serverParts.get(nodeId)?.value,
       written,
       registerAgain: false,
+      accessRevision: view.accessRevision,
     };
   }
 

@@ -1,5 +1,6 @@
 /** A node's access to the cluster: for a server, its own store; for an agent, the API of the servers. */
-import type { ApiTlsOptions, NodeTunnels } from "#api/api-server.ts";
+import type { ApiTlsOptions } from "#api/api-server.ts";
+import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { ServedService } from "#api/routes.ts";
 import type { Agent } from "#agent/agent.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
@@ -24,8 +25,8 @@ export interface ClusterSide {
   readonly tls: ApiTlsOptions;
   /** Connections that it accepts from other nodes, apart from calls. */
   readonly tunnels: readonly NodeTunnels[];
-  /** Calls back when users, roles or keys of nodes change. Undefined if this node does not know them. */
-  readonly onAccessChanged?: (listener: () => void) => void;
+  /** Calls back when users, roles or keys of nodes change. */
+  readonly onAccessChanged: (listener: () => void) => void;
   /** Since when this node no longer follows the cluster's state. Undefined: it does, or other nodes answer for it. */
   outdatedSinceMs(): number | undefined;
   /** Called with each confirmed heartbeat. */

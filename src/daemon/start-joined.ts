@@ -2,7 +2,6 @@
  * An agent's part of the cluster: everything goes through the API of the servers. The node stores a certificate and a
  * list of servers. When the cluster gives it a consensus member, it prepares the member and restarts as a server.
  */
-import { X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { createMachineHandler } from "#api/handlers/machine-handler.ts";
 import { createNodeTelemetryHandler } from "#api/handlers/telemetry-handler.ts";
@@ -22,13 +21,13 @@ import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { MemberInvitation } from "#model/consensus.ts";
 import { BlixardError } from "#model/errors.ts";
-import type { Principal } from "#model/principal.ts";
 import { pause } from "#model/waiting.ts";
+import { checkKeys } from "#peer/check-keys.ts";
 import { forwardCalls } from "#peer/forward-calls.ts";
 import { createMeshHealth } from "#peer/mesh-health.ts";
 import { acceptInvitation, readOwnMemberId, readRetiredMemberId } from "#store/etcd/membership.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
-import { identifyPeer } from "#trust/identify-peer.ts";
+import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { type TrustMaterial, readTrustMaterial, trustFilesIn, writeTrustMaterial } from "#trust/trust-material.ts";
 import type { ClusterSide, LocalNode, StartEnvironment } from "./cluster-side.ts";
 import { keepCertificate } from "./keep-certificate.ts";
@@ -97,6 +96,14 @@ export async function startJoined(
     },
     lifecycle,
   );
+  const callers = createCheckedKeys({
+    clusterId: identity.clusterId,
+    authoritiesPem: () => trust().authoritiesPem,
+    clock,
+    ask: (keys, signal) => checkKeys({ peers, servers: list, clock }, keys, signal),
+  });
+  lifecycle.started({ name: "keys of callers", stop: () => callers.stop(), stopTimeoutMs: 1_000 });
+  telemetry.tracing.run(undefined, () => callers.start());
 
   const stopping = new AbortController();
   let becoming: Promise<void> | undefined;
@@ -144,21 +151,13 @@ export async function startJoined(
     storeKind: "remote",
     peers,
     controlPlane,
-    tls: {
-      material: trust,
-      identify(certificate) {
-        const parsed = new X509Certificate(certificate);
-        const { authoritiesPem } = keeper.material;
-        const peer = identifyPeer(parsed, { clusterId: identity.clusterId, authoritiesPem, nowMs: clock.now() });
-        // Only servers know the roles of users, so here everyone may read.
-        const principal: Principal = peer.kind === "node" ? peer : { ...peer, role: "viewer" };
-        return () => principal;
-      },
-    },
+    tls: { material: trust, identify: callers.identify },
+    onAccessChanged: callers.onChanged,
     tunnels: [],
     outdatedSinceMs: () => undefined,
-    follow({ servers: known, serverPart }) {
+    follow({ servers: known, serverPart, accessRevision }) {
       reached.update(known);
+      callers.follow(accessRevision);
       const invitation = serverPart?.invitation;
       if (invitation === undefined || invitation.memberId === retiredMemberId) return;
       if (starting.memberId !== invitation.memberId) starting.cancel?.();

@@ -14,7 +14,8 @@
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import { createApiServer, type NodeTunnels } from "#api/api-server.ts";
+import { createApiServer } from "#api/api-server.ts";
+import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { ServedService } from "#api/routes.ts";
 import { listenOnTcp } from "#api/transport/listen.ts";
 import type { Agent } from "#agent/agent.ts";
@@ -283,7 +284,7 @@ async function startApi(
     outdatedSinceMs: () => cluster.outdatedSinceMs(),
     limits: { maximumMessageBytes: config.api.maxRequestSizeBytes, maximumCalls: config.api.maxConcurrentCalls },
   });
-  onAccessChanged?.(() => server.recheckCallers());
+  onAccessChanged(() => server.recheckCallers());
   const addresses = await server.start();
   const timeoutMs = config.api.drainTimeoutMs;
   lifecycle.started({

@@ -2,7 +2,7 @@
  * Published ports work on every node: this node forwards those of other nodes, and accepts connections that they
  * forward.
  */
-import type { NodeTunnels } from "#api/api-server.ts";
+import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { Agent } from "#agent/agent.ts";
 import { isReceiver } from "#model/vm-migration.ts";
 import { fixedPortsOf, opensPortsAtLaunch, type PublishedPort } from "#model/vm-network.ts";
@@ -59,5 +59,6 @@ export function acceptForwardedPorts(
     stop: async () => target.stop(),
     stopTimeoutMs: STOP_TIMEOUT_MS,
   });
-  return target;
+  // Published ports must work while no server answers, also from nodes that have not used them before.
+  return { ...target, acceptsUnchecked: true };
 }

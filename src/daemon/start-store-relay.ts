@@ -3,7 +3,7 @@
  * stopped, its store client uses the member of another server.
  */
 import { join } from "node:path";
-import type { NodeTunnels } from "#api/api-server.ts";
+import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createStoreTarget, startStoreRelay } from "#peer/store-tunnel.ts";
 import { createEtcdConnection } from "#store/etcd/connection.ts";

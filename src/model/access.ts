@@ -56,6 +56,8 @@ export const accessLimits = {
   users: 10_000,
   /** Maximum number of keys per user or node. The oldest is removed first. */
   keys: 16,
+  /** Maximum number of keys that a node without a store remembers, and asks a server about at once. */
+  checkedKeys: 2_048,
   minimumTokenLifetimeMs: 60_000,
   maximumTokenLifetimeMs: 30 * 24 * 3_600_000,
 } as const;

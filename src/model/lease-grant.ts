@@ -18,4 +18,6 @@ export interface LeaseGrant {
   readonly written: boolean;
   /** The node needs a lease of another length, and gets it when it registers again. `ttlMs` is already the shorter one. */
   readonly registerAgain: boolean;
+  /** Changes with users, roles and keys of nodes. 0 from a server of the previous release. */
+  readonly accessRevision: bigint;
 }

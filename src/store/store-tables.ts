@@ -77,7 +77,6 @@ function recordsIn<T>(
 }
 
 const imageTouched = (id: string): Touched => ({ kind: "image", id });
-const accessTouched = (): Touched => ({ kind: "access" });
 
 /** @param monotonicMs time at which heartbeats and reports are received */
 export function createStoreTables(monotonicMs: () => number): StoreTables {
@@ -98,6 +97,12 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const clusters = new Map<string, Cluster>();
   const strays = new Set<string>();
   let revision = 0n;
+  /** Undefined after a change, until its revision is set. */
+  let accessRevision: bigint | undefined;
+  const accessTouched = (): Touched => {
+    accessRevision = undefined;
+    return { kind: "access" };
+  };
   let nodeChanges = 0;
 
   /** Combines a VM again after one of its records has changed. */
@@ -224,6 +229,9 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     traceRules,
     users,
     nodeKeys,
+    get accessRevision() {
+      return accessRevision ?? revision;
+    },
     serverParts,
     memberReports,
     leader: (role) => leaders.get(role),
@@ -241,6 +249,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     },
     setRevision(next) {
       if (next > revision) revision = next;
+      accessRevision ??= revision;
     },
   };
 }

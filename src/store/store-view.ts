@@ -110,6 +110,8 @@ export interface StoreView {
   readonly users: ReadonlyMap<string, User>;
   /** By node id. */
   readonly nodeKeys: ReadonlyMap<string, NodeKeys>;
+  /** A revision since which `users` and `nodeKeys` have not changed. It stays the same until they do. */
+  readonly accessRevision: bigint;
   /** Operators' settings for the node. */
   policy(nodeId: string): NodePolicy | undefined;
   /** By node id. */

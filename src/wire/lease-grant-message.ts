@@ -16,6 +16,7 @@ export function leaseGrantFromMessage(message: LeaseGrantMessage | undefined): L
     serverPart: message.serverPart === undefined ? undefined : serverPartFromMessage(message.serverPart),
     written: message.written,
     registerAgain: message.registerAgain,
+    accessRevision: message.accessRevision,
   };
 }
 
@@ -27,6 +28,7 @@ export function leaseGrantToMessage(grant: LeaseGrant): LeaseGrantMessage {
     servers: [...grant.servers],
     written: grant.written,
     registerAgain: grant.registerAgain,
+    accessRevision: grant.accessRevision,
     serverPart: grant.serverPart && serverPartToMessage(grant.serverPart),
   });
 }

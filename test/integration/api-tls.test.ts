@@ -21,7 +21,7 @@ const listVms = "/blixard.v1.VmService/ListVms";
 const createVm = "/blixard.v1.VmService/CreateVm";
 
 function startTlsApi(context: TestContext, principal: () => Principal): Promise<ApiFixture> {
-  return startApi(context, { tls: { material: () => material, identify: () => principal } });
+  return startApi(context, { tls: { material: () => material, identify: () => ({ principal }) } });
 }
 
 interface Answer {
@@ -83,7 +83,7 @@ test("streams of many nodes stay open, and users are still served", async (conte
       material: () => material,
       identify() {
         const nodeId = `node-${++nodes}`;
-        return () => ({ kind: "node", nodeId });
+        return { principal: () => ({ kind: "node", nodeId }) };
       },
     },
     limits: { maximumConnections: 2, maximumCalls: 4, maximumStreamingCalls: 2 },
@@ -145,7 +145,7 @@ test("a caller with a wrong certificate gets the reason, and is recorded", async
 test("a client that speaks only TLS 1.2 is refused, also after the certificates were renewed", async (context) => {
   let current = material;
   const { addresses } = await startApi(context, {
-    tls: { material: () => current, identify: () => () => ({ kind: "anonymous" }) },
+    tls: { material: () => current, identify: () => ({ principal: () => ({ kind: "anonymous" }) }) },
   });
   const [host = "", port] = addresses.tcp.split(":");
   const handshake = (maxVersion: "TLSv1.2" | "TLSv1.3"): Promise<string | null> =>
@@ -166,7 +166,7 @@ test("new connections get the node's newest certificate, also if it was renewed 
   const cluster = await createTrustedCluster("c");
   let current = await cluster.node("node-1");
   const starting = startApi(context, {
-    tls: { material: () => current, identify: () => () => ({ kind: "anonymous" }) },
+    tls: { material: () => current, identify: () => ({ principal: () => ({ kind: "anonymous" }) }) },
   });
   current = await cluster.node("node-1");
   const [host = "", port] = (await starting).addresses.tcp.split(":");

@@ -39,7 +39,16 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
   function grant(leaseId: string): LeaseGrant {
     const ttlMs = Math.min(heldTtlMs, wantedTtlMs);
     const registerAgain = heldTtlMs !== wantedTtlMs;
-    return { leaseId, ttlMs, mustFence, servers: [], serverPart: undefined, written: false, registerAgain };
+    return {
+      leaseId,
+      ttlMs,
+      mustFence,
+      servers: [],
+      serverPart: undefined,
+      written: false,
+      registerAgain,
+      accessRevision: 0n,
+    };
   }
 
   function check(call: string): void {

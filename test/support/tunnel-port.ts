@@ -38,7 +38,7 @@ export async function startTunnelPort(options: TunnelPortOptions): Promise<Tunne
         identify(certificate) {
           const policy = { clusterId, authoritiesPem: material.authoritiesPem, nowMs: clock.now() };
           const peer = identifyPeer(new X509Certificate(certificate), policy);
-          return () => (peer.kind === "node" ? peer : { ...peer, role: "admin" });
+          return { principal: () => (peer.kind === "node" ? peer : { ...peer, role: "admin" }) };
         },
       },
       tunnels: [tunnel],

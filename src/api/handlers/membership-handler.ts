@@ -1,18 +1,24 @@
-/** MembershipService: how nodes get and renew their certificates. */
+/** MembershipService: how nodes get and renew their certificates, and check those of their callers. */
 import type { ServiceImpl } from "@connectrpc/connect";
-import type { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
+import type { MembershipService, PresentedKey } from "#gen/api/blixard/node/v1/membership_pb.ts";
+import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { roleOfKey } from "#control/certificate-principal.ts";
 import type { Membership } from "#control/membership.ts";
+import { accessLimits } from "#model/access.ts";
 import type { Clock } from "#model/clock.ts";
+import { invalid } from "#model/names.ts";
 import { readBack } from "#store/read-back.ts";
 import type { WatchCache } from "#store/watch-cache.ts";
 import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
+import type { PeerIdentity } from "#trust/spiffe-id.ts";
+import { tokenRoleCodec } from "#wire/enum-codec.ts";
 import { callingNode } from "../call/call.ts";
 import type { ClusterContact } from "./access-handler.ts";
 
 export interface MembershipHandlerOptions {
   readonly membership: Membership;
   readonly contact: ClusterContact;
-  readonly cache: Pick<WatchCache, "waitForRevision">;
+  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
   readonly clock: Clock;
 }
 
@@ -40,7 +46,22 @@ export function createMembershipHandler(options: MembershipHandlerOptions): Serv
       const input = { nodeId: callingNode(values), addresses, requestPem: certificateRequest };
       return toMessage(await membership.certifyMember(input, { signal }));
     },
+    checkKeys({ keys }) {
+      if (keys.length > accessLimits.checkedKeys) {
+        throw invalid("keys", `${keys.length} keys are too many`, `Send at most ${accessLimits.checkedKeys}.`);
+      }
+      const view = cache.snapshot();
+      const roles = keys.map(({ owner, fingerprint }) => {
+        const role = roleOfKey(view, { identity: identityOf(owner), fingerprint });
+        return role === undefined ? CallerRole.UNSPECIFIED : tokenRoleCodec.toWire(role);
+      });
+      return { roles, accessRevision: view.accessRevision };
+    },
   };
+}
+
+function identityOf(owner: PresentedKey["owner"]): PeerIdentity {
+  return owner.case === "nodeId" ? { kind: "node", nodeId: owner.value } : { kind: "user", name: owner.value ?? "" };
 }
 
 function toMessage({ certificatePem, authoritiesPem }: IssuedCertificate) {

@@ -2,6 +2,7 @@
 import { BlixardError, toBlixardError } from "#model/errors.ts";
 import type { Principal } from "#model/principal.ts";
 import type { Secret } from "#model/secret.ts";
+import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import type { ListenerView } from "../call/dispatcher.ts";
 import { isAuthorized } from "./bearer-token.ts";
 import type { HttpRequest } from "./http-front.ts";
@@ -23,15 +24,13 @@ export interface TcpPolicy extends GuardPolicy {
   /** Whether calls without TLS are accepted from other machines. */
   readonly plainFromAnywhere: boolean;
   /** Returns the owner of a client certificate. @throws BlixardError CERTIFICATE_INVALID */
-  readonly identify: (certificate: Buffer) => () => Principal;
+  readonly identify: (certificate: Buffer) => CertificateHolder;
 }
 
 /** The client of a TLS connection. */
-export interface CertifiedPeer {
+export interface CertifiedPeer extends CertificateHolder {
   /** Certificate in DER. Undefined if it has none. */
   readonly certificate: Buffer | undefined;
-  /** Current identity and role. @throws BlixardError CERTIFICATE_INVALID */
-  readonly principal: () => Principal;
 }
 
 /** @param certified undefined without TLS */
@@ -82,7 +81,7 @@ function readCaller(
     const caller = parseForwardedCaller(forwardedFor);
     if (!Buffer.isBuffer(caller)) return { principal: caller, certificate: undefined };
     certificate = caller;
-    return { principal: identify(caller)(), certificate };
+    return { principal: identify(caller).principal(), certificate };
   } catch (error) {
     return { principal: { kind: "anonymous" }, certificate, invalid: toBlixardError(error, "CERTIFICATE_INVALID") };
   }

@@ -6,6 +6,7 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { CallerRole } from "../../v1/method_rules_pb.ts";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -13,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/membership.proto.
  */
 export const file_blixard_node_v1_membership: GenFile = /*@__PURE__*/
-  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIm4KC0pvaW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJEg8KB25vZGVfaWQYAiABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgDIAEoCRIRCglhZGRyZXNzZXMYBCADKAkSDwoHdmVyc2lvbhgFIAEoCSJzCgxKb2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSDwoHc2VydmVycxgFIAMoCSI+CgxSZW5ld1JlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiRgoUQ2VydGlmeU1lbWJlclJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiQQoVQ2VydGlmeU1lbWJlclJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJIjkKDVJlbmV3UmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkymgIKEU1lbWJlcnNoaXBTZXJ2aWNlEk0KBEpvaW4SHC5ibGl4YXJkLm5vZGUudjEuSm9pblJlcXVlc3QaHS5ibGl4YXJkLm5vZGUudjEuSm9pblJlc3BvbnNlIgj6yhgECAEQARJOCgVSZW5ldxIdLmJsaXhhcmQubm9kZS52MS5SZW5ld1JlcXVlc3QaHi5ibGl4YXJkLm5vZGUudjEuUmVuZXdSZXNwb25zZSIG+soYAggFEmYKDUNlcnRpZnlNZW1iZXISJS5ibGl4YXJkLm5vZGUudjEuQ2VydGlmeU1lbWJlclJlcXVlc3QaJi5ibGl4YXJkLm5vZGUudjEuQ2VydGlmeU1lbWJlclJlc3BvbnNlIgb6yhgCCAViBnByb3RvMw", [file_blixard_v1_method_rules]);
+  fileDesc("CiBibGl4YXJkL25vZGUvdjEvbWVtYmVyc2hpcC5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIm4KC0pvaW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJEg8KB25vZGVfaWQYAiABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgDIAEoCRIRCglhZGRyZXNzZXMYBCADKAkSDwoHdmVyc2lvbhgFIAEoCSJzCgxKb2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSDwoHc2VydmVycxgFIAMoCSI+CgxSZW5ld1JlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiRgoUQ2VydGlmeU1lbWJlclJlcXVlc3QSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgBIAEoCRIRCglhZGRyZXNzZXMYAiADKAkiQQoVQ2VydGlmeU1lbWJlclJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJIjkKDVJlbmV3UmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkiPwoQQ2hlY2tLZXlzUmVxdWVzdBIrCgRrZXlzGAEgAygLMh0uYmxpeGFyZC5ub2RlLnYxLlByZXNlbnRlZEtleSJUCgxQcmVzZW50ZWRLZXkSEQoHbm9kZV9pZBgBIAEoCUgAEhMKCXVzZXJfbmFtZRgCIAEoCUgAEhMKC2ZpbmdlcnByaW50GAMgASgJQgcKBW93bmVyIlMKEUNoZWNrS2V5c1Jlc3BvbnNlEiUKBXJvbGVzGAEgAygOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEhcKD2FjY2Vzc19yZXZpc2lvbhgCIAEoBDL4AgoRTWVtYmVyc2hpcFNlcnZpY2USTQoESm9pbhIcLmJsaXhhcmQubm9kZS52MS5Kb2luUmVxdWVzdBodLmJsaXhhcmQubm9kZS52MS5Kb2luUmVzcG9uc2UiCPrKGAQIARABEk4KBVJlbmV3Eh0uYmxpeGFyZC5ub2RlLnYxLlJlbmV3UmVxdWVzdBoeLmJsaXhhcmQubm9kZS52MS5SZW5ld1Jlc3BvbnNlIgb6yhgCCAUSZgoNQ2VydGlmeU1lbWJlchIlLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5DZXJ0aWZ5TWVtYmVyUmVzcG9uc2UiBvrKGAIIBRJcCglDaGVja0tleXMSIS5ibGl4YXJkLm5vZGUudjEuQ2hlY2tLZXlzUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5DaGVja0tleXNSZXNwb25zZSII+soYBAgFGAFiBnByb3RvMw", [file_blixard_v1_method_rules]);
 
 /**
  * @generated from message blixard.node.v1.JoinRequest
@@ -190,6 +191,87 @@ export const RenewResponseSchema: GenMessage<RenewResponse> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_membership, 5);
 
 /**
+ * @generated from message blixard.node.v1.CheckKeysRequest
+ */
+export type CheckKeysRequest = Message<"blixard.node.v1.CheckKeysRequest"> & {
+  /**
+   * At most 2,048.
+   *
+   * @generated from field: repeated blixard.node.v1.PresentedKey keys = 1;
+   */
+  keys: PresentedKey[];
+};
+
+/**
+ * Describes the message blixard.node.v1.CheckKeysRequest.
+ * Use `create(CheckKeysRequestSchema)` to create a new message.
+ */
+export const CheckKeysRequestSchema: GenMessage<CheckKeysRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 6);
+
+/**
+ * @generated from message blixard.node.v1.PresentedKey
+ */
+export type PresentedKey = Message<"blixard.node.v1.PresentedKey"> & {
+  /**
+   * @generated from oneof blixard.node.v1.PresentedKey.owner
+   */
+  owner: {
+    /**
+     * @generated from field: string node_id = 1;
+     */
+    value: string;
+    case: "nodeId";
+  } | {
+    /**
+     * @generated from field: string user_name = 2;
+     */
+    value: string;
+    case: "userName";
+  } | { case: undefined; value?: undefined };
+
+  /**
+   * SHA-256 of the public key, base64url.
+   *
+   * @generated from field: string fingerprint = 3;
+   */
+  fingerprint: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.PresentedKey.
+ * Use `create(PresentedKeySchema)` to create a new message.
+ */
+export const PresentedKeySchema: GenMessage<PresentedKey> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 7);
+
+/**
+ * @generated from message blixard.node.v1.CheckKeysResponse
+ */
+export type CheckKeysResponse = Message<"blixard.node.v1.CheckKeysResponse"> & {
+  /**
+   * One for each key, in the same order. Unspecified: the key is refused.
+   *
+   * @generated from field: repeated blixard.v1.CallerRole roles = 1;
+   */
+  roles: CallerRole[];
+
+  /**
+   * As in the answers to heartbeats.
+   *
+   * @generated from field: uint64 access_revision = 2;
+   */
+  accessRevision: bigint;
+};
+
+/**
+ * Describes the message blixard.node.v1.CheckKeysResponse.
+ * Use `create(CheckKeysResponseSchema)` to create a new message.
+ */
+export const CheckKeysResponseSchema: GenMessage<CheckKeysResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_membership, 8);
+
+/**
  * @generated from service blixard.node.v1.MembershipService
  */
 export const MembershipService: GenService<{
@@ -222,6 +304,16 @@ export const MembershipService: GenService<{
     methodKind: "unary";
     input: typeof CertifyMemberRequestSchema;
     output: typeof CertifyMemberResponseSchema;
+  },
+  /**
+   * Whether the cluster still accepts the keys of callers, for nodes without a store. It needs no quorum.
+   *
+   * @generated from rpc blixard.node.v1.MembershipService.CheckKeys
+   */
+  checkKeys: {
+    methodKind: "unary";
+    input: typeof CheckKeysRequestSchema;
+    output: typeof CheckKeysResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_membership, 0);

@@ -1,0 +1,79 @@
+/** Admits the tunnels of other nodes, and resets them when their node loses access. */
+import type { Socket } from "node:net";
+import type { CertificateHolder } from "#trust/certificate-holder.ts";
+
+/** Connections from other nodes that do not carry calls. */
+export interface NodeTunnels {
+  /** Protocol name (ALPN). */
+  readonly protocol: string;
+  /** Whether a certificate is enough while no server can check its key. Default false. */
+  readonly acceptsUnchecked?: boolean;
+  /** @param raw the TCP connection below the encrypted one */
+  readonly accept: (encrypted: Socket, raw: Socket, nodeId: string) => void;
+}
+
+export interface TunnelGate {
+  admit(tunnels: NodeTunnels, encrypted: Socket, raw: Socket, holder: CertificateHolder): void;
+  /** Resets tunnels that would be refused now. */
+  recheck(): void;
+  /** Refuses tunnels that still wait for their check. */
+  stop(): void;
+}
+
+export function createTunnelGate(): TunnelGate {
+  const rechecks = new Set<() => void>();
+  let isStopped = false;
+
+  function open(
+    { accept, acceptsUnchecked = false }: NodeTunnels,
+    encrypted: Socket,
+    raw: Socket,
+    holder: CertificateHolder,
+  ): void {
+    const nodeId = nodeIdOf(holder, acceptsUnchecked);
+    if (nodeId === undefined || isStopped || encrypted.destroyed) {
+      encrypted.destroy();
+      return;
+    }
+    const recheck = (): void => {
+      if (nodeIdOf(holder, acceptsUnchecked) !== undefined) return;
+      // After a normal end, the other side could mistake partial data for complete data.
+      if (!raw.destroyed) raw.resetAndDestroy();
+      encrypted.destroy();
+    };
+    rechecks.add(recheck);
+    encrypted.once("close", () => rechecks.delete(recheck));
+    accept(encrypted, raw, nodeId);
+  }
+
+  return {
+    admit(tunnels, encrypted, raw, holder) {
+      encrypted.on("error", () => undefined);
+      // Node.js crashes if the TCP connection is reset during the event (`findings/node-26-reset-in-handshake.sh`).
+      setImmediate(() => afterCheck(holder, () => open(tunnels, encrypted, raw, holder)));
+    },
+    recheck() {
+      for (const recheck of rechecks) recheck();
+    },
+    stop: () => void (isStopped = true),
+  };
+}
+
+/** Calls `proceed` at once, unless a server is checking the caller's key. */
+export function afterCheck(holder: CertificateHolder | undefined, proceed: () => void): void {
+  const check = holder?.pendingCheck?.();
+  if (check === undefined) proceed();
+  else void check.then(proceed);
+}
+
+/** Undefined for callers that are not nodes, or no longer belong to the cluster. */
+export function nodeIdOf(holder: CertificateHolder, acceptsUnchecked: boolean): string | undefined {
+  try {
+    const unchecked = acceptsUnchecked ? holder.uncheckedNodeId?.() : undefined;
+    if (unchecked !== undefined) return unchecked;
+    const principal = holder.principal();
+    return principal.kind === "node" ? principal.nodeId : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,65 @@
+/** The owner of a client certificate. The certificate only names it; the store says whether its key is still accepted. */
+import { X509Certificate } from "node:crypto";
+import type { TokenRole } from "#model/access.ts";
+import type { Clock } from "#model/clock.ts";
+import { BlixardError } from "#model/errors.ts";
+import type { Principal } from "#model/principal.ts";
+import { identifyPeer } from "./identify-peer.ts";
+import { fingerprintOf } from "./key-pair.ts";
+import type { PeerIdentity } from "./spiffe-id.ts";
+
+/** There is one for each connection. Only nodes without a store have the optional methods. */
+export interface CertificateHolder {
+  /**
+   * Current identity and role. Called at each call, so that changes apply to open connections.
+   * @throws BlixardError CERTIFICATE_INVALID; NODE_UNREACHABLE if no server has checked the key
+   */
+  readonly principal: () => Principal;
+  /** Resolves when the first check of the key has ended, also if it has failed. Undefined: it is not running. */
+  readonly pendingCheck?: () => Promise<void> | undefined;
+  /** ID of the node in the certificate, as long as no server has checked its key. @throws like `principal` */
+  readonly uncheckedNodeId?: () => string | undefined;
+}
+
+/** The key in a certificate that the cluster has signed. */
+export interface PresentedKey {
+  readonly identity: PeerIdentity;
+  readonly fingerprint: string;
+}
+
+export interface CertificatePolicy {
+  readonly clusterId: string;
+  readonly authoritiesPem: () => string;
+  readonly clock: Pick<Clock, "now">;
+}
+
+/**
+ * Checks the signature once. The returned function checks the date again, because the certificate may expire while the
+ * connection is open. Both: @throws BlixardError CERTIFICATE_INVALID
+ */
+export function readPresentedKey(certificate: Buffer, policy: CertificatePolicy): () => PresentedKey {
+  const { clusterId, authoritiesPem, clock } = policy;
+  const parsed = new X509Certificate(certificate);
+  const identify = (): PeerIdentity =>
+    identifyPeer(parsed, { clusterId, authoritiesPem: authoritiesPem(), nowMs: clock.now() });
+  const key = { identity: identify(), fingerprint: fingerprintOf(parsed.publicKey) };
+  const expireTimeMs = parsed.validToDate.getTime();
+  return () => {
+    if (clock.now() > expireTimeMs) identify();
+    return key;
+  };
+}
+
+/** @param role of the key, or undefined if it is not accepted. @throws BlixardError CERTIFICATE_INVALID */
+export function principalOf(identity: PeerIdentity, role: TokenRole | undefined): Principal {
+  if (identity.kind === "node") {
+    if (role === "node") return identity;
+    throw revoked(`node ${identity.nodeId} was removed from the cluster`, "blixard cluster token create");
+  }
+  if (role !== undefined && role !== "node") return { ...identity, role };
+  throw revoked(`access of user ${identity.name} was revoked`, `blixard access create ${identity.name} --role ROLE`);
+}
+
+function revoked(message: string, command: string): BlixardError {
+  return new BlixardError("CERTIFICATE_INVALID", message, { hint: `An admin can give a new token: \`${command}\`.` });
+}

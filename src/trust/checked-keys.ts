@@ -1,0 +1,157 @@
+/**
+ * Identifies callers on a node without a store. It asks a server about each key that it sees, and remembers the answer.
+ * Heartbeats show when users or keys have changed; it then asks about all keys again, in one request.
+ *
+ *   first seen ─► being checked ─┬─► accepted with a role, or refused ◄─► checked again after a change
+ *                                └─► no server answers: unchecked ─► asked again every second
+ *
+ * Answers never expire, so known callers keep their access while no server answers. They are not stored, because a
+ * node accepts connections only after it has registered with a server.
+ */
+import { accessLimits, type TokenRole } from "#model/access.ts";
+import type { Clock } from "#model/clock.ts";
+import { BlixardError } from "#model/errors.ts";
+import { repeatUntilStopped, type Repetition } from "#model/waiting.ts";
+import {
+  type CertificateHolder,
+  type CertificatePolicy,
+  type PresentedKey,
+  principalOf,
+  readPresentedKey,
+} from "./certificate-holder.ts";
+
+export interface KeyAnswers {
+  /** In the order of the keys. Undefined: the key is refused. */
+  readonly roles: readonly (TokenRole | undefined)[];
+  /** The server's revision of users and keys. 0 if its release cannot check keys. */
+  readonly accessRevision: bigint;
+}
+
+export interface CheckedKeysOptions extends CertificatePolicy {
+  readonly clock: Clock;
+  /** Must end within a few seconds, because calls wait for it. Undefined: no server has answered. Never rejects. */
+  readonly ask: (keys: readonly PresentedKey[], signal: AbortSignal) => Promise<KeyAnswers | undefined>;
+  /** Default `accessLimits.checkedKeys`. */
+  readonly maximumKeys?: number;
+}
+
+export interface CheckedKeys extends Pick<Repetition, "start" | "stop"> {
+  /** @throws BlixardError CERTIFICATE_INVALID */
+  readonly identify: (certificate: Buffer) => CertificateHolder;
+  /** Call this with the revision of each confirmed heartbeat. */
+  follow(accessRevision: bigint): void;
+  /** Calls back when a caller may have lost access. */
+  readonly onChanged: (listener: () => void) => void;
+}
+
+interface Answer {
+  readonly role: TokenRole | undefined;
+  readonly accessRevision: bigint;
+}
+
+interface Entry {
+  readonly key: PresentedKey;
+  answer: Answer | undefined;
+  firstCheck: Promise<void> | undefined;
+}
+
+const INTERVAL_MS = 1_000;
+
+export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
+  const { clock, ask, maximumKeys = accessLimits.checkedKeys } = options;
+  /** The oldest comes first. */
+  const entries = new Map<string, Entry>();
+  const listeners: (() => void)[] = [];
+  const stopping = new AbortController();
+  /** The revision of a heartbeat since the last pass. */
+  let confirmed: bigint | undefined;
+
+  function entryOf(key: PresentedKey): Entry {
+    const id = `${describeOwner(key)} ${key.fingerprint}`;
+    const known = entries.get(id);
+    if (known !== undefined) return known;
+    if (entries.size >= maximumKeys) entries.delete(leastNeeded(entries));
+    const entry: Entry = { key, answer: undefined, firstCheck: undefined };
+    entries.set(id, entry);
+    entry.firstCheck = check([entry], undefined).finally(() => (entry.firstCheck = undefined));
+    return entry;
+  }
+
+  async function check(asked: readonly Entry[], wanted: bigint | undefined): Promise<void> {
+    const answers = await ask(
+      asked.map(({ key }) => key),
+      stopping.signal,
+    );
+    if (answers === undefined) return;
+    const { roles, accessRevision } = answers;
+    // A server that lags behind must not let a removed node in again.
+    const isCurrent = wanted !== undefined && accessRevision >= wanted;
+    let hasChanged = false;
+    for (const [index, entry] of asked.entries()) {
+      if (entry.answer !== undefined && !isCurrent) continue;
+      const role = roles[index];
+      hasChanged ||= entry.answer === undefined ? role === undefined : role !== entry.answer.role;
+      entry.answer = { role, accessRevision };
+    }
+    if (hasChanged) for (const listener of listeners) listener();
+  }
+
+  const repetition = repeatUntilStopped(clock, async () => {
+    const wanted = confirmed;
+    confirmed = undefined;
+    const due = [...entries.values()].filter((entry) => isDue(entry, wanted));
+    if (due.length > 0) await check(due, wanted);
+    return INTERVAL_MS;
+  });
+
+  return {
+    start: repetition.start,
+    stop() {
+      stopping.abort();
+      return repetition.stop();
+    },
+    identify(certificate) {
+      const currentKey = readPresentedKey(certificate, options);
+      const presented = currentKey();
+      const { identity } = presented;
+      return {
+        principal() {
+          const { answer } = entryOf(currentKey());
+          if (answer === undefined) throw unchecked(presented);
+          return principalOf(identity, answer.role);
+        },
+        pendingCheck: () => entryOf(presented).firstCheck,
+        uncheckedNodeId: () =>
+          identity.kind === "node" && entryOf(currentKey()).answer === undefined ? identity.nodeId : undefined,
+      };
+    },
+    follow(accessRevision) {
+      // Servers of the previous release send none.
+      if (accessRevision !== 0n) confirmed = accessRevision;
+    },
+    onChanged: (listener) => void listeners.push(listener),
+  };
+}
+
+/** Revisions are compared for equality, because they decrease when a snapshot is restored. */
+function isDue({ answer, firstCheck }: Entry, confirmed: bigint | undefined): boolean {
+  if (answer === undefined) return firstCheck === undefined;
+  return confirmed !== undefined && answer.accessRevision !== confirmed;
+}
+
+/** Keys of accepted nodes stay longest, because guests depend on their connections. */
+function leastNeeded(entries: ReadonlyMap<string, Entry>): string {
+  const other = entries.entries().find(([, { answer }]) => answer?.role !== "node");
+  return other?.[0] ?? entries.keys().next().value ?? "";
+}
+
+function describeOwner({ identity }: PresentedKey): string {
+  return identity.kind === "node" ? `node ${identity.nodeId}` : `user ${identity.name}`;
+}
+
+function unchecked(key: PresentedKey): BlixardError {
+  const message = `this node cannot check the certificate of ${describeOwner(key)}, because no server answers`;
+  return new BlixardError("NODE_UNREACHABLE", message, {
+    hint: "Check that this node can reach a server, and try again.",
+  });
+}
