@@ -1,0 +1,221 @@
+/** A node that is not a server refuses removed nodes and revoked users, like a server, although it has no store. */
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { createServer, type Socket } from "node:net";
+import { join } from "node:path";
+import { PassThrough } from "node:stream";
+import { after, before, describe, test } from "node:test";
+import { openContextFiles } from "#cli/client/contexts.ts";
+import { runCli } from "#cli/run-cli.ts";
+import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
+import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts";
+import { joinCluster, type JoinedCluster } from "#peer/join-cluster.ts";
+import { createPeerConnections, type PeerConnections } from "#peer/peer-connections.ts";
+import { PORT_TUNNEL_PROTOCOL } from "#peer/port-target.ts";
+import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
+import { formatGreeting } from "#peer/tunnel.ts";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
+import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { freePort } from "#test/support/free-port.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { aRegistration } from "#test/support/store-fixtures.ts";
+import { TestNode } from "#test/support/test-node.ts";
+import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { requestCertificate } from "#trust/certificate-keeper.ts";
+import type { TrustMaterial } from "#trust/trust-material.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
+
+const resources = new AsyncDisposableStack();
+const telemetry = createMemoryTelemetry();
+const now = (): number => Date.now();
+let server: TestNode;
+let agent: TestNode;
+let serverAddress: string;
+let agentAddress: string;
+let clusterId: string;
+let vmId: string;
+let publishedPort: number;
+
+before(async () => {
+  const port = await freePort();
+  [serverAddress, agentAddress] = [`127.0.0.1:${port}`, `127.0.0.2:${port}`];
+  server = resources.use(await TestNode.start({ toml: clusterNodeToml("node-1", serverAddress) }));
+  agent = resources.use(await TestNode.prepare({ toml: clusterNodeToml("node-2", agentAddress) }));
+  await server.importDisk("demo");
+  await agent.startDaemon(["--join", await server.invite()]);
+  ({ clusterId } = await joinAs("node-0"));
+  publishedPort = await freePort();
+  const options = ["--constraint", "machine=node-2", "--publish", `127.0.0.3:${publishedPort}:80`, "--wait"];
+  vmId = (await server.json<{ vm: { id: string } }>(["vm", "create", "web", "--image", "demo", ...options])).vm.id;
+  // Simulated guests do not listen.
+  const guest = createServer((socket) => socket.on("error", () => undefined).pipe(socket));
+  await once(guest.listen(publishedPort, "127.0.0.3"), "listening");
+  resources.defer(() => void guest.close());
+});
+
+after(() => resources.disposeAsync());
+
+/** A node without a daemon, so that the cluster keeps its only server. */
+async function joinAs(nodeId: string): Promise<JoinedCluster> {
+  const invitation = await server.invite();
+  return joinCluster({ invitation, nodeId, version: "", addresses: [], now });
+}
+
+function connectWith(material: TrustMaterial): PeerConnections {
+  const peers = createPeerConnections({ clusterId, trust: () => material, now, telemetry });
+  resources.defer(() => peers.close());
+  return peers;
+}
+
+/** Only nodes that have registered and are lost can be removed. */
+async function remove(nodeId: string, peers: PeerConnections): Promise<void> {
+  const client = peers.client(ControlPlaneService, serverAddress);
+  const controlPlane = createRemoteControlPlane({ client, instanceId: "first", tracing: telemetry.tracing });
+  await controlPlane.register(aRegistration({ id: nodeId, server: false, apiAddress: undefined }), false);
+  await waitFor("the removal", async () => (await server.cli(["node", "remove", nodeId])).exitCode === 0);
+}
+
+/** "ok", or the code of the error. */
+function outcomeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => "ok",
+    (error: unknown) => fromRpcError(error).code,
+  );
+}
+
+/** On a busy machine, a connection or the agent's check may take too long. */
+function answerTo(call: () => Promise<unknown>): Promise<string> {
+  return waitFor("an answer of the agent", async () => {
+    const outcome = await outcomeOf(call());
+    return outcome === "NODE_UNREACHABLE" || outcome === "DEADLINE_EXCEEDED" ? undefined : outcome;
+  });
+}
+
+function listSnapshots(peers: PeerConnections): Promise<unknown> {
+  return peers.client(MachineService, agentAddress).listSnapshots({ vmId });
+}
+
+/** Undefined if the connection is closed before the guest has answered. */
+function connectToGuest(peers: PeerConnections): Promise<Socket | undefined> {
+  const { encrypted } = peers.openTunnel({ id: "node-2", address: agentAddress }, PORT_TUNNEL_PROTOCOL);
+  resources.defer(() => void encrypted.destroy());
+  encrypted.on("error", () => undefined).write(`${formatGreeting({ vmId, channel: publishedPort })}hello`);
+  return new Promise((resolve) => {
+    encrypted.once("data", () => resolve(encrypted)).once("close", () => resolve(undefined));
+    encrypted.once("end", () => resolve(undefined));
+  });
+}
+
+/** Makes a call that needs a role and never ends by itself. */
+async function holdStream(peers: PeerConnections, onOpen: () => void): Promise<void> {
+  const requests = new PassThrough({ objectMode: true });
+  requests.write({ messageRequest: { case: "listServices", value: "" } });
+  const { serverReflectionInfo } = peers.client(ServerReflection, agentAddress);
+  const responses = serverReflectionInfo(requests, { timeoutMs: 0 })[Symbol.asyncIterator]();
+  await responses.next();
+  onOpen();
+  await responses.next();
+}
+
+describe("a node that was removed", () => {
+  /** With the key that the agent has seen before the removal, and with another one. */
+  let known: PeerConnections;
+  let unknown: PeerConnections;
+  let streamOutcome: string | undefined;
+  let tunnel: Socket;
+
+  before(async () => {
+    known = connectWith(await joinAs("node-3"));
+    const renewed = await requestCertificate(async (certificateRequest) => {
+      const issued = await known.client(MembershipService, serverAddress).renew({ certificateRequest });
+      return { certificatePem: issued.certificate, authoritiesPem: issued.authorities };
+    });
+    unknown = connectWith(renewed);
+    assert.equal(await answerTo(() => listSnapshots(known)), "ok");
+    const opened = Promise.withResolvers<void>();
+    void answerTo(() => holdStream(known, opened.resolve)).then((outcome) => (streamOutcome = outcome));
+    await opened.promise;
+    tunnel = await waitFor("a connection to the guest", () => connectToGuest(known));
+    await remove("node-3", known);
+  });
+
+  test("loses its open calls", async () => {
+    assert.equal(await waitFor("the end of the call", () => streamOutcome), "CERTIFICATE_INVALID");
+  });
+
+  test("loses its open tunnels", async () => {
+    await waitFor("the end of the tunnel", () => tunnel.closed);
+  });
+
+  test("cannot use guests, with any of its keys", async () => {
+    for (const peers of [known, unknown]) {
+      assert.equal(await answerTo(() => listSnapshots(peers)), "CERTIFICATE_INVALID");
+      assert.equal(await connectToGuest(peers), undefined);
+    }
+  });
+
+  test("cannot let the agent forward a call in the name of an owner", async () => {
+    const { listUsers } = known.client(AccessService, agentAddress);
+    assert.notEqual(await answerTo(() => listUsers({}, { headers: { "blixard-caller": "owner" } })), "ok");
+  });
+
+  test("can return with a new token, but its old keys stay refused, also after a restart of the agent", async () => {
+    const returned = connectWith(await joinAs("node-3"));
+    assert.equal(await answerTo(() => listSnapshots(returned)), "ok");
+    await agent.endDaemon();
+    await agent.startDaemon();
+    assert.equal(await answerTo(() => listSnapshots(known)), "CERTIFICATE_INVALID");
+    assert.equal(await answerTo(() => listSnapshots(returned)), "ok");
+  });
+});
+
+test("a user has the current role on an agent, and no access after a revocation", async () => {
+  const create = async (role: string): Promise<string> => {
+    const { stdout, stderr } = await server.cli(["access", "create", "ada", "--role", role]);
+    return /blx1\.\S+@\S+/.exec(stdout + stderr)?.[0] ?? assert.fail(stderr);
+  };
+  const environment = { HOME: join(server.directory, "home") };
+  const io = new FakeCliIo({ environment });
+  assert.equal(await runCli(["login", await create("admin"), "--context", "test"], io), 0, io.errors);
+  const peers = connectWith(await openContextFiles(environment).readTrust("test"));
+  const { getLogLevel, setLogLevel } = peers.client(TelemetryService, agentAddress);
+  const change = (): Promise<string> => answerTo(() => setLogLevel({ level: LogLevel.INFO }));
+  assert.equal(await change(), "ok");
+
+  await create("viewer");
+  await waitFor("the new role", async () => (await change()) === "PERMISSION_DENIED");
+  assert.equal(await answerTo(() => getLogLevel({})), "ok");
+
+  await server.json(["access", "revoke", "ada"]);
+  await waitFor("the revocation", async () => (await outcomeOf(getLogLevel({}))) === "CERTIFICATE_INVALID");
+});
+
+test("a call that an agent gets from another node, and forwards again, keeps its caller", async () => {
+  const { listUsers } = connectWith(await joinAs("node-6")).client(AccessService, agentAddress);
+  const callAs = (caller: string) => answerTo(() => listUsers({}, { headers: { "blixard-caller": caller } }));
+  assert.equal(await callAs("owner"), "ok");
+  assert.equal(await callAs("anonymous"), "UNAUTHENTICATED");
+  const { certificatePem } = await (await createTrustedCluster(clusterId)).user("eve");
+  assert.notEqual(await callAs(new X509Certificate(certificatePem).raw.toString("base64url")), "ok");
+});
+
+test("while no server answers, known nodes keep their access, and others reach only published ports", async () => {
+  const known = connectWith(await joinAs("node-4"));
+  const unknown = connectWith(await joinAs("node-5"));
+  assert.equal(await answerTo(() => listSnapshots(known)), "ok");
+  await waitFor("a connection to the guest", () => connectToGuest(known));
+  await server.endDaemon();
+
+  assert.equal(await answerTo(() => listSnapshots(known)), "ok");
+  for (const peers of [known, unknown]) await waitFor("a connection to the guest", () => connectToGuest(peers));
+  assert.equal(await outcomeOf(listSnapshots(unknown)), "NODE_UNREACHABLE");
+
+  await server.startDaemon();
+  assert.equal(await answerTo(() => listSnapshots(unknown)), "ok");
+});
