@@ -29,6 +29,8 @@
 #include <net/if.h>
 #include <net/if_arp.h>
 #include <poll.h>
+#include <sched.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -230,17 +232,27 @@ static int read_line(char *line) {
   return 1;
 }
 
-static int let_programs_run(char **groups) {
+static long open_freezer(const char *group) {
   static const char file[] = "/cgroup.freeze";
   char path[512];
+  long length = 0;
+  for (; *group != 0 && length < (long)(sizeof path - sizeof file); group++) path[length++] = *group;
+  for (long index = 0; index < (long)sizeof file; index++) path[length + index] = file[index];
+  return call(SYS_open, (long)path, O_WRONLY, 0, 0, 0);
+}
+
+static int let_programs_run(const long *freezers, long count) {
   int all = 1;
-  for (; *groups != 0; groups++) {
-    long length = 0;
-    for (const char *from = *groups; *from != 0 && length < (long)(sizeof path - sizeof file); from++) path[length++] = *from;
-    for (long index = 0; index < (long)sizeof file; index++) path[length + index] = file[index];
-    all &= write_file(path, 0, "0");
-  }
+  for (long index = 0; index < count; index++) all &= call(SYS_write, freezers[index], (long)"0", 1, 0, 0) == 1;
   return all;
+}
+
+// Without KVM, QEMU translates all code that a guest runs after it was restored. A page fault or a switch to a program
+// that was just thawed is a lot of code. So all memory is mapped before, and this program comes first until it ends.
+static void avoid_delays(void) {
+  struct sched_param priority = {.sched_priority = 1};
+  call(SYS_mlockall, MCL_CURRENT, 0, 0, 0, 0);
+  call(SYS_sched_setscheduler, 0, SCHED_FIFO, (long)&priority, 0, 0);
 }
 
 static void open_files(void) {
@@ -256,12 +268,15 @@ static int renew(const char *line, const char *interface) {
   return reseed(line) && set_clock(line) && set_boot_id(line) && set_names(line) && set_mac_address(line, interface);
 }
 
-static int run(const char *first_id, const char *interface, int holds, char **groups) {
+static int run(const char *first_id, const char *interface, int holds, char **groups, long group_count) {
   static char line[MAXIMUM_LINE];
   char type[16], id[129], machine_id[64];
+  long freezers[group_count + 1];
+  for (long index = 0; index < group_count; index++) freezers[index] = open_freezer(groups[index]);
   open_files();
   take_machine_id(machine_id, sizeof machine_id);
   call(SYS_sync, 0, 0, 0, 0, 0);
+  avoid_delays();
   answer("done", first_id);
   for (;;) {
     if (!read_line(line)) {
@@ -273,13 +288,13 @@ static int run(const char *first_id, const char *interface, int holds, char **gr
     int greeted = equal(type, "hello"), renews = equal(type, "renew");
     if (!greeted && !field(line, "id", id, sizeof id)) continue;
     if (!renews) return_machine_id(machine_id);
-    if (greeted) return let_programs_run(groups) ? GREETED : 1;
+    if (greeted) return let_programs_run(freezers, group_count) ? GREETED : 1;
     if (renews ? !renew(line, interface) : !equal(type, "thaw")) {
       answer("error", id);
       continue;
     }
     if (renews && holds) return write_file("/run/renewed", O_CREAT, id) ? HELD : 1;
-    answer(let_programs_run(groups) ? "done" : "error", id);
+    answer(let_programs_run(freezers, group_count) ? "done" : "error", id);
     // The shell goes on when there is a request. Its work would delay a guest that has just become ready.
     struct pollfd port = {0, POLLIN, 0};
     if (renews) call(SYS_poll, (long)&port, 1, -1, 0, 0);
@@ -301,7 +316,7 @@ __attribute__((used)) static void start(long *stack) {
   char **arguments = (char **)(stack + 1);
   int status = 1;
   if (stack[0] == 4 && equal(arguments[1], "grow")) status = !grow(arguments[2], arguments[3]);
-  if (stack[0] >= 5) status = run(arguments[1], arguments[2], equal(arguments[3], "hold"), arguments + 4);
+  if (stack[0] >= 5) status = run(arguments[1], arguments[2], equal(arguments[3], "hold"), arguments + 4, stack[0] - 4);
   call(SYS_exit, status, 0, 0, 0, 0);
 }
 
