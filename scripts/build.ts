@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { isBuiltin } from "node:module";
 import { type InputOptions, rolldown, type Plugin, type RolldownOutput } from "rolldown";
 import { bundlePages } from "./bundle-pages.ts";
+import { liftedGenerators } from "./lift-generators.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
 
@@ -42,7 +43,7 @@ for (const name of ${JSON.stringify(Object.keys(builtin))})
   },
 };
 
-const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [builtinsWhenUsed] };
+const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [builtinsWhenUsed, liftedGenerators] };
 
 /**
  * Writes the bundle into `outDir`, completely or not at all:

@@ -1,0 +1,147 @@
+/**
+ * Restores the async generators of Connect in the bundle, and moves them to the top level of their modules.
+ *
+ * Connect is compiled for JavaScript without async generators. Each call therefore creates a dozen generator functions.
+ * V8 gives each of them a class in its old generation, which keeps the whole call in memory until the next full
+ * collection (findings/v8-keeps-memory-of-inner-classes.sh). `bench/api-throughput.ts` measures the calls.
+ *
+ *   function f(a) {                                    function f(a) {
+ *     return __asyncGenerator(this, arguments,    →      return lifted_0(a);
+ *       function* () { yield __await(a); });           }
+ *   }                                                  async function* lifted_0(a) { await (a); }
+ *
+ * A generator stays as it is unless it certainly uses nothing of the functions around it but their unchanged parameters.
+ */
+import type { Plugin } from "rolldown";
+import { type ESTree, parseSync } from "rolldown/utils";
+
+type Node = ESTree.Node;
+type FunctionNode = ESTree.Function | ESTree.ArrowFunctionExpression;
+
+interface Edit {
+  readonly start: number;
+  readonly end: number;
+  readonly text: string;
+}
+
+interface Generator {
+  readonly call: Node;
+  readonly body: Node;
+  /** The outermost one comes first. */
+  readonly around: readonly FunctionNode[];
+}
+
+export const liftedGenerators: Plugin = {
+  name: "lifted-generators",
+  transform: {
+    filter: { id: /\/@connectrpc\/connect\/.*\.js$/, code: "__asyncGenerator(this" },
+    handler: (code) => liftGenerators(code),
+  },
+};
+
+export function liftGenerators(code: string): string {
+  const calls: Edit[] = [];
+  const functions: string[] = [];
+  for (const generator of findGenerators(parseSync("module.js", code).program, [])) {
+    const parameters = findCaptured(generator)?.join(", ");
+    if (parameters === undefined) continue;
+    const { call, body } = generator;
+    const signature = `lifted_${functions.length}(${parameters})`;
+    calls.push({ start: call.start, end: call.end, text: signature });
+    functions.push(`async function* ${signature} ${applyEdits(code, body, planAwaits(body))}`);
+  }
+  return [applyEdits(code, { start: 0, end: code.length }, calls), ...functions].join("\n");
+}
+
+function* findGenerators(node: Node, around: readonly FunctionNode[]): Iterable<Generator> {
+  const [, , inner] = isCallOf(node, "__asyncGenerator") ? node.arguments : [];
+  if (inner?.type === "FunctionExpression" && inner.params.length === 0 && inner.body !== null) {
+    yield { call: node, body: inner.body, around };
+    return;
+  }
+  for (const child of childrenOf(node)) yield* findGenerators(child, isFunction(node) ? [...around, node] : around);
+}
+
+/** Names that the generator needs from the functions around it. Undefined if it may need more than their values. */
+function findCaptured({ body, around }: Generator): readonly string[] | undefined {
+  const [outermost] = around;
+  const inside = [...descendantsOf(body)];
+  if (outermost === undefined || inside.some((node) => node.type === "ThisExpression" || isCallOf(node, "__asyncGenerator"))) {
+    return undefined;
+  }
+  const used = new Set(namesIn([body]));
+  const declared = around.flatMap((each) => [...ownNodesOf(each)].flatMap(declaredBy));
+  if (["arguments", ...namesIn(declared)].some((name) => used.has(name))) return undefined;
+  const parameters = around.flatMap(({ params }) => params.map((each) => ("argument" in each ? each.argument : each)));
+  if (parameters.some(({ type }) => type !== "Identifier")) return undefined;
+  const captured = [...new Set(namesIn(parameters))].filter((name) => used.has(name));
+  const assigned = namesIn([...descendantsOf(outermost)].flatMap(assignedBy));
+  return captured.some((name) => assigned.includes(name)) ? undefined : captured;
+}
+
+/** `yield __await(x)` was `await x`, and `yield* __asyncDelegator(__asyncValues(x))` was `yield* x`. */
+function planAwaits(body: Node): readonly Edit[] {
+  return [...descendantsOf(body)].flatMap((node): Edit[] => {
+    const argument = node.type === "YieldExpression" ? node.argument : null;
+    if (argument === null) return [];
+    if (isCallOf(argument, "__await")) return [{ start: node.start, end: argument.callee.end, text: "await " }];
+    const [values] = isCallOf(argument, "__asyncDelegator") ? argument.arguments : [];
+    if (values === undefined || !isCallOf(values, "__asyncValues")) return [];
+    return [{ start: argument.start, end: values.callee.end, text: "(" }];
+  });
+}
+
+/** @param edits in the order of the text */
+function applyEdits(code: string, range: Pick<Edit, "start" | "end">, edits: readonly Edit[]): string {
+  let result = "";
+  let position = range.start;
+  for (const { start, end, text } of edits) {
+    result += code.slice(position, start) + text;
+    position = end;
+  }
+  return result + code.slice(position, range.end);
+}
+
+function declaredBy(node: Node): readonly Node[] {
+  if (node.type === "CatchClause") return node.param === null ? [] : [node.param];
+  const isDeclaration = ["VariableDeclarator", "FunctionDeclaration", "ClassDeclaration"].includes(node.type);
+  return isDeclaration && "id" in node && node.id ? [node.id] : [];
+}
+
+function assignedBy(node: Node): readonly Node[] {
+  if (node.type === "UpdateExpression") return [node.argument];
+  const isLoop = node.type === "ForOfStatement" || node.type === "ForInStatement";
+  return node.type === "AssignmentExpression" || isLoop ? [node.left] : [];
+}
+
+function namesIn(nodes: readonly Node[]): readonly string[] {
+  return nodes.flatMap((root) => [...descendantsOf(root)]).flatMap((node) => (node.type === "Identifier" ? [node.name] : []));
+}
+
+function isCallOf(node: Node, name: string): node is ESTree.CallExpression {
+  return node.type === "CallExpression" && node.callee.type === "Identifier" && node.callee.name === name;
+}
+
+function isFunction(node: Node): node is FunctionNode {
+  return ["FunctionDeclaration", "FunctionExpression", "ArrowFunctionExpression"].includes(node.type);
+}
+
+/** The node itself comes first. */
+function* descendantsOf(node: Node): Iterable<Node> {
+  yield node;
+  for (const child of childrenOf(node)) yield* descendantsOf(child);
+}
+
+/** Its descendants, without the contents of other functions. */
+function* ownNodesOf(node: Node): Iterable<Node> {
+  for (const child of childrenOf(node)) {
+    yield child;
+    if (!isFunction(child)) yield* ownNodesOf(child);
+  }
+}
+
+function childrenOf(node: Node): readonly Node[] {
+  const values: readonly unknown[] = Object.values(node).flat();
+  const nodes = values.filter((value): value is Node => typeof value === "object" && value !== null && "type" in value);
+  return nodes.toSorted((one, other) => one.start - other.start);
+}
