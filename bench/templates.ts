@@ -31,6 +31,7 @@ const ROUNDS = 15;
 const MINIMUM_ROUNDS = 5;
 const ROUNDS_MS = 240_000;
 const BATCH = 50;
+const TEMPLATE_BATCHES = 5;
 const MEMORY_BYTES = 256 * 2 ** 20;
 
 interface Round {
@@ -78,19 +79,20 @@ export async function benchTemplates(): Promise<BenchmarkRow[]> {
     const bytes = { coldBytes: cold.bytes, templateBytes: template.bytes };
     rounds.push({ coldMs: cold.ms, templateMs: template.ms, bareMs, ...bytes });
   }
-  const batch = {
-    cold: await measureBatch(clients.vms, "cold", COLD),
-    template: await measureBatch(clients.vms, "template", FROM_TEMPLATE),
-  };
-  const batchRatio = batch.template / batch.cold;
+  // The cold starts take minutes, so they are measured once, between the others.
+  const templateBatchesMs = [await measureBatch(clients.vms, "template", FROM_TEMPLATE)];
+  const coldBatchMs = await measureBatch(clients.vms, "cold", COLD);
+  while (templateBatchesMs.length < TEMPLATE_BATCHES) {
+    templateBatchesMs.push(await measureBatch(clients.vms, "template", FROM_TEMPLATE));
+  }
   return [
     row("create to ready from a template over a cold start, p50", "×", rounds, ratioOf("templateMs", "coldMs"), 0.1),
     {
       what: `${BATCH} VMs from a template over ${BATCH} cold starts`,
       unit: "×",
-      interval: { estimate: batchRatio, low: batchRatio, high: batchRatio },
+      interval: bootstrap(templateBatchesMs, (sample) => quantile(sample, 0.5) / coldBatchMs),
       budget: { atMost: 0.067 },
-      observations: 1,
+      observations: TEMPLATE_BATCHES,
     },
     row(
       "private memory of a VM from a template over a cold one",

@@ -43,7 +43,7 @@ for (const name of ${JSON.stringify(Object.keys(builtin))})
   },
 };
 
-const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [builtinsWhenUsed, liftedGenerators] };
+const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [builtinsWhenUsed] };
 
 /**
  * Writes the bundle into `outDir`, completely or not at all:
@@ -53,8 +53,13 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [
  *   program.mjs    the same for the daemon: ES modules start more slowly, but then run faster
  *   guardian.js    a separate program
  *   web/           pages of the web console
+ *
+ * @param rewrites changes to the code of dependencies. A benchmark compares the bundle with one without them
  */
-export async function buildBundle(outDir: string): Promise<BundleFile[]> {
+export async function buildBundle(
+  outDir: string,
+  rewrites: readonly Plugin[] = [liftedGenerators],
+): Promise<BundleFile[]> {
   const startedAt = new Date();
   const partialDir = `${outDir}.partial`;
   await rm(partialDir, { recursive: true, force: true });
@@ -62,8 +67,8 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
   const files = [
     ...(await bundleFile("src/load-bundle.ts", join(partialDir, "main.js"))),
     ...(await bundleFile("src/guardian/main.ts", join(partialDir, "guardian.js"))),
-    ...(await bundleProgram(partialDir, "esm")),
-    ...(await bundleProgram(partialDir, "cjs")),
+    ...(await bundleProgram(partialDir, "esm", rewrites)),
+    ...(await bundleProgram(partialDir, "cjs", rewrites)),
   ];
   await mkdir(join(partialDir, "web"));
   for (const [name, content] of await bundlePages()) await writeFile(join(partialDir, "web", name), content);
@@ -79,7 +84,7 @@ async function bundleFile(input: string, file: string): Promise<BundleFile[]> {
   return toFiles(await bundle.write({ file, format: "esm", codeSplitting: false }));
 }
 
-async function bundleProgram(dir: string, format: "esm" | "cjs"): Promise<BundleFile[]> {
+async function bundleProgram(dir: string, format: "esm" | "cjs", rewrites: readonly Plugin[]): Promise<BundleFile[]> {
   // Each file costs time, so what all commands load is in one file, and what `vm list` needs for its call in another.
   const ofCommands = await sourcesLoadedAtOnce("src/main.ts");
   const ofCalls = await sourcesLoadedAtOnce("src/cli/client/open-connection.ts", "src/cli/commands/vm/list.ts");
@@ -87,7 +92,8 @@ async function bundleProgram(dir: string, format: "esm" | "cjs"): Promise<Bundle
     { name: "commands", test: (id: string) => ofCommands.has(id) && !id.endsWith("/src/main.ts") },
     { name: "calls", test: (id: string) => ofCalls.has(id) },
   ];
-  await using bundle = await rolldown({ ...OPTIONS, input: { program: "src/main.ts" } });
+  const plugins = [builtinsWhenUsed, ...rewrites];
+  await using bundle = await rolldown({ ...OPTIONS, input: { program: "src/main.ts" }, plugins });
   const extension = format === "esm" ? ".mjs" : ".cjs";
   const output = await bundle.write({
     dir,

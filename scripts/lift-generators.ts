@@ -3,7 +3,7 @@
  *
  * Connect is compiled for JavaScript without async generators. Each call therefore creates a dozen generator functions.
  * V8 gives each of them a class in its old generation, which keeps the whole call in memory until the next full
- * collection (findings/v8-keeps-memory-of-inner-classes.sh). `bench/api-throughput.ts` measures the calls.
+ * collection (findings/v8-keeps-memory-of-inner-classes.sh). `bench/api-throughput.ts` measures the gain.
  *
  *   function f(a) {                                    function f(a) {
  *     return __asyncGenerator(this, arguments,    →      return lifted_0(a);
@@ -31,10 +31,12 @@ interface Generator {
   readonly around: readonly FunctionNode[];
 }
 
+export const CONNECT_MODULE = /\/@connectrpc\/connect\/dist\/esm\/.*\.js$/;
+
 export const liftedGenerators: Plugin = {
   name: "lifted-generators",
   transform: {
-    filter: { id: /\/@connectrpc\/connect\/.*\.js$/, code: "__asyncGenerator(this" },
+    filter: { id: CONNECT_MODULE, code: "__asyncGenerator(this" },
     handler: (code) => liftGenerators(code),
   },
 };
@@ -66,11 +68,14 @@ function* findGenerators(node: Node, around: readonly FunctionNode[]): Iterable<
 function findCaptured({ body, around }: Generator): readonly string[] | undefined {
   const [outermost] = around;
   const inside = [...descendantsOf(body)];
-  if (outermost === undefined || inside.some((node) => node.type === "ThisExpression" || isCallOf(node, "__asyncGenerator"))) {
+  if (
+    outermost === undefined ||
+    inside.some((node) => node.type === "ThisExpression" || isCallOf(node, "__asyncGenerator"))
+  ) {
     return undefined;
   }
   const used = new Set(namesIn([body]));
-  const declared = around.flatMap((each) => [...ownNodesOf(each)].flatMap(declaredBy));
+  const declared = around.flatMap((each) => [each, ...ownNodesOf(each)].flatMap(declaredBy));
   if (["arguments", ...namesIn(declared)].some((name) => used.has(name))) return undefined;
   const parameters = around.flatMap(({ params }) => params.map((each) => ("argument" in each ? each.argument : each)));
   if (parameters.some(({ type }) => type !== "Identifier")) return undefined;
@@ -104,7 +109,7 @@ function applyEdits(code: string, range: Pick<Edit, "start" | "end">, edits: rea
 
 function declaredBy(node: Node): readonly Node[] {
   if (node.type === "CatchClause") return node.param === null ? [] : [node.param];
-  const isDeclaration = ["VariableDeclarator", "FunctionDeclaration", "ClassDeclaration"].includes(node.type);
+  const isDeclaration = node.type === "VariableDeclarator" || node.type === "ClassDeclaration" || isFunction(node);
   return isDeclaration && "id" in node && node.id ? [node.id] : [];
 }
 
@@ -115,10 +120,15 @@ function assignedBy(node: Node): readonly Node[] {
 }
 
 function namesIn(nodes: readonly Node[]): readonly string[] {
-  return nodes.flatMap((root) => [...descendantsOf(root)]).flatMap((node) => (node.type === "Identifier" ? [node.name] : []));
+  return nodes
+    .flatMap((root) => [...descendantsOf(root)])
+    .flatMap((node) => (node.type === "Identifier" ? [node.name] : []));
 }
 
-function isCallOf(node: Node, name: string): node is ESTree.CallExpression {
+function isCallOf<Name extends string>(
+  node: Node,
+  name: Name,
+): node is ESTree.CallExpression & { callee: { name: Name } } {
   return node.type === "CallExpression" && node.callee.type === "Identifier" && node.callee.name === name;
 }
 
