@@ -21,50 +21,23 @@ async function addImage({ manifests, cache }: ApiFixture): Promise<void> {
   await cache.waitForRevision((await manifests.create(anImage())).revision);
 }
 
-async function serveKernel(context: TestContext) {
+async function serveKernel(context: TestContext): Promise<string> {
   const kernel = aKernel(5000);
-  const site = createServer((_request, response) => {
-    served.downloads++;
-    response.end(kernel);
-  }).listen(0, "127.0.0.1");
+  const site = createServer((_request, response) => response.end(kernel)).listen(0, "127.0.0.1");
   await once(site, "listening");
   context.after(() => site.close());
-  const served = { url: `http://127.0.0.1:${(site.address() as AddressInfo).port}/vmlinux`, downloads: 0 };
-  return served;
+  return `http://127.0.0.1:${(site.address() as AddressInfo).port}/vmlinux`;
 }
 
-test("image import refuses a taken name before it downloads anything", async (context) => {
-  const [api, site] = [await startApi(context), await serveKernel(context)];
-  await addImage(api);
-  for (const options of [[], ["--operation-id", "new"]]) {
-    const { exitCode, errors } = await run(api, "image", "import", "demo", "--kernel", site.url, ...options);
-    assert.equal(site.downloads, 0);
-    assert.equal(exitCode, 1, errors);
-    assert.match(errors, /named demo already exists.*--again/s);
-  }
-});
-
-test("image import can be repeated with its operation ID, and with --again if the content is the same", async (context) => {
-  const [api, site] = [await startApi(context), await serveKernel(context)];
-  const importTiny = (...options: readonly string[]) =>
-    run(api, "image", "import", "tiny", "--kernel", site.url, ...options);
-  for (const options of [["--operation-id", "once"], ["--operation-id", "once"], ["--again"]]) {
-    const { exitCode, errors } = await importTiny(...options);
-    assert.equal(exitCode, 0, errors);
-  }
-  const other = await importTiny("--again", "--cmdline", "quiet", "--operation-id", "other");
-  assert.match(other.errors, /with other content already exists/);
-});
-
-test("template create --image refuses a taken name before it creates a VM", async (context) => {
-  const api = await startApi(context);
-  await addImage(api);
-  const { revision } = api.cache.snapshot();
-  for (const options of [[], ["--operation-id", "new"]]) {
-    const { errors } = await run(api, "template", "create", "demo", "--image", "demo", "--timeout", "1s", ...options);
-    assert.match(errors, /named demo already exists/);
-  }
-  assert.equal(api.cache.snapshot().revision, revision);
+test("image import can be repeated with the same content, and warns that the name exists", async (context) => {
+  const [api, url] = [await startApi(context), await serveKernel(context)];
+  const importTiny = (operationId: string, ...options: readonly string[]) =>
+    run(api, "image", "import", "tiny", "--kernel", url, "--operation-id", operationId, ...options);
+  assert.doesNotMatch((await importTiny("first")).errors, /warning/);
+  const same = await importTiny("same");
+  assert.equal(same.exitCode, 0, same.errors);
+  assert.match(same.errors, /^warning: tiny exists already/);
+  assert.match((await importTiny("other", "--cmdline", "quiet")).errors, /with other content already exists/);
 });
 
 test("vm update does not overwrite a network that another caller has changed since it was read", async (context) => {

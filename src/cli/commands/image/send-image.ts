@@ -5,12 +5,12 @@ import {
   type ImportImageRequest,
   ImportImageRequestSchema,
   type ImportImageResponse,
-  ListImagesRequestSchema,
 } from "#gen/api/blixard/v1/image_pb.ts";
 import { approximateSize } from "#model/quantity.ts";
 import type { CommandContext } from "../../context.ts";
 import { createProgress, type Progress } from "../../output/progress.ts";
 import type { RegistryOptions } from "../../registry/registry-client.ts";
+import { hasImage } from "./has-image.ts";
 import { findDisk, findKernel, type ImportFile, needsDownload, type ImageToSend } from "./image-source.ts";
 import { withContainerKernel } from "./known-image.ts";
 
@@ -31,8 +31,10 @@ export async function sendImage(
   const progress = createProgress(io, name);
   const { isTerminal } = io.stderr;
   try {
-    // Check that the node responds before a long download.
-    if (needsDownload(given)) await images.listImages(create(ListImagesRequestSchema, { pageSize: 1 }), { signal });
+    // This also checks that the node responds before a long download.
+    if (needsDownload(given) && (await hasImage({ node, signal }, name))) {
+      await io.stderr.write(`warning: ${name} exists already, so the import fails unless the content is the same\n`);
+    }
     const onProgress = createByteProgress(progress, "downloading", isTerminal);
     const options = { io, signal, onProgress, ...registry };
     const disk = await findDisk(given, options);
