@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { isBuiltin } from "node:module";
 import { type InputOptions, rolldown, type Plugin, type RolldownOutput } from "rolldown";
 import { bundlePages } from "./bundle-pages.ts";
-import { liftedGenerators } from "./lift-generators.ts";
+import { rewrittenConnect } from "./rewrite-connect.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
 
@@ -58,7 +58,7 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [
  */
 export async function buildBundle(
   outDir: string,
-  rewrites: readonly Plugin[] = [liftedGenerators],
+  rewrites: readonly Plugin[] = [rewrittenConnect],
 ): Promise<BundleFile[]> {
   const startedAt = new Date();
   const partialDir = `${outDir}.partial`;

@@ -9,6 +9,7 @@ import { BlixardError, toBlixardError } from "#model/errors.ts";
 import { createTurnQueue } from "#model/turns.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
+import { createActiveCalls } from "./active-calls.ts";
 import { answerCall, type AnswerLimits, type Exchange } from "./answer-call.ts";
 import { auditDenial } from "./audit.ts";
 import type { Call, Caller, Refusal, RejectionReason } from "./call.ts";
@@ -63,8 +64,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       return [handler.requestPath, { handler, rules: own, name: handler.requestPath.slice(1) }];
     }),
   );
-  const active = new Set<Call>();
-  const emptied: (() => void)[] = [];
+  const active = createActiveCalls();
   const shares = createCallShares(limits);
   const turns = createTurnQueue(options.clock);
   const heartbeatTurns = createTurnQueue(options.clock);
@@ -144,17 +144,12 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     return callTelemetry.startSpan(call, place, peer, pathOf(request).slice(1, MAXIMUM_METHOD_LENGTH + 1));
   }
 
-  function leave(call: Call): void {
-    active.delete(call);
-    if (active.size === 0) for (const resolve of emptied.splice(0)) resolve();
-  }
-
   return {
     dispatch(view, request, response) {
       response.on("error", () => undefined);
       const { exchange, place } = createExchange(view, request, response);
       const { call } = exchange;
-      active.add(call);
+      const leave = active.add(call);
       serve(exchange)
         .catch((error: unknown) => {
           telemetry.logger.error("a call could not be served", { "rpc.method": call.rpcMethod }, error);
@@ -162,29 +157,26 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
         })
         .finally(() => {
           place?.[Symbol.dispose]();
-          leave(call);
+          leave();
         });
     },
     drain() {
       draining = true;
-      for (const call of active) {
+      for (const call of active.list()) {
         const kind = call.method?.methodKind;
         if (kind === "server_streaming" || kind === "bidi_streaming") call.abort.abort(shuttingDown());
       }
     },
     recheckCallers() {
-      for (const call of active) {
+      for (const call of active.list()) {
         const refusal = call.refusal === undefined && isStream(call.method) ? call.recheck() : undefined;
         if (refusal !== undefined) call.abort.abort(refusal.error);
       }
     },
     abort() {
-      for (const call of active) call.abort.abort(shuttingDown());
+      for (const call of active.list()) call.abort.abort(shuttingDown());
     },
-    idle() {
-      if (active.size === 0) return Promise.resolve();
-      return new Promise((resolve) => void emptied.push(resolve));
-    },
+    idle: active.idle,
   };
 }
 

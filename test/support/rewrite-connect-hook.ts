@@ -1,6 +1,6 @@
 /** With `node --import`, source code uses Connect as the bundle does. */
 import { registerHooks } from "node:module";
-import { CONNECT_MODULE, liftGenerators } from "../../scripts/lift-generators.ts";
+import { CONNECT_MODULE, rewriteConnect } from "../../scripts/rewrite-connect.ts";
 
 registerHooks({
   load(url, context, nextLoad) {
@@ -9,7 +9,7 @@ registerHooks({
     if (!CONNECT_MODULE.test(url)) return loaded;
     return {
       ...loaded,
-      source: liftGenerators(typeof source === "string" ? source : new TextDecoder().decode(source)),
+      source: rewriteConnect(typeof source === "string" ? source : new TextDecoder().decode(source)),
     };
   },
 });

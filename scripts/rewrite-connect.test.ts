@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { liftGenerators } from "./lift-generators.ts";
+import { rewriteConnect } from "./rewrite-connect.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
 const compiled = (body: string): string => `return __asyncGenerator(this, arguments, function* () { ${body} });`;
@@ -13,7 +13,7 @@ describe("a compiled generator", () => {
     const body = `yield yield __await(yield __await(first));
       yield __await(yield* __asyncDelegator(__asyncValues(source)));
       yield yield __await(rest.length);`;
-    const code = liftGenerators(`export function prepend(first, ...rest) {
+    const code = rewriteConnect(`export function prepend(first, ...rest) {
       return function (source) { ${compiled(body)} };
     }`);
     const { prepend } = (await import(`data:text/javascript,${encodeURIComponent(code)}`)) as {
@@ -32,20 +32,27 @@ describe("a compiled generator", () => {
     "`arguments`": `function f() { ${compiled("yield arguments[0];")} }`,
   };
   for (const [what, code] of Object.entries(others)) {
-    test(`stays as it is if it uses ${what}`, () => assert.equal(liftGenerators(code), code));
+    test(`stays as it is if it uses ${what}`, () => assert.equal(rewriteConnect(code), code));
   }
 });
 
-describe("with restored generators, Connect", () => {
+test("only functions that are assigned to properties are wrapped", () => {
+  assert.equal(
+    rewriteConnect("a.b = () => (c[d] = function () {}); e = () => f; g.h = i;"),
+    "a.b = Object(() => (c[d] = Object(function () {}))); e = () => f; g.h = i;",
+  );
+});
+
+describe("after it was rewritten, Connect", () => {
   test("creates no generator functions while it serves a call", () => {
     for (const name of ["async-iterable.js", "invoke-implementation.js"]) {
       const path = join(repositoryDir, "node_modules/@connectrpc/connect/dist/esm/protocol", name);
-      assert.doesNotMatch(liftGenerators(readFileSync(path, "utf8")), /__asyncGenerator\(this/, name);
+      assert.doesNotMatch(rewriteConnect(readFileSync(path, "utf8")), /__asyncGenerator\(this/, name);
     }
   });
 
   test("passes the tests of the API's protocols", () => {
-    const args = ["--import", "./test/support/lift-generators-hook.ts", "test/integration/api-protocols.test.ts"];
+    const args = ["--import", "./test/support/rewrite-connect-hook.ts", "test/integration/api-protocols.test.ts"];
     const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
     const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: repositoryDir, env, encoding: "utf8" });
     assert.equal(status, 0, stdout + stderr);

@@ -1,9 +1,10 @@
 /**
- * Restores the async generators of Connect in the bundle, and moves them to the top level of their modules.
+ * Rewrites two patterns of Connect in the bundle. With each of them, V8 creates objects in its old generation for every
+ * call, and these keep the whole call in memory until the next full garbage collection. `bench/api-throughput.ts`
+ * measures the gain.
  *
- * Connect is compiled for JavaScript without async generators. Each call therefore creates a dozen generator functions.
- * V8 gives each of them a class in its old generation, which keeps the whole call in memory until the next full
- * collection (findings/v8-keeps-memory-of-inner-classes.sh). `bench/api-throughput.ts` measures the gain.
+ * Connect is compiled for JavaScript without async generators, so each call creates a dozen generator functions
+ * (findings/v8-keeps-memory-of-inner-classes.sh). They become real generators at the top level of their module:
  *
  *   function f(a) {                                    function f(a) {
  *     return __asyncGenerator(this, arguments,    →      return lifted_0(a);
@@ -11,6 +12,11 @@
  *   }                                                  async function* lifted_0(a) { await (a); }
  *
  * A generator stays as it is unless it certainly uses nothing of the functions around it but their unchanged parameters.
+ *
+ * V8 expects that a function lives long if it is assigned to a property where it is written
+ * (findings/v8-keeps-functions-of-properties.sh). `Object` returns the same function, and hides the pattern:
+ *
+ *   a.b = () => c;                                →    a.b = Object(() => c);
  */
 import type { Plugin } from "rolldown";
 import { type ESTree, parseSync } from "rolldown/utils";
@@ -31,20 +37,34 @@ interface Generator {
   readonly around: readonly FunctionNode[];
 }
 
-export const CONNECT_MODULE = /\/@connectrpc\/connect\/dist\/esm\/.*\.js$/;
+export const CONNECT_MODULE = /\/@connectrpc\/connect\/dist\/esm\/protocol\/.*\.js$/;
 
-export const liftedGenerators: Plugin = {
-  name: "lifted-generators",
-  transform: {
-    filter: { id: CONNECT_MODULE, code: "__asyncGenerator(this" },
-    handler: (code) => liftGenerators(code),
-  },
+export const rewrittenConnect: Plugin = {
+  name: "rewritten-connect",
+  transform: { filter: { id: CONNECT_MODULE }, handler: (code) => rewriteConnect(code) },
 };
 
-export function liftGenerators(code: string): string {
+export function rewriteConnect(code: string): string {
+  return wrapAssignedFunctions(liftGenerators(code));
+}
+
+function wrapAssignedFunctions(code: string): string {
+  const edits = [...descendantsOf(parse(code))].flatMap((node): Edit[] => {
+    if (node.type !== "AssignmentExpression" || node.left.type !== "MemberExpression") return [];
+    const { start, end } = node.right;
+    const wrapper = [
+      { start, end: start, text: "Object(" },
+      { start: end, end, text: ")" },
+    ];
+    return isFunction(node.right) ? wrapper : [];
+  });
+  return applyEdits(code, { start: 0, end: code.length }, edits);
+}
+
+function liftGenerators(code: string): string {
   const calls: Edit[] = [];
   const functions: string[] = [];
-  for (const generator of findGenerators(parseSync("module.js", code).program, [])) {
+  for (const generator of findGenerators(parse(code), [])) {
     const parameters = findCaptured(generator)?.join(", ");
     if (parameters === undefined) continue;
     const { call, body } = generator;
@@ -96,11 +116,14 @@ function planAwaits(body: Node): readonly Edit[] {
   });
 }
 
-/** @param edits in the order of the text */
+function parse(code: string): Node {
+  return parseSync("module.js", code).program;
+}
+
 function applyEdits(code: string, range: Pick<Edit, "start" | "end">, edits: readonly Edit[]): string {
   let result = "";
   let position = range.start;
-  for (const { start, end, text } of edits) {
+  for (const { start, end, text } of edits.toSorted((one, other) => one.start - other.start)) {
     result += code.slice(position, start) + text;
     position = end;
   }
