@@ -1,18 +1,22 @@
 /**
  * Measures how much telemetry costs a caller: unary calls to three nodes that differ in nothing else. One records
  * nothing, one exports everything to a collector that responds, and one to a collector that accepts connections but never
- * responds.
+ * responds. A fourth node is like the second, but its bundle contains Connect as it is published.
  *
  * The nodes take turns, so that they have always answered equally many calls. A node still becomes faster after thousands
  * of calls, which is more than telemetry costs. A node serves as many calls as its CPU time allows, so the throughput is
  * compared by CPU time, which other programs on the machine change little.
  */
+import { cp, mkdtempDisposable, symlink } from "node:fs/promises";
 import { createServer as createHttpServer } from "node:http";
 import { createServer, type Server, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createClient, type Client } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { TestNode } from "#test/support/test-node.ts";
+import { buildBundle } from "../scripts/build.ts";
 import { connectToNode } from "./connect-to-node.ts";
 import { readCpuSeconds } from "./process-usage.ts";
 import type { BenchmarkRow } from "./report.ts";
@@ -37,7 +41,7 @@ interface Block {
   readonly p99Ms: number;
 }
 
-const names = ["off", "on", "blackHoled"] as const;
+const names = ["off", "on", "blackHoled", "published"] as const;
 type Name = (typeof names)[number];
 type Round = Readonly<Record<Name, Block>>;
 
@@ -47,20 +51,31 @@ export async function benchApiThroughput(): Promise<BenchmarkRow[]> {
   await using off = await startVariant("[observability]\nenabled = false\n");
   await using on = await startVariant(tracingTo(collector.url));
   await using blackHoled = await startVariant(tracingTo(hole.url));
+  await using other = await mkdtempDisposable(join(tmpdir(), "blixard-bench-"));
+  await using published = await startVariant(tracingTo(collector.url), await installWithoutRewrites(other.path));
   const rounds: Round[] = [];
   for (let round = 0; round < WARM_UP_ROUNDS + ROUNDS; round++) {
-    const result = await runRound({ off, on, blackHoled }, round);
+    const result = await runRound({ off, on, blackHoled, published }, round);
     if (round >= WARM_UP_ROUNDS) rounds.push(result);
   }
-  const throughputs = rounds.map(({ off: without, on: recording }) => without.cpuSeconds / recording.cpuSeconds);
+  // Sums, because a median would leave out the blocks with a full garbage collection.
+  const throughputOver = (name: Name) => (sample: readonly Round[]) =>
+    cpuSecondsOf(sample, name) / cpuSecondsOf(sample, "on");
   const outage = (of: "p50Ms" | "p99Ms"): number[] =>
     rounds.map(({ blackHoled: left, on: right }) => left[of] / right[of]);
   return [
     {
       what: "unary API throughput, telemetry on / off",
       unit: "×",
-      interval: bootstrap(throughputs, median),
+      interval: bootstrap(rounds, throughputOver("off")),
       budget: { atLeast: 0.95 },
+      observations: ROUNDS,
+    },
+    {
+      what: "unary API throughput, Connect rewritten / as published",
+      unit: "×",
+      interval: bootstrap(rounds, throughputOver("published")),
+      budget: undefined,
       observations: ROUNDS,
     },
     {
@@ -78,6 +93,19 @@ export async function benchApiThroughput(): Promise<BenchmarkRow[]> {
       observations: ROUNDS,
     },
   ];
+}
+
+function cpuSecondsOf(rounds: readonly Round[], name: Name): number {
+  return rounds.reduce((sum, round) => sum + round[name].cpuSeconds, 0);
+}
+
+/** Returns the launcher of a package in this directory. */
+async function installWithoutRewrites(directory: string): Promise<string> {
+  const repositoryDir = join(import.meta.dirname, "..");
+  await cp(join(repositoryDir, "bin"), join(directory, "bin"), { recursive: true });
+  for (const name of ["node_modules", "package.json"]) await symlink(join(repositoryDir, name), join(directory, name));
+  await buildBundle(join(directory, "dist"), []);
+  return join(directory, "bin", "blixard");
 }
 
 /** One block of each node. Another one begins each time. */
@@ -105,8 +133,9 @@ async function runBlock({ node, client }: Variant): Promise<Block> {
   return { cpuSeconds, p50Ms: median(latencies), p99Ms: quantile(latencies, 0.99) };
 }
 
-async function startVariant(toml: string): Promise<Variant & AsyncDisposable> {
+async function startVariant(toml: string, launcher?: string): Promise<Variant & AsyncDisposable> {
   const node = await TestNode.start({
+    launcher,
     toml:
       `[node]\nid = "bench"\nbind = "127.0.0.1:0"\n[runtime]\ndriver = "simulated"\n` +
       `[observability.metrics.http_server]\nenabled = true\nbind = "127.0.0.1:0"\n${toml}`,

@@ -6,6 +6,7 @@ import { describe, test } from "node:test";
 import { rewriteConnect } from "./rewrite-connect.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
+const REWRITTEN = ["--import", "./test/support/rewrite-connect-hook.ts"];
 const compiled = (body: string): string => `return __asyncGenerator(this, arguments, function* () { ${body} });`;
 
 describe("a compiled generator", () => {
@@ -52,10 +53,21 @@ describe("after it was rewritten, Connect", () => {
   });
 
   test("passes the tests of the API's protocols", () => {
-    const args = ["--import", "./test/support/rewrite-connect-hook.ts", "test/integration/api-protocols.test.ts"];
-    const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
-    const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: repositoryDir, env, encoding: "utf8" });
-    assert.equal(status, 0, stdout + stderr);
-    assert.match(stdout, /pass [1-9]/);
+    assert.match(runNode(...REWRITTEN, "test/integration/api-protocols.test.ts"), /pass [1-9]/);
+  });
+
+  test("lets the API free most of a call's memory without a full garbage collection", () => {
+    const heap = ["--no-incremental-marking", "--initial-old-space-size=500", "--max-semi-space-size=8"];
+    const measure = (...options: readonly string[]): number =>
+      Number(runNode("--expose-gc", ...heap, ...options, "test/support/measure-call-memory.ts"));
+    const [published, rewritten] = [measure(), measure(...REWRITTEN)];
+    assert.ok(rewritten < published / 6, `${rewritten} bytes of each call stay, and ${published} without the rewrite`);
   });
 });
+
+function runNode(...args: readonly string[]): string {
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: repositoryDir, env, encoding: "utf8" });
+  assert.equal(status, 0, stdout + stderr);
+  return stdout;
+}
