@@ -8,6 +8,8 @@ export interface NodeTunnels {
   readonly protocol: string;
   /** Whether a certificate is enough while no server can check its key. Default false. */
   readonly acceptsUnchecked?: boolean;
+  /** Open tunnels are not checked again, so they outlive the certificate that opened them. Default false. */
+  readonly isCheckedOnce?: boolean;
   /** @param raw the TCP connection below the encrypted one */
   readonly accept: (encrypted: Socket, raw: Socket, nodeId: string) => void;
 }
@@ -25,7 +27,7 @@ export function createTunnelGate(): TunnelGate {
   let isStopped = false;
 
   function open(
-    { accept, acceptsUnchecked = false }: NodeTunnels,
+    { accept, acceptsUnchecked = false, isCheckedOnce = false }: NodeTunnels,
     encrypted: Socket,
     raw: Socket,
     holder: CertificateHolder,
@@ -41,7 +43,7 @@ export function createTunnelGate(): TunnelGate {
       if (!raw.destroyed) raw.resetAndDestroy();
       encrypted.destroy();
     };
-    rechecks.add(recheck);
+    if (!isCheckedOnce) rechecks.add(recheck);
     encrypted.once("close", () => rechecks.delete(recheck));
     accept(encrypted, raw, nodeId);
   }
