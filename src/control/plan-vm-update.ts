@@ -63,7 +63,7 @@ function requireStopped(vm: Vm, setting: string): void {
   throw new BlixardError("VM_STATE_CONFLICT", `cannot change "${setting}" of VM ${name}: it is ${state}`, {
     field: "vm",
     hint: suspended
-      ? `Its saved memory needs the settings that it has. Continue it with \`blixard vm resume ${name} --wait\`, and stop it with ${stop}.`
+      ? `Its saved memory needs the settings that it has. Continue it with \`blixard vm resume ${name} --wait\`, and stop it with ${stop}. If it cannot continue, \`blixard vm restart ${name}\` gives up its memory.`
       : `Stop it first with ${stop}. Only its labels can change before that.`,
   });
 }

@@ -83,6 +83,15 @@ describe("a suspended guest", () => {
     assert.match(await runInGuest(runtime, second, 'echo; echo "<$kept>"'), /^<>/m);
   });
 
+  it("gives up its memory also if the start that was asked to do so fails", async () => {
+    const first = running ?? (await start());
+    await runtime.suspend(first.vmId);
+    await end(first);
+    const network = { kind: "bridge", bridge: "missing0", macAddress: undefined } as const;
+    await assert.rejects(start({ forgetsMemory: true, spec: { ...request.spec, network } }), { name: "BlixardError" });
+    assert.equal(await runtime.isSuspended(first.vmId), false);
+  });
+
   it("gets no snapshot while its memory is saved, and continues afterwards", async () => {
     const first = running ?? (await start());
     await runInGuest(runtime, first, "kept=in-memory");

@@ -20,6 +20,7 @@ import { hasEgress, hostnameOf, type MadeParts, needsAgent, needsUefi, planLaunc
 import { makeArrivalDirectory } from "./receive-guest.ts";
 import { findSavedState } from "./saved-state.ts";
 import { planStartError } from "./start-error.ts";
+import { forgetSuspension } from "./suspended-guest.ts";
 import type { VmDirectory } from "./vm-directory.ts";
 import { findUefiFirmware } from "./uefi-firmware.ts";
 import { ensureDisks, ensureUefiVariables, withStorageErrors } from "./vm-disks.ts";
@@ -37,6 +38,8 @@ export async function launchVm(
   host: LaunchHost,
   signal: AbortSignal,
 ): Promise<QemuMachine> {
+  // First of all, because the cluster no longer counts on this memory, even if the launch fails.
+  if (request.forgetsMemory && request.arriving === undefined) await forgetSuspension(directory);
   const disks = await timePhase("disks", host, () => makeDisks(request, directory, host, signal));
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted();

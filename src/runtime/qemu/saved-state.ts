@@ -25,7 +25,6 @@ export async function findSavedState(
   host: LaunchHost,
 ): Promise<SavedState | undefined> {
   if (request.arriving !== undefined) return acceptGuest(request.vmName, request.arriving, host);
-  if (request.forgetsMemory) await forgetSuspension(directory);
   const suspension = await readSuspension(directory);
   if (suspension === undefined) return findTemplate(request, directory, host);
   const differences = findDifferences(suspension.machine, savedMachineOf(host, suspension.machine));
