@@ -13,6 +13,8 @@ import type { Suspension } from "./suspended-guest.ts";
 
 const MAXIMUM_PREPARED = 8;
 const DESCRIPTION = "guest.json";
+/** Modification time of the files. Every write changes it, and a guest with a damaged state would hang. */
+const UNCHANGED_TIME_MS = 0;
 
 interface FoundGuest extends Suspension {
   readonly memoryPath: string;
@@ -21,7 +23,7 @@ interface FoundGuest extends Suspension {
 }
 
 export interface PreparedGuestStore {
-  /** Undefined if there is none, or if it cannot continue on this machine. */
+  /** Undefined if there is none, if its state was changed, or if it cannot continue on this machine. */
   find(key: string, offered: SavedMachine): Promise<FoundGuest | undefined>;
   /** Takes the files. Those that were not used for the longest time make room for them. */
   keep(key: string, saved: SavedFiles): Promise<void>;
@@ -45,9 +47,10 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
       const description = join(folder, DESCRIPTION);
       const guest = await readDescription(description);
       if (guest === undefined || findDifferences(guest.machine, offered).length > 0) return undefined;
+      const pathOf = (role: string): string => join(folder, role);
+      if (!(await isUnchanged(pathOf("memory"))) || !(await isUnchanged(pathOf("devices")))) return undefined;
       const now = new Date(clock.now());
       await utimes(description, now, now);
-      const pathOf = (role: string): string => join(folder, role);
       return { ...guest, memoryPath: pathOf("memory"), devicesPath: pathOf("devices"), diskPath: pathOf("disk") };
     },
     async keep(key, { guest, files }) {
@@ -60,6 +63,7 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
         if (process.getuid?.() === 0) await chown(kept, 0, 0);
         // The hypervisors of all VMs open the disk again, each as its own user. Others cannot reach it.
         if (role === "disk") await chmod(kept, 0o444);
+        await utimes(kept, new Date(clock.now()), new Date(UNCHANGED_TIME_MS));
         await syncFile(kept);
       }
       await replaceDurableFile(join(partial, DESCRIPTION), JSON.stringify(guest));
@@ -68,6 +72,10 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
       await removeOldest();
     },
   };
+}
+
+async function isUnchanged(path: string): Promise<boolean> {
+  return (await stat(path).catch(() => undefined))?.mtimeMs === UNCHANGED_TIME_MS;
 }
 
 /** If it cannot be read, the VM boots. */
