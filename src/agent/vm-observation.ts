@@ -62,7 +62,7 @@ export interface VmObservation {
   readonly consecutiveReboots: number;
   /** A guest has started here, so the VM's disks must exist. */
   readonly hasDisks: boolean;
-  /** The guest was suspended here, and has not continued yet. This includes starts that have failed. */
+  /** The guest was suspended here, and has not continued yet. It stays true after a start that failed. */
   readonly hasSavedMemory: boolean;
   readonly machine: MachineObservation | undefined;
   readonly rest: Rest | undefined;

@@ -18,6 +18,6 @@ export interface LeaseGrant {
   readonly written: boolean;
   /** The node needs a lease of another length, and gets it when it registers again. `ttlMs` is already the shorter one. */
   readonly registerAgain: boolean;
-  /** Changes with users, roles and keys of nodes. 0 from a server of the previous release. */
+  /** This number changes when users, roles or keys of nodes change. Servers of the previous release send 0. */
   readonly accessRevision: bigint;
 }

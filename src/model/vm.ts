@@ -262,7 +262,7 @@ export interface VmStatus {
   readonly reboots: number;
   /** A guest has started on the node, so the VM's disks must exist there. */
   readonly hasDisks: boolean;
-  /** The guest was suspended on the node, and has not continued yet. This includes starts that have failed. */
+  /** The guest was suspended on the node, and has not continued yet. It stays true after a start that failed. */
   readonly hasSavedMemory: boolean;
   readonly driver: RuntimeDriver | undefined;
   readonly accelerator: Accelerator | undefined;

@@ -53,7 +53,7 @@ export async function checkKeys(
   }
 }
 
-/** Servers of the previous release cannot check keys. Until one is upgraded, certificates count as in that release. */
+/** Servers of the previous release cannot check keys. Until one is upgraded, every valid certificate is accepted. */
 function byCertificates(keys: readonly PresentedKey[]): KeyAnswers {
   return { roles: keys.map(({ identity }) => (identity.kind === "node" ? "node" : "viewer")), accessRevision: 0n };
 }

@@ -1,9 +1,9 @@
 /**
- * Lets guests from templates begin one after the other, as many at a time as the host has CPUs.
+ * Limits how many guests from templates begin at once: one for each CPU of the host.
  *
- * Each gets the time when it begins, and sets its clock when it has a CPU. If fifty began at once, all of them would be
- * ready late, and their programs would start with a clock that is seconds behind. To correct it takes more CPU time than
- * the whole start.
+ * The node sends the current time when a guest begins, and the guest sets its clock when it gets a CPU. If fifty began
+ * at once, all of them would be ready late, and their programs would start with a clock that is seconds behind.
+ * Correcting the clock takes more CPU time than the whole start.
  */
 import type { Clock } from "#model/clock.ts";
 import { createSlots } from "#model/slots.ts";

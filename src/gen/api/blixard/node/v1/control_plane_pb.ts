@@ -153,7 +153,7 @@ export type LeaseGrant = Message<"blixard.node.v1.LeaseGrant"> & {
   registerAgain: boolean;
 
   /**
-   * Changes with users, roles and keys of nodes. The node then checks the keys of its callers again.
+   * This number changes when users, roles or keys of nodes change. The node then checks its callers again.
    *
    * @generated from field: uint64 access_revision = 8;
    */

@@ -257,7 +257,7 @@ export type CheckKeysResponse = Message<"blixard.node.v1.CheckKeysResponse"> & {
   roles: CallerRole[];
 
   /**
-   * As in the answers to heartbeats.
+   * This is the same number as LeaseGrant.access_revision.
    *
    * @generated from field: uint64 access_revision = 2;
    */
@@ -306,7 +306,7 @@ export const MembershipService: GenService<{
     output: typeof CertifyMemberResponseSchema;
   },
   /**
-   * Whether the cluster still accepts the keys of callers, for nodes without a store. It needs no quorum.
+   * Checks whether the cluster still accepts the keys of callers, for nodes without a store. It needs no quorum.
    *
    * @generated from rpc blixard.node.v1.MembershipService.CheckKeys
    */
