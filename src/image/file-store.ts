@@ -9,6 +9,7 @@ import { systemCodeOf } from "#model/system-error.ts";
 import type { ChunkStore } from "./chunk-store.ts";
 import { syncDirectory, type DurableFiles } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
+import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
 import { chunksOf, isSha256 } from "./manifest.ts";
 
 export interface FileStore {
@@ -34,12 +35,6 @@ export interface FileStoreOptions {
   readonly files: DurableFiles;
 }
 
-/**
- * Modification time of the memory of a template. The file is too large to be read before each start, but every write
- * changes this time. A guest that continued with damaged memory would hang, or compute wrong results.
- */
-const UNCHANGED_TIME_MS = 0;
-
 export function createFileStore({ directory, chunks, files }: FileStoreOptions): FileStore {
   const pathOf = (sha256: string): string => join(directory, sha256);
 
@@ -54,7 +49,7 @@ export function createFileStore({ directory, chunks, files }: FileStoreOptions):
       }
       await handle.truncate(file.sizeBytes);
       if (sum.digest("hex") !== file.sha256) throw mismatch(file);
-      if (file.role === "memory") await handle.utimes(new Date(), new Date(UNCHANGED_TIME_MS));
+      if (file.role === "memory") await markUnchanged(handle);
     });
   }
 
@@ -82,9 +77,9 @@ export function createFileStore({ directory, chunks, files }: FileStoreOptions):
     },
     async has(file) {
       try {
-        const { size, mtimeMs } = await stat(pathOf(file.sha256));
-        if (size !== file.sizeBytes) return false;
-        if (file.role === "memory" && file.chunkSha256.length > 1) return mtimeMs === UNCHANGED_TIME_MS;
+        const facts = await stat(pathOf(file.sha256));
+        if (facts.size !== file.sizeBytes) return false;
+        if (file.role === "memory" && file.chunkSha256.length > 1) return isUnchanged(facts);
         // It is small, and a guest would continue with damaged devices.
         return file.role !== "devices" || (await sumOf(pathOf(file.sha256))) === file.sha256;
       } catch (error) {

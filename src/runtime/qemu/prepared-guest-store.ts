@@ -2,19 +2,18 @@
  * Files of prepared guests: `<directory>/<key>`. VMs that continue from one keep its files open, or link its disk. The
  * files are durable, because a VM would continue from incomplete ones after a crash of the host.
  */
-import { chmod, chown, mkdir, readdir, readFile, rename, rm, stat, utimes } from "node:fs/promises";
+import { chmod, chown, mkdir, open, readdir, readFile, rename, rm, stat, utimes } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#model/clock.ts";
 import type { SavedMachine } from "#model/image.ts";
-import { replaceDurableFile, syncFile } from "#process/durable-file.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
 import type { SavedFiles } from "./save-guest.ts";
 import { findDifferences } from "./saved-machine.ts";
 import type { Suspension } from "./suspended-guest.ts";
 
 const MAXIMUM_PREPARED = 8;
 const DESCRIPTION = "guest.json";
-/** Modification time of the files. Every write changes it, and a guest with a damaged state would hang. */
-const UNCHANGED_TIME_MS = 0;
 
 interface FoundGuest extends Suspension {
   readonly memoryPath: string;
@@ -48,7 +47,7 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
       const guest = await readDescription(description);
       if (guest === undefined || findDifferences(guest.machine, offered).length > 0) return undefined;
       const pathOf = (role: string): string => join(folder, role);
-      if (!(await isUnchanged(pathOf("memory"))) || !(await isUnchanged(pathOf("devices")))) return undefined;
+      if (!(await isIntact(pathOf("memory"))) || !(await isIntact(pathOf("devices")))) return undefined;
       const now = new Date(clock.now());
       await utimes(description, now, now);
       return { ...guest, memoryPath: pathOf("memory"), devicesPath: pathOf("devices"), diskPath: pathOf("disk") };
@@ -63,8 +62,9 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
         if (process.getuid?.() === 0) await chown(kept, 0, 0);
         // The hypervisors of all VMs open the disk again, each as its own user. Others cannot reach it.
         if (role === "disk") await chmod(kept, 0o444);
-        await utimes(kept, new Date(clock.now()), new Date(UNCHANGED_TIME_MS));
-        await syncFile(kept);
+        await using file = await open(kept, "r");
+        await markUnchanged(file);
+        await file.sync();
       }
       await replaceDurableFile(join(partial, DESCRIPTION), JSON.stringify(guest));
       await rm(join(directory, key), { recursive: true, force: true });
@@ -74,8 +74,8 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
   };
 }
 
-async function isUnchanged(path: string): Promise<boolean> {
-  return (await stat(path).catch(() => undefined))?.mtimeMs === UNCHANGED_TIME_MS;
+function isIntact(path: string): Promise<boolean> {
+  return stat(path).then(isUnchanged, () => false);
 }
 
 /** If it cannot be read, the VM boots. */
