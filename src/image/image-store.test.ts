@@ -1,82 +1,14 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { chmod, mkdtemp, open, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { chmod, open, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { test, type TestContext } from "node:test";
+import { test } from "node:test";
 import { imageImportDuration, imageMaterializationDuration, imageStorageUsage } from "#gen/telemetry/metrics.ts";
 import { BlixardError, type ErrorCode } from "#model/errors.ts";
-import type { ImageManifest } from "#model/image.ts";
-import { aKernel, anInitrd, aRawDisk, openImageStore } from "#test/support/image-files.ts";
-import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { aKernel, anInitrd, aRawDisk } from "#test/support/image-files.ts";
+import { importImage, inPieces, listFiles, never, startImageStore } from "#test/support/image-fixture.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import type { ImageStore, ImageStoreOptions } from "./image-store.ts";
 import { CHUNK_SIZE_BYTES } from "./manifest.ts";
-
-const never = new AbortController().signal;
-
-interface Fixture {
-  readonly directory: string;
-  readonly images: ImageStore;
-  readonly telemetry: MemoryTelemetry;
-  /** What "the store" holds. */
-  readonly manifests: ImageManifest[];
-  readonly store: { listManifests: () => Promise<readonly ImageManifest[]> };
-  /** Images whose deletion is on record there. */
-  readonly deletions: ImageManifest[];
-}
-
-async function start(context: TestContext, options: Partial<ImageStoreOptions> = {}): Promise<Fixture> {
-  const directory = await mkdtemp(join(tmpdir(), "blixard-image-"));
-  const telemetry = createMemoryTelemetry();
-  const manifests: ImageManifest[] = [];
-  const deletions: ImageManifest[] = [];
-  const store = { listManifests: async () => [...manifests] };
-  const images = await openImageStore(join(directory, "images"), {
-    listManifests: () => store.listManifests(),
-    listDeletions: async () => [...deletions],
-    telemetry,
-    ...options,
-  });
-  context.after(async () => {
-    await images.stop();
-    await rm(directory, { recursive: true });
-  });
-  return { directory: join(directory, "images"), images, telemetry, manifests, store, deletions };
-}
-
-async function* inPieces(data: Buffer, pieceBytes = 1_000_003): AsyncGenerator<Uint8Array> {
-  for (let offset = 0; offset < data.length; offset += pieceBytes) yield data.subarray(offset, offset + pieceBytes);
-}
-
-interface Content {
-  readonly name?: string;
-  readonly kernel?: Buffer;
-  readonly initrd?: Buffer;
-  readonly disk?: Buffer;
-}
-
-/** Imports and, as the API does, puts the manifest into "the store" before letting go. */
-async function importImage(fixture: Fixture, content: Content): Promise<ImageManifest> {
-  const files = (["kernel", "initrd", "disk"] as const).flatMap((role) => {
-    const data = content[role];
-    return data === undefined ? [] : [{ role, data }];
-  });
-  const header = {
-    name: content.name ?? "demo",
-    files: files.map(({ role, data }) => ({ role, sizeBytes: data.length })),
-    operationId: "op-1",
-  };
-  const data = inPieces(Buffer.concat(files.map((file) => file.data)));
-  using imported = await fixture.images.import(header, data, never);
-  fixture.manifests.push(imported.manifest);
-  return imported.manifest;
-}
-
-async function listFiles(directory: string): Promise<string[]> {
-  const entries = await readdir(directory, { recursive: true, withFileTypes: true });
-  return entries.filter((entry) => entry.isFile()).map((entry) => entry.name);
-}
 
 const fails =
   (code: ErrorCode) =>
@@ -89,7 +21,7 @@ const fails =
 const sha256 = (data: Buffer): string => createHash("sha256").update(data).digest("hex");
 
 test("the files of an image equal the imported ones, and an unprivileged hypervisor can read them", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const content = { kernel: aKernel(9_000_001), initrd: anInitrd(100_000), disk: aRawDisk(5_000_000, "7") };
   const manifest = await importImage(fixture, content);
   const image = await fixture.images.materialize(manifest, never);
@@ -107,7 +39,7 @@ test("the files of an image equal the imported ones, and an unprivileged hypervi
 });
 
 test("the manifest contains the checksum of each file, and equal images have equal digests under any name", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const kernel = aKernel(CHUNK_SIZE_BYTES + 1);
   const one = await importImage(fixture, { name: "one", kernel });
   const two = await importImage(fixture, { name: "two", kernel });
@@ -119,7 +51,7 @@ test("the manifest contains the checksum of each file, and equal images have equ
 });
 
 test("equal chunks are stored once, and zeros use no space in the complete file", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const disk = Buffer.alloc(5 * CHUNK_SIZE_BYTES);
   disk.writeUInt16LE(0xaa55, 510);
   const manifest = await importImage(fixture, { disk });
@@ -131,7 +63,7 @@ test("equal chunks are stored once, and zeros use no space in the complete file"
 });
 
 test("a file of one chunk shares the chunk's space", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const manifest = await importImage(fixture, { kernel: aKernel(2048) });
   const { kernelPath } = await fixture.images.materialize(manifest, never);
   assert.equal((await stat(kernelPath ?? "")).nlink, 2);
@@ -141,7 +73,7 @@ test("a file of one chunk shares the chunk's space", async (context) => {
 });
 
 test("simultaneous callers share the work, and one that is cancelled does not affect the others", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const kernel = aKernel(3 * CHUNK_SIZE_BYTES);
   const manifest = await importImage(fixture, { kernel });
   const impatient = new AbortController();
@@ -167,7 +99,7 @@ for (const [what, damage] of [
   ["removed", (path: string) => rm(path)],
 ] as const) {
   test(`a chunk that was ${what} is reported, no file is created from it, and another import repairs it`, async (context) => {
-    const fixture = await start(context);
+    const fixture = await startImageStore(context);
     const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
     const manifest = await importImage(fixture, { kernel });
     const chunk = manifest.files[0]?.chunkSha256[1] ?? "";
@@ -191,7 +123,7 @@ for (const [what, damage] of [
 test("a damaged chunk is replaced by that of another node, so that VMs start", async (context) => {
   const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
   const fetched: string[] = [];
-  const fixture = await start(context, {
+  const fixture = await startImageStore(context, {
     async fetchChunk(sum) {
       fetched.push(sum);
       return kernel.subarray(CHUNK_SIZE_BYTES);
@@ -207,7 +139,7 @@ test("a damaged chunk is replaced by that of another node, so that VMs start", a
 });
 
 test("an incomplete file is created again", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
   const manifest = await importImage(fixture, { kernel });
   const { kernelPath = "" } = await fixture.images.materialize(manifest, never);
@@ -218,7 +150,7 @@ test("an incomplete file is created again", async (context) => {
 });
 
 test("the memory of a template is created again if something has written to it", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const memory = aKernel(2 * CHUNK_SIZE_BYTES);
   const imported = await importImage(fixture, { kernel: memory });
   const manifest = { ...imported, files: imported.files.map((file) => ({ ...file, role: "memory" as const })) };
@@ -234,7 +166,7 @@ test("the memory of a template is created again if something has written to it",
 });
 
 test("a stream with a wrong length, or without a kernel, leaves no files", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
   const header = (sizeBytes: number) => ({ name: "demo", files: [{ role: "kernel", sizeBytes }], operationId: "op-1" });
   for (const [sizeBytes, data] of [
@@ -253,7 +185,7 @@ test("a stream with a wrong length, or without a kernel, leaves no files", async
 
 test("a full disk is reported as DISK_FULL with a hint, and the space is released", async (context) => {
   let freeBytes = 3 * CHUNK_SIZE_BYTES;
-  const fixture = await start(context, {
+  const fixture = await startImageStore(context, {
     async open(path, flags, mode) {
       const file = await open(path, flags, mode);
       const write = file.writeFile.bind(file);
@@ -274,7 +206,7 @@ test("a full disk is reported as DISK_FULL with a hint, and the space is release
 });
 
 test("a caller that disconnects gets CANCELLED, also while no data arrives", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   const abort = new AbortController();
   async function* stalls(): AsyncGenerator<Uint8Array> {
     yield aKernel(CHUNK_SIZE_BYTES + 5);
@@ -290,106 +222,8 @@ test("a caller that disconnects gets CANCELLED, also while no data arrives", asy
   await waitFor("nothing is left", async () => (await listFiles(fixture.directory)).length === 0);
 });
 
-test("removing an image keeps chunks that another one shares", async (context) => {
-  const fixture = await start(context);
-  const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
-  const one = await importImage(fixture, { name: "one", kernel, initrd: anInitrd(5000) });
-  const two = await importImage(fixture, { name: "two", kernel, initrd: anInitrd(6000) });
-  await fixture.images.materialize(one, never);
-  await fixture.images.materialize(two, never);
-  fixture.manifests.splice(fixture.manifests.indexOf(one), 1);
-  await fixture.images.remove(one);
-  assert.equal((await listFiles(join(fixture.directory, "chunks"))).length, 3);
-  assert.deepEqual(
-    (await readdir(join(fixture.directory, "files"))).sort(),
-    two.files.map((file) => file.sha256).sort(),
-  );
-  assert.equal(fixture.telemetry.spansNamed("image.delete").length, 1);
-  fixture.manifests.splice(0);
-  await fixture.images.remove(two);
-  assert.deepEqual(await listFiles(fixture.directory), []);
-});
-
-test("an import in progress keeps its chunks, even those that no other image needs any more", async (context) => {
-  const fixture = await start(context);
-  const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
-  const old = await importImage(fixture, { name: "old", kernel });
-  const header = {
-    name: "new",
-    files: [{ role: "kernel", sizeBytes: kernel.length }],
-    operationId: "op",
-  };
-  const imported = await fixture.images.import(header, inPieces(kernel), never);
-  fixture.manifests.splice(0);
-  await fixture.images.remove(old);
-  fixture.manifests.push(imported.manifest);
-  imported[Symbol.dispose]();
-  await fixture.images.collectGarbage();
-  const { kernelPath } = await fixture.images.materialize(imported.manifest, never);
-  assert.deepEqual(await readFile(kernelPath ?? ""), kernel);
-});
-
-test("nothing is removed while the store cannot list its images", async (context) => {
-  const fixture = await start(context);
-  const manifest = await importImage(fixture, { kernel: aKernel(2048) });
-  fixture.store.listManifests = () => Promise.reject(new BlixardError("STORE_UNAVAILABLE", "no member answers"));
-  await fixture.images.collectGarbage();
-  assert.ok(await fixture.images.readChunk(manifest.files[0]?.chunkSha256[0] ?? ""));
-  assert.equal(fixture.telemetry.logs.at(-1)?.level, "warn");
-});
-
-test("an image without a record is kept until its deletion is recorded", async (context) => {
-  const fixture = await start(context);
-  const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
-  const manifest = await importImage(fixture, { kernel });
-  fixture.manifests.splice(0);
-  await fixture.images.start();
-  await fixture.images.collectGarbage();
-  assert.deepEqual(
-    (await fixture.images.keptManifests()).map(({ digest }) => digest),
-    [manifest.digest],
-  );
-  const { kernelPath } = await fixture.images.materialize(manifest, never);
-  assert.deepEqual(await readFile(kernelPath ?? ""), kernel);
-  fixture.deletions.push(manifest);
-  fixture.manifests.push(manifest);
-  await fixture.images.collectGarbage();
-  assert.equal((await fixture.images.keptManifests()).length, 1, "it was imported again since");
-  fixture.manifests.splice(0);
-  await fixture.images.collectGarbage();
-  assert.deepEqual(await listFiles(fixture.directory), []);
-});
-
-test("no content is removed while the description of an image is damaged that the store does not know", async (context) => {
-  const fixture = await start(context);
-  const kernel = aKernel(4096);
-  const manifest = await importImage(fixture, { kernel });
-  const folder = join(fixture.directory, "manifests");
-  const [name = ""] = await readdir(folder);
-  await writeFile(join(folder, name), "");
-  const content = await listFiles(join(fixture.directory, "chunks"));
-  fixture.manifests.splice(0);
-  await fixture.images.collectGarbage();
-  assert.deepEqual(await listFiles(join(fixture.directory, "chunks")), content);
-  assert.match(fixture.telemetry.logs.at(-1)?.message ?? "", new RegExp(`damaged: .*${name}`));
-
-  await importImage(fixture, { kernel });
-  await fixture.images.collectGarbage();
-  assert.deepEqual(await readFile((await fixture.images.materialize(manifest, never)).kernelPath ?? ""), kernel);
-});
-
-test("an import whose name was refused leaves no files", async (context) => {
-  const fixture = await start(context);
-  const kernel = aKernel(4096);
-  const header = { name: "demo", files: [{ role: "kernel", sizeBytes: kernel.length }], operationId: "op" };
-  const imported = await fixture.images.import(header, inPieces(kernel), never);
-  await imported.discard();
-  imported[Symbol.dispose]();
-  await waitFor("nothing is left", async () => (await listFiles(fixture.directory)).length === 0);
-});
-
 test("imports above the limit are refused, and the others continue", async (context) => {
-  const fixture = await start(context, { maximumImports: 1 });
+  const fixture = await startImageStore(context, { maximumImports: 1 });
   const kernel = aKernel(4096);
   const header = {
     name: "one",
@@ -415,7 +249,7 @@ test("VMs start and images can be imported after somebody has deleted the direct
   const fetched: string[] = [];
   const kernel = aKernel(2 * CHUNK_SIZE_BYTES);
   const chunks = [kernel.subarray(0, CHUNK_SIZE_BYTES), kernel.subarray(CHUNK_SIZE_BYTES)];
-  const fixture = await start(context, {
+  const fixture = await startImageStore(context, {
     async fetchChunk(sum) {
       fetched.push(sum);
       return chunks.find((chunk) => sha256(chunk) === sum) ?? assert.fail(`there is no chunk ${sum}`);
@@ -434,14 +268,14 @@ test("VMs start and images can be imported after somebody has deleted the direct
 });
 
 test("incomplete files of a crash are removed at the next start", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   await writeFile(join(fixture.directory, "temporary", "leftover"), "half");
   await fixture.images.start();
   assert.deepEqual(await readdir(join(fixture.directory, "temporary")), []);
 });
 
 test("a directory that cannot be used is named, with what to do", async (context) => {
-  const fixture = await start(context);
+  const fixture = await startImageStore(context);
   await rm(fixture.directory, { recursive: true });
   await writeFile(fixture.directory, "not a directory");
   await assert.rejects(fixture.images.start(), {
