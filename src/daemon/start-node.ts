@@ -257,8 +257,7 @@ function describeParts({ storeKind }: ClusterSide, runtime: StartedRuntime) {
 function acceptGuests(agent: Pick<Agent, "openArrival">, lifecycle: Lifecycle): NodeTunnels {
   const target = createGuestTarget((vmId, nodeId, channel) => agent.openArrival(vmId, nodeId, channel));
   lifecycle.started({ name: "arriving guests", stop: async () => target.stop(), stopTimeoutMs: 1_000 });
-  // A copy of a disk may be written for years. Its connection ends when the VM leaves the other node, also a removed one.
-  return { ...target, isCheckedOnce: true };
+  return target;
 }
 
 async function startApi(

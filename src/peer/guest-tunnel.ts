@@ -48,8 +48,8 @@ export function createGuestReceivers(peers: Pick<PeerConnections, "client" | "op
 /** @param openArrival must refuse nodes from which the VM does not come */
 export function createGuestTarget(
   openArrival: (vmId: string, fromNodeId: string, channel: number) => Promise<Duplex>,
-): TunnelListener {
-  return acceptTunnels({
+): TunnelListener & { readonly isCheckedOnce: boolean } {
+  const listener = acceptTunnels({
     protocol: GUEST_TUNNEL_PROTOCOL,
     maximumConnections: MAXIMUM_CONNECTIONS,
     async open(encrypted, nodeId) {
@@ -59,4 +59,6 @@ export function createGuestTarget(
       return { socket: near as Socket, reset: () => void near.destroy() };
     },
   });
+  // A copy of a disk may be written for years. Its connection ends when the VM leaves the other node, also a removed one.
+  return { ...listener, isCheckedOnce: true };
 }

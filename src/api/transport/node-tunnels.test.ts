@@ -2,20 +2,22 @@ import assert from "node:assert/strict";
 import { Socket } from "node:net";
 import { test } from "node:test";
 import { BlixardError } from "#model/errors.ts";
-import { createTunnelGate } from "./node-tunnels.ts";
+import { createGuestTarget } from "#peer/guest-tunnel.ts";
+import { createTunnelGate, type NodeTunnels } from "./node-tunnels.ts";
 
-test("a tunnel ends when its certificate is no longer accepted, unless it is only checked once", async () => {
+test("a tunnel ends when its certificate is no longer accepted, unless it carries the copy of a disk", async () => {
   const gate = createTunnelGate();
   let isExpired = false;
   function principal() {
     if (isExpired) throw new BlixardError("CERTIFICATE_INVALID", "the certificate has expired");
     return { kind: "node", nodeId: "node-1" } as const;
   }
-  const open = (isCheckedOnce: boolean): Promise<Socket> =>
+  const open = (tunnels: Omit<NodeTunnels, "accept">): Promise<Socket> =>
     new Promise((accept) => {
-      gate.admit({ protocol: "test", isCheckedOnce, accept }, new Socket(), new Socket().destroy(), { principal });
+      gate.admit({ ...tunnels, accept }, new Socket(), new Socket().destroy(), { principal });
     });
-  const [port, diskCopy] = [await open(false), await open(true)];
+  const port = await open({ protocol: "test" });
+  const diskCopy = await open(createGuestTarget(() => Promise.reject(new Error("not used"))));
   gate.recheck();
   assert.deepEqual([port.destroyed, diskCopy.destroyed], [false, false]);
   isExpired = true;
