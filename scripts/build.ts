@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { isBuiltin } from "node:module";
 import { type InputOptions, rolldown, type Plugin, type RolldownOutput } from "rolldown";
 import { bundlePages } from "./bundle-pages.ts";
+import { decodedDescriptors } from "./decode-descriptors.ts";
 import { rewrittenConnect } from "./rewrite-connect.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
@@ -92,7 +93,7 @@ async function bundleProgram(dir: string, format: "esm" | "cjs", rewrites: reado
     { name: "commands", test: (id: string) => ofCommands.has(id) && !id.endsWith("/src/main.ts") },
     { name: "calls", test: (id: string) => ofCalls.has(id) },
   ];
-  const plugins = [builtinsWhenUsed, ...rewrites];
+  const plugins = [builtinsWhenUsed, decodedDescriptors, ...rewrites];
   await using bundle = await rolldown({ ...OPTIONS, input: { program: "src/main.ts" }, plugins });
   const extension = format === "esm" ? ".mjs" : ".cjs";
   const output = await bundle.write({
