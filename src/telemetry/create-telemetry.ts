@@ -35,6 +35,7 @@ import type { TelemetryOptions } from "./telemetry-options.ts";
 import { type ContextPolicy, createContextPolicy } from "./tracing/context-policy.ts";
 import { createInertTracing } from "./tracing/inert-tracing.ts";
 import { createExceptions, type Exceptions, notingExceptions } from "./tracing/exceptions.ts";
+import { markReferenced } from "./tracing/open-span.ts";
 import { createRandomIds } from "./tracing/random-ids.ts";
 import { createTracing, type TracingRuntime } from "./tracing/tracing.ts";
 
@@ -116,6 +117,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   engine?.keepExemplars({
     filter: options.metrics.exemplars ?? "trace_based",
     active: () => tracing.activeOpen(),
+    onOffered: markReferenced,
     isPromoted: (traceId) => recorder.isPromoted(traceId),
   });
   const groups = new DisposableStack();
@@ -235,7 +237,7 @@ function createSpans(
     applyRules: (traceId, attributes) => recorder.applyRules(traceId, attributes),
     policy,
     limits: tracing.limits,
-    record: (span, sampled) => recorder.record(span, sampled),
+    record: (span, sampled, isReferenced) => recorder.record(span, sampled, isReferenced),
     batch: { maximumSpans: BATCH_SPANS, delay: () => clock.delay(BATCH_DELAY_MS) },
     exceptions,
     metrics,

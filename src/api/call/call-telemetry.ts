@@ -109,6 +109,7 @@ export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs
         baggage: place.baggage,
         links: place.links,
         name: call.rpcMethod,
+        isTransient: true,
         attributes: {
           "rpc.system.name": call.system,
           "rpc.method": call.rpcMethod,

@@ -6,7 +6,7 @@ import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/c
 import type { AnyValue, KeyValue } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
 import type { Span } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 import { spanKinds, type RecordedSpan, type SpanAttributes, type SpanAttributeValue } from "#model/recorded-span.ts";
-import { spanEncoding } from "./encode-spans.ts";
+import { createSpanEncoding } from "./encode-spans.ts";
 import type { EncodedRequest, RequestLimits } from "./encoded-request.ts";
 import { RequestQueue } from "./request-queue.ts";
 
@@ -83,6 +83,18 @@ test("the sent spans equal the recorded ones, each with its own resource and sco
   );
 });
 
+test("attributes that repeat and change are sent with the value of each span", () => {
+  const few = fc.constantFrom<SpanAttributeValue>("a", "b", "1", 1, 1.5, true, ["a"]);
+  const repeating = fc.dictionary(fc.constantFrom("one", "other"), few, plain);
+  fc.assert(
+    fc.property(span, fc.array(repeating, { maxLength: 40, size: "max" }), (model, values) => {
+      const spans = values.map((each) => ({ ...model, attributes: each }));
+      assert.deepEqual(decode(encode(spans).requests), spans);
+    }),
+    { numRuns: 30 },
+  );
+});
+
 test("no request exceeds the limit, and every span is in exactly one", () => {
   fc.assert(
     fc.property(fc.array(span, { maxLength: 12 }), fc.integer({ min: 0, max: 6_000 }), (spans, maximumBytes) => {
@@ -106,7 +118,7 @@ function encode(
   spans: readonly RecordedSpan[],
   limits?: RequestLimits,
 ): { readonly requests: readonly EncodedRequest[]; readonly oversized: number } {
-  const queue = new RequestQueue(spanEncoding, limits);
+  const queue = new RequestQueue(createSpanEncoding(), limits);
   const oversized = spans.filter((one) => !queue.add(one)).length;
   const requests: EncodedRequest[] = [];
   for (let request = queue.take(); request !== undefined; request = queue.take()) requests.push(request);

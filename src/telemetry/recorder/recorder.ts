@@ -1,6 +1,6 @@
 /**
- * The span recorder stores every finished span at any sampling ratio, so that `vm trace` is complete. Export is decided
- * separately.
+ * The span recorder stores finished spans at any sampling ratio, so that `vm trace` is complete. Export is decided
+ * separately. Traces are only found by their ID, so it does not store an ordinary span whose ID nobody here has got.
  *
  *   span ends ─→ kept ─┬─ sampled, or its trace was promoted ──────────→ exported
  *                      ├─ failed, slow, or ruled: the trace is promoted → it and all held ones exported
@@ -50,8 +50,11 @@ export interface SpanRecorder {
 }
 
 export interface RecordingPipeline extends SpanRecorder {
-  /** `sampled`: the sampled flag of the span's own context. */
-  record(span: RecordedSpan, sampled: boolean): void;
+  /**
+   * @param sampled the sampled flag of the span's own context
+   * @param isReferenced somebody may know the ID of its trace without an export. Default true
+   */
+  record(span: RecordedSpan, sampled: boolean, isReferenced?: boolean): void;
   /** Promotes the trace if the span names a VM with a trace rule. */
   applyRules(traceId: string, attributes: Readonly<Record<string, unknown>>): void;
   /** Whether an error, a slow span or a rule caused this trace to be exported. */
@@ -108,7 +111,7 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
     trace.held = undefined;
   }
 
-  function record(span: RecordedSpan, sampled: boolean, mayPromote = true): void {
+  function keep(span: RecordedSpan, sampled: boolean, mayPromote: boolean): void {
     const { trace, kept } = store.add(span);
     if (sampled) trace.sampled = true;
     if (sampled || store.isPromoted(span.traceId)) {
@@ -122,7 +125,10 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
   }
 
   return {
-    record,
+    record(span, sampled, isReferenced = true) {
+      if (isReferenced || isNotable(span) || store.isPromoted(span.traceId)) keep(span, sampled, true);
+      else if (sampled) options.exportSpan(span);
+    },
     setRules: (wanted) => rules.set(wanted),
     applyRules(traceId, attributes) {
       if (!rules.matches(attributes)) return;
@@ -145,7 +151,7 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
         const trace = store.get(span.traceId);
         if (trace?.spans.some((known) => known.spanId === span.spanId) === true) continue;
         const sampled = trace === undefined ? isSampledByRatio(span.traceId, options.samplingRatio) : trace.sampled;
-        record(span, sampled, false);
+        keep(span, sampled, false);
       }
       return { accepted: accepted.length, rejected };
     },

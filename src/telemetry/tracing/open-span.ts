@@ -51,6 +51,8 @@ export interface EndedSpan {
   /** When it began. */
   readonly sampled: boolean;
   readonly hasFailed: boolean;
+  /** Somebody may know the ID of its trace without an export. */
+  readonly isReferenced: boolean;
   toRecord(): RecordedSpan;
 }
 
@@ -60,7 +62,7 @@ const OWN_SPAN = Symbol("span of this process");
 
 /** The context of a span of this process. Copies of it are recognized, too. */
 export interface OwnContext extends TraceContext {
-  readonly [OWN_SPAN]: { isOpen: boolean };
+  readonly [OWN_SPAN]: { isOpen: boolean; isReferenced: boolean };
 }
 
 export function createOwnContext(options: {
@@ -69,9 +71,10 @@ export function createOwnContext(options: {
   readonly sampled: boolean;
   readonly traceState: string | undefined;
   readonly baggage: string | undefined;
+  readonly isReferenced: boolean;
 }): OwnContext {
-  const { traceId, spanId, sampled, traceState, baggage } = options;
-  const context: Writable<OwnContext> = { traceId, spanId, sampled, [OWN_SPAN]: { isOpen: true } };
+  const { traceId, spanId, sampled, traceState, baggage, isReferenced } = options;
+  const context: Writable<OwnContext> = { traceId, spanId, sampled, [OWN_SPAN]: { isOpen: true, isReferenced } };
   // Spreading optional fields would take longer than all the rest, here and below.
   if (traceState !== undefined) context.traceState = traceState;
   if (baggage !== undefined) context.baggage = baggage;
@@ -81,6 +84,11 @@ export function createOwnContext(options: {
 /** Whether the context belongs to a span of this process that has not ended. */
 export function isOpen(context: TraceContext): boolean {
   return OWN_SPAN in context && (context as OwnContext)[OWN_SPAN].isOpen;
+}
+
+/** Call it when the IDs of a span are copied to somewhere else. */
+export function markReferenced(context: TraceContext): void {
+  if (OWN_SPAN in context) (context as OwnContext)[OWN_SPAN].isReferenced = true;
 }
 
 const none: readonly never[] = Object.freeze([]);
@@ -150,6 +158,10 @@ export class OpenSpan implements ManualSpan, EndedSpan {
 
   get hasFailed(): boolean {
     return this.#status !== unset;
+  }
+
+  get isReferenced(): boolean {
+    return this.#options.context[OWN_SPAN].isReferenced;
   }
 
   toRecord(): RecordedSpan {

@@ -37,6 +37,7 @@ import {
   createOwnContext,
   type EndedSpan,
   isOpen,
+  markReferenced,
   OpenSpan,
   type OwnContext,
   type SpanEnvironment,
@@ -72,7 +73,7 @@ export interface TracingRuntimeOptions {
   readonly applyRules: (traceId: string, attributes: Attributes) => void;
   readonly policy: ContextPolicy;
   readonly limits?: SpanLimits | undefined;
-  readonly record: (span: RecordedSpan, sampled: boolean) => void;
+  readonly record: (span: RecordedSpan, sampled: boolean, isReferenced: boolean) => void;
   /** Default: record each span when it ends. */
   readonly batch?: SpanBatch | undefined;
   /** Receives the errors that end spans. */
@@ -96,7 +97,7 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
   function settle(): void {
     const spans = ended;
     ended = [];
-    for (const span of spans) options.record(span.toRecord(), span.sampled);
+    for (const span of spans) options.record(span.toRecord(), span.sampled, span.isReferenced);
   }
 
   const environment: SpanEnvironment = {
@@ -129,7 +130,15 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
     const sampled = isDecided ? parent.sampled : isSampledByRatio(traceId, options.samplingRatio);
     const baggage = parent?.baggage ?? spanOptions.baggage;
     const spanId = ids.generateSpanId();
-    return createOwnContext({ traceId, spanId, sampled: sampled || isPromoted(traceId), traceState, baggage });
+    if (parent !== undefined) markReferenced(parent);
+    return createOwnContext({
+      traceId,
+      spanId,
+      sampled: sampled || isPromoted(traceId),
+      traceState,
+      baggage,
+      isReferenced: parent !== undefined || spanOptions.isTransient !== true,
+    });
   }
 
   function begin(
@@ -162,7 +171,9 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
 
   function active(): TraceContext | undefined {
     const place = contexts.getStore();
-    return place === undefined ? undefined : withPromotion(place.context, isPromoted);
+    if (place === undefined) return undefined;
+    markReferenced(place.context);
+    return withPromotion(place.context, isPromoted);
   }
 
   return {
