@@ -55,6 +55,19 @@ export async function replaceDurableFile(path: string, text: string): Promise<vo
   await syncDirectory(dirname(path));
 }
 
+/**
+ * Creates an empty file (0600) whose existence is the information, durably. It needs no temporary name.
+ * @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE
+ */
+export async function createDurableMark(path: string): Promise<void> {
+  try {
+    await using file = await open(path, "a", PRIVATE_FILE_MODE);
+    await Promise.all([file.sync(), syncDirectory(dirname(path))]);
+  } catch (error) {
+    throw toStorageError(error, path);
+  }
+}
+
 interface WriteBeside {
   readonly path: string;
   readonly temporary: string;
