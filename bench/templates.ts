@@ -24,12 +24,14 @@ import { testTools } from "#test/support/qemu-scene.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { connectToNode } from "./connect-to-node.ts";
 import type { BenchmarkRow } from "./report.ts";
-import { bootstrap, quantile } from "./statistics.ts";
+import { bootstrap, median, quantile } from "./statistics.ts";
 
 const ROUNDS = 15;
 /** On a busy machine, the guests of all rounds would boot for an hour. */
 const MINIMUM_ROUNDS = 5;
 const ROUNDS_MS = 240_000;
+/** A difference of a few milliseconds needs more rounds, and these are short. */
+const RESTORE_ROUNDS = 60;
 const BATCH = 50;
 const TEMPLATE_BATCHES = 5;
 const MEMORY_BYTES = 256 * 2 ** 20;
@@ -37,7 +39,6 @@ const MEMORY_BYTES = 256 * 2 ** 20;
 interface Round {
   readonly coldMs: number;
   readonly templateMs: number;
-  readonly bareMs: number;
   readonly coldBytes: number;
   readonly templateBytes: number;
 }
@@ -74,10 +75,14 @@ export async function benchTemplates(): Promise<BenchmarkRow[]> {
     if (round > MINIMUM_ROUNDS && performance.now() - start > ROUNDS_MS) break;
     const cold = await measureOne(clients, `cold-${round}`, COLD);
     const template = await measureOne(clients, `template-${round}`, FROM_TEMPLATE);
-    const bareMs = await restoreBare(files);
     if (round === 0) continue;
     const bytes = { coldBytes: cold.bytes, templateBytes: template.bytes };
-    rounds.push({ coldMs: cold.ms, templateMs: template.ms, bareMs, ...bytes });
+    rounds.push({ coldMs: cold.ms, templateMs: template.ms, ...bytes });
+  }
+  const addedMs: number[] = [];
+  while (addedMs.length < RESTORE_ROUNDS) {
+    const { ms } = await measureOne(clients, `restored-${addedMs.length}`, FROM_TEMPLATE);
+    addedMs.push(ms - (await restoreBare(files)));
   }
   // The cold starts take minutes, so they are measured once, between the others.
   const templateBatchesMs = [await measureBatch(clients.vms, "template", FROM_TEMPLATE)];
@@ -101,13 +106,13 @@ export async function benchTemplates(): Promise<BenchmarkRow[]> {
       ratioOf("templateBytes", "coldBytes"),
       0.25,
     ),
-    row(
-      "added to the restore by a bare QEMU, p50",
-      "ms",
-      rounds,
-      (sample) => p50(sample, "templateMs") - p50(sample, "bareMs"),
-      50,
-    ),
+    {
+      what: "added to the restore by a bare QEMU, p50",
+      unit: "ms",
+      interval: bootstrap(addedMs, median),
+      budget: { atMost: 50 },
+      observations: RESTORE_ROUNDS,
+    },
   ];
 }
 
