@@ -1,102 +1,73 @@
 /**
- * Measures how much telemetry costs a caller: unary calls to three nodes that differ in nothing else. One records
- * nothing, one exports everything to a collector that responds, and one to a collector that accepts connections but never
- * responds. A fourth node is like the second, but its bundle contains Connect as it is published.
+ * Measures how much telemetry costs: unary calls to two nodes that differ in nothing else. One records nothing, and one
+ * exports every span to a collector. A node serves as many calls as its CPU time allows, so the throughput is compared
+ * by CPU time. The last row compares the bundle with one that contains Connect as it is published.
  *
- * The nodes take turns, so that they have always answered equally many calls. A node still becomes faster after thousands
- * of calls, which is more than telemetry costs. A node serves as many calls as its CPU time allows, so the throughput is
- * compared by CPU time, which other programs on the machine change little.
+ * The nodes take turns, because the speed of a shared machine changes. Two equal processes differ by one or two percent
+ * for as long as they live, so each observation has a new pair of nodes.
  */
 import { cp, mkdtempDisposable, symlink } from "node:fs/promises";
-import { createServer as createHttpServer } from "node:http";
-import { createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createClient, type Client } from "@connectrpc/connect";
-import { createGrpcTransport } from "@connectrpc/connect-node";
-import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { TestNode } from "#test/support/test-node.ts";
 import { buildBundle } from "../scripts/build.ts";
-import { connectToNode } from "./connect-to-node.ts";
+import { type ApiNode, startAnsweringCollector, startApiNode, tracingTo } from "./api-node.ts";
 import { readCpuSeconds } from "./process-usage.ts";
 import type { BenchmarkRow } from "./report.ts";
-import { bootstrap, median, quantile } from "./statistics.ts";
+import { bootstrap } from "./statistics.ts";
 
-const ROUNDS = 30;
-/** Afterwards, V8 has compiled what calls need, and the recorder is full. */
-const WARM_UP_ROUNDS = 10;
-/** Each block contains exports and garbage collections. */
-const CALLS_A_BLOCK = 2_000;
-const CONCURRENCY = 8;
-
-interface Variant {
-  readonly node: TestNode;
-  readonly client: Client<typeof VmService>;
-}
-
-interface Block {
-  /** CPU time that the node used for these calls. */
-  readonly cpuSeconds: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-}
-
-const names = ["off", "on", "blackHoled", "published"] as const;
-type Name = (typeof names)[number];
-type Round = Readonly<Record<Name, Block>>;
+const TELEMETRY_PAIRS = 6;
+/** The difference is large. */
+const CONNECT_PAIRS = 2;
+/** Afterwards, V8 has compiled what calls need. */
+const WARM_UP_TURNS = 10;
+const MEASURED_TURNS = 12;
+/** Each turn contains exports and garbage collections. */
+const CALLS_A_TURN = 2_000;
 
 export async function benchApiThroughput(): Promise<BenchmarkRow[]> {
   await using collector = await startAnsweringCollector();
-  await using hole = await startBlackHole();
-  await using off = await startVariant("[observability]\nenabled = false\n");
-  await using on = await startVariant(tracingTo(collector.url));
-  await using blackHoled = await startVariant(tracingTo(hole.url));
   await using other = await mkdtempDisposable(join(tmpdir(), "blixard-bench-"));
-  await using published = await startVariant(tracingTo(collector.url), await installWithoutRewrites(other.path));
-  const rounds: Round[] = [];
-  for (let round = 0; round < WARM_UP_ROUNDS + ROUNDS; round++) {
-    const result = await runRound({ off, on, blackHoled, published }, round);
-    if (round >= WARM_UP_ROUNDS) rounds.push(result);
-  }
-  // Sums, because a median would leave out the blocks with a full garbage collection.
-  const throughputOver = (name: Name) => (sample: readonly Round[]) =>
-    cpuSecondsOf(sample, name) / cpuSecondsOf(sample, "on");
-  const outage = (of: "p50Ms" | "p99Ms"): number[] =>
-    rounds.map(({ blackHoled: left, on: right }) => left[of] / right[of]);
+  const launcher = await installWithoutRewrites(other.path);
+  const startOn = (): Promise<ApiNode> => startApiNode(tracingTo(collector.url));
+  const startOff = (): Promise<ApiNode> => startApiNode("[observability]\nenabled = false\n");
+  const startPublished = (): Promise<ApiNode> => startApiNode(tracingTo(collector.url), launcher);
   return [
     {
       what: "unary API throughput, telemetry on / off",
-      unit: "×",
-      interval: bootstrap(rounds, throughputOver("off")),
+      ...(await comparePairs(TELEMETRY_PAIRS, startOn, startOff)),
       budget: { atLeast: 0.95 },
-      observations: ROUNDS,
     },
     {
       what: "unary API throughput, Connect rewritten / as published",
-      unit: "×",
-      interval: bootstrap(rounds, throughputOver("published")),
+      ...(await comparePairs(CONNECT_PAIRS, startOn, startPublished)),
       budget: undefined,
-      observations: ROUNDS,
-    },
-    {
-      what: "call latency with a black-holed collector, p50",
-      unit: "×",
-      interval: bootstrap(outage("p50Ms"), median),
-      budget: { atMost: 1.05 },
-      observations: ROUNDS,
-    },
-    {
-      what: "call latency with a black-holed collector, p99",
-      unit: "×",
-      interval: bootstrap(outage("p99Ms"), median),
-      budget: { atMost: 1.25 },
-      observations: ROUNDS,
     },
   ];
 }
 
-function cpuSecondsOf(rounds: readonly Round[], name: Name): number {
-  return rounds.reduce((sum, round) => sum + round[name].cpuSeconds, 0);
+/** Throughput of one kind of node over that of another. */
+async function comparePairs(pairs: number, startOne: () => Promise<ApiNode>, startOther: () => Promise<ApiNode>) {
+  const ratios: number[] = [];
+  while (ratios.length < pairs) {
+    await using one = await startOne();
+    await using other = await startOther();
+    let [oneSeconds, otherSeconds] = [0, 0];
+    for (let turn = 0; turn < WARM_UP_TURNS; turn++) await Promise.all([takeTurn(one), takeTurn(other)]);
+    for (let turn = 0; turn < MEASURED_TURNS; turn++) {
+      oneSeconds += await takeTurn(one);
+      otherSeconds += await takeTurn(other);
+    }
+    ratios.push(otherSeconds / oneSeconds);
+  }
+  const mean = (sample: readonly number[]): number => sample.reduce((sum, ratio) => sum + ratio) / sample.length;
+  return { unit: "×", interval: bootstrap(ratios, mean), observations: pairs };
+}
+
+/** Returns the CPU time that the node used, in seconds. */
+async function takeTurn(node: ApiNode): Promise<number> {
+  const before = await readCpuSeconds(node.pid);
+  await node.call(CALLS_A_TURN);
+  return (await readCpuSeconds(node.pid)) - before;
 }
 
 /** Returns the launcher of a package in this directory. */
@@ -106,84 +77,4 @@ async function installWithoutRewrites(directory: string): Promise<string> {
   for (const name of ["node_modules", "package.json"]) await symlink(join(repositoryDir, name), join(directory, name));
   await buildBundle(join(directory, "dist"), []);
   return join(directory, "bin", "blixard");
-}
-
-/** One block of each node. Another one begins each time. */
-async function runRound(variants: Readonly<Record<Name, Variant>>, round: number): Promise<Round> {
-  const first = round % names.length;
-  const blocks: Partial<Record<Name, Block>> = {};
-  for (const name of [...names.slice(first), ...names.slice(0, first)]) blocks[name] = await runBlock(variants[name]);
-  return blocks as Round;
-}
-
-async function runBlock({ node, client }: Variant): Promise<Block> {
-  const latencies: number[] = [];
-  let remaining = CALLS_A_BLOCK;
-  const before = await readCpuSeconds(node.daemonPid);
-  await Promise.all(
-    Array.from({ length: CONCURRENCY }, async () => {
-      while (remaining-- > 0) {
-        const sent = performance.now();
-        await client.getVm({ vm: "probe" });
-        latencies.push(performance.now() - sent);
-      }
-    }),
-  );
-  const cpuSeconds = (await readCpuSeconds(node.daemonPid)) - before;
-  return { cpuSeconds, p50Ms: median(latencies), p99Ms: quantile(latencies, 0.99) };
-}
-
-async function startVariant(toml: string, launcher?: string): Promise<Variant & AsyncDisposable> {
-  const node = await TestNode.start({
-    launcher,
-    toml:
-      `[node]\nid = "bench"\nbind = "127.0.0.1:0"\n[runtime]\ndriver = "simulated"\n` +
-      `[observability.metrics.http_server]\nenabled = true\nbind = "127.0.0.1:0"\n${toml}`,
-  });
-  const client = createClient(VmService, createGrpcTransport(await connectToNode(node)));
-  await importTinyImage(node);
-  await client.createVm({ name: "probe", spec: { image: "tiny" } });
-  return { node, client, [Symbol.asyncDispose]: () => node[Symbol.asyncDispose]() };
-}
-
-function tracingTo(url: string): string {
-  return `[observability.tracing]\nenabled = true\notlp_endpoint = "${url}"\nprotocol = "http/protobuf"\nsampling_ratio = 1.0\n`;
-}
-
-async function importTinyImage(node: TestNode): Promise<void> {
-  const { demoImage } = await import("#test/support/demo-image.ts");
-  const image = await demoImage();
-  await node.json(["image", "import", "tiny", "--kernel", image.kernelPath, "--initrd", image.initrdPath]);
-}
-
-async function startAnsweringCollector(): Promise<AsyncDisposable & { readonly url: string }> {
-  const server = createHttpServer((request, response) => {
-    request.resume();
-    request.on("end", () => response.writeHead(200, { "content-type": "application/x-protobuf" }).end());
-  });
-  const url = await listen(server);
-  return { url, [Symbol.asyncDispose]: async () => void server.close() };
-}
-
-async function startBlackHole(): Promise<AsyncDisposable & { readonly url: string }> {
-  const sockets = new Set<Socket>();
-  const server = createServer((socket) => {
-    sockets.add(socket);
-    socket.on("error", () => undefined).on("close", () => sockets.delete(socket));
-  });
-  const url = await listen(server);
-  return {
-    url,
-    [Symbol.asyncDispose]: async () => {
-      for (const socket of sockets) socket.destroy();
-      server.close();
-    },
-  };
-}
-
-async function listen(server: Server): Promise<string> {
-  await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
-  const address = server.address();
-  if (address === null || typeof address === "string") throw new Error("the server has no port");
-  return `http://127.0.0.1:${address.port}`;
 }

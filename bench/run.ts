@@ -5,6 +5,7 @@
 import { join } from "node:path";
 import { buildBundle } from "../scripts/build.ts";
 import { benchApiThroughput } from "./api-throughput.ts";
+import { benchCollectorOutage } from "./collector-outage.ts";
 import { benchConsoleFlood } from "./console-flood.ts";
 import { benchCreateVms } from "./create-vms.ts";
 import { benchFailover } from "./failover.ts";
@@ -22,6 +23,7 @@ import { benchVmList } from "./vm-list.ts";
 const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | BenchmarkRow[]>> = {
   "start-latency": benchStartLatency,
   "api-throughput": benchApiThroughput,
+  "collector-outage": benchCollectorOutage,
   "record-cell": benchRecordCell,
   "recording-peers": benchRecordingPeers,
   "scrape-series": benchScrapeSeries,

@@ -1,0 +1,85 @@
+/** Nodes with one VM, for benchmarks of unary calls, and collectors for their spans. */
+import { createServer as createHttpServer } from "node:http";
+import { createServer, type Server, type Socket } from "node:net";
+import { createClient } from "@connectrpc/connect";
+import { createGrpcTransport } from "@connectrpc/connect-node";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { demoImage } from "#test/support/demo-image.ts";
+import { TestNode } from "#test/support/test-node.ts";
+import { connectToNode } from "./connect-to-node.ts";
+
+const CONCURRENCY = 8;
+
+export interface ApiNode extends AsyncDisposable {
+  readonly pid: number;
+  /** Makes this many calls, several at a time. Returns their latencies in ms. */
+  call(count: number): Promise<number[]>;
+}
+
+export async function startApiNode(toml: string, launcher?: string): Promise<ApiNode> {
+  const node = await TestNode.start({
+    launcher,
+    toml:
+      `[node]\nid = "bench"\nbind = "127.0.0.1:0"\n[runtime]\ndriver = "simulated"\n` +
+      `[observability.metrics.http_server]\nenabled = true\nbind = "127.0.0.1:0"\n${toml}`,
+  });
+  const client = createClient(VmService, createGrpcTransport(await connectToNode(node)));
+  const image = await demoImage();
+  await node.json(["image", "import", "tiny", "--kernel", image.kernelPath, "--initrd", image.initrdPath]);
+  await client.createVm({ name: "probe", spec: { image: "tiny" } });
+  return {
+    pid: node.daemonPid,
+    async call(count) {
+      const latencies: number[] = [];
+      let remaining = count;
+      const callInTurn = async (): Promise<void> => {
+        while (remaining-- > 0) {
+          const sent = performance.now();
+          await client.getVm({ vm: "probe" });
+          latencies.push(performance.now() - sent);
+        }
+      };
+      await Promise.all(Array.from({ length: CONCURRENCY }, callInTurn));
+      return latencies;
+    },
+    [Symbol.asyncDispose]: () => node[Symbol.asyncDispose](),
+  };
+}
+
+/** Settings of a node that exports every span. */
+export function tracingTo(url: string): string {
+  return `[observability.tracing]\nenabled = true\notlp_endpoint = "${url}"\nprotocol = "http/protobuf"\nsampling_ratio = 1.0\n`;
+}
+
+export async function startAnsweringCollector(): Promise<AsyncDisposable & { readonly url: string }> {
+  const server = createHttpServer((request, response) => {
+    request.resume();
+    request.on("end", () => response.writeHead(200, { "content-type": "application/x-protobuf" }).end());
+  });
+  const url = await listen(server);
+  return { url, [Symbol.asyncDispose]: async () => void server.close() };
+}
+
+/** Accepts connections, but never responds. */
+export async function startBlackHole(): Promise<AsyncDisposable & { readonly url: string }> {
+  const sockets = new Set<Socket>();
+  const server = createServer((socket) => {
+    sockets.add(socket);
+    socket.on("error", () => undefined).on("close", () => sockets.delete(socket));
+  });
+  const url = await listen(server);
+  return {
+    url,
+    [Symbol.asyncDispose]: async () => {
+      for (const socket of sockets) socket.destroy();
+      server.close();
+    },
+  };
+}
+
+async function listen(server: Server): Promise<string> {
+  await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
+  const address = server.address();
+  if (address === null || typeof address === "string") throw new Error("the server has no port");
+  return `http://127.0.0.1:${address.port}`;
+}
