@@ -30,7 +30,7 @@ const UNIT_TEST_TIMEOUT_MS = 10 * 60_000;
 const SURVIVOR_GRACE_MS = 5_000;
 const LISTED_FILES = 15;
 /** Most files wait for guests and timers half of the time, so more of them run than there are processors. */
-const WAITING_FILES = 3;
+const WAITING_FILES = 2;
 const RUN_MARK = "BLIXARD_TEST_RUN";
 /** Also used by later clones. */
 const DURATIONS_PATH = join(findCacheDir(process.env), "test-durations.json");
@@ -39,6 +39,8 @@ const TEST_FLAGS = [
   "--no-maglev-optimistic-peeled-loops",
   // Fewer garbage collections, which take a tenth of the time otherwise.
   "--min-semi-space-size=32",
+  "--initial-old-space-size=256",
+  "--external-memory-accounted-in-global-limit",
 ];
 // Set by CI: failed files run a second time. Those that succeed then are reported as unstable. If more files than this
 // fail, there is no second run.
@@ -121,10 +123,12 @@ function readMinimum(): number {
 }
 
 async function runChecks(): Promise<string[]> {
+  // Types and lint are checked by Go programs, whose garbage collector would take a third of the time.
+  const env = { ...process.env, GOGC: "400" };
   const failures = await Promise.all(
     Object.entries(CHECKS).map(async ([name, [command = "", ...args]]) => {
       const startedAt = performance.now();
-      const { code, output } = await capture(join("node_modules", ".bin", command), args);
+      const { code, output } = await capture(join("node_modules", ".bin", command), args, env);
       console.log(`${code === 0 ? "✔" : "✖"} ${name} (${formatSeconds(performance.now() - startedAt)})`);
       if (code === 0) return [];
       console.log(output);
@@ -138,7 +142,11 @@ function formatSeconds(durationMs: number): string {
   return `${(durationMs / 1000).toFixed(1)} s`;
 }
 
-function capture(command: string, args: string[], env = process.env): Promise<{ code: number | null; output: string }> {
+function capture(
+  command: string,
+  args: string[],
+  env: NodeJS.ProcessEnv,
+): Promise<{ code: number | null; output: string }> {
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, { stdio: ["ignore", "pipe", "pipe"], env });
     let output = "";
@@ -210,7 +218,8 @@ async function runOnce(files: readonly string[], concurrency: number): Promise<O
     concurrency,
     timeout: FILE_TIMEOUT_MS,
     env: { ...process.env, [RUN_MARK]: mark },
-    execArgv: TEST_FLAGS,
+    // Most files end before the slowest compiler pays.
+    execArgv: [...TEST_FLAGS, "--no-turbofan"],
   });
   stream.on("test:fail", ({ file, name }) => failedFiles.add(relative(repositoryDir, file ?? name)));
   stream.on("test:summary", ({ file, counts, success, duration_ms: durationMs }) => {

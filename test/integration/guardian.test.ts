@@ -11,9 +11,8 @@ import { isAlive, readUptimeSeconds } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { pidsWithState, useGuardianBench } from "#test/support/guardian-bench.ts";
+import { guardianEntryPath } from "#test/support/guardian-entry.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-
-const entryPath = join(import.meta.dirname, "../../src/guardian/main.ts");
 
 describe("the guardian", () => {
   const bench = useGuardianBench();
@@ -265,7 +264,7 @@ describe("the life of a guardian", () => {
     await assert.rejects(ensureGuardian(find), { code: "GUARDIAN_UNAVAILABLE", message: /does not start one/ });
     const service = await spawnProcess({
       command: process.execPath,
-      args: [entryPath, "--service", `--state-dir=${paths.stateDir}`, `--socket=${paths.socketPath}`],
+      args: [guardianEntryPath, "--service", `--state-dir=${paths.stateDir}`, `--socket=${paths.socketPath}`],
     });
     bench.adopt(service.identity);
     const { client, adopted } = await ensureGuardian({ ...find, timeoutMs: 120_000 });

@@ -11,8 +11,7 @@ import { readSerialLog } from "#guardian/serial-log.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { waitFor } from "./wait-for.ts";
-
-const entryPath = join(import.meta.dirname, "../../src/guardian/main.ts");
+import { guardianEntryPath } from "./guardian-entry.ts";
 
 /** Call this in a `describe`. Each of its tests gets an empty directory. */
 export function useGuardianBench() {
@@ -40,7 +39,7 @@ export function useGuardianBench() {
     const ensured = await ensureGuardian({
       stateDir: join(data, "state"),
       socketPath: join(data, "run", "guardian.sock"),
-      program: { entryPath, extraArguments: options.extraArguments ?? [] },
+      program: { entryPath: guardianEntryPath, extraArguments: options.extraArguments ?? [] },
       onExited: (guest) => exits.push(guest),
       ...(options.idleTimeoutMs === undefined ? {} : { idleTimeoutMs: options.idleTimeoutMs }),
     });

@@ -17,6 +17,7 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { demoImage } from "./demo-image.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { DEADLINE_MS, waitFor } from "./wait-for.ts";
+import { guardianEntryPath } from "./guardian-entry.ts";
 
 export const testTools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
 export const testTrace: TraceContext = { traceId: "1".repeat(32), spanId: "2".repeat(16), sampled: true };
@@ -49,7 +50,7 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
       const runtime = createQemuRuntime({
         dataDir: join(root, "data"),
         runDir: join(root, "run"),
-        guardianProgram: { entryPath: join(import.meta.dirname, "../../src/guardian/main.ts") },
+        guardianProgram: { entryPath: guardianEntryPath },
         qemuBinary,
         guestAgentPath: join(import.meta.dirname, "../../images/demo/agent"),
         tools: testTools,
