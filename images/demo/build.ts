@@ -17,13 +17,26 @@ import { type CpioEntry, createCpioArchive } from "./cpio.ts";
 import { collectModules, formatModulesDep } from "./kernel-modules.ts";
 import { renewProgram } from "../../src/runtime/qemu/renew-program.ts";
 
+/** These functions of the kernel prepare tracefs, for which the guest has no tools. They take an eighth of the boot. */
+const TRACING_SETUP = [
+  "ftrace_check_for_weak_functions",
+  "trace_eval_init",
+  "tracer_init_tracefs",
+  "init_blk_tracer",
+  "init_kprobe_trace",
+  "init_uprobe_trace",
+];
+
 /**
  * The fastest kernel command line: without self-tests of the crypto code, and without the check of a timer that always
  * works in a virtual machine. With `noreplace-smp`, the kernel does not rewrite every lock for a single processor, which
  * takes a sixth of the boot without KVM. `panic=-1` and `reboot=t` end the machine immediately after a panic. On a
  * `microvm`, the host adds `tsc_early_khz`.
  */
-export const DEMO_COMMAND_LINE = "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp";
+const DEMO_COMMAND_LINE = [
+  "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp",
+  `initcall_blacklist=${TRACING_SETUP.join()}`,
+].join(" ");
 
 /** Loaded by init if the machine has the device. Their dependencies are included. */
 const MODULES = [
