@@ -137,14 +137,14 @@ describe("a VM's disks", () => {
     assert.match(await qemuImg("info", join(dir, "disk-scratch.qcow2")), /virtual size: 64 MiB/);
   });
 
-  it("are complete on the host's disk before they get their names, so that none is empty after a power failure", async (test) => {
+  it("are complete on the host's disk before they get their names, so that none is empty or missing after a power failure", async (test) => {
     await using anyFile = await open(root, "r");
     const synced: string[] = [];
     test.mock.method(Object.getPrototypeOf(anyFile) as FileHandle, "sync", async function (this: FileHandle) {
       synced.push(basename(await readlink(`/proc/self/fd/${this.fd}`)));
     });
     await ensureDisks(options({ disks: [scratch] }));
-    assert.deepEqual(synced, ["disk-scratch.qcow2.partial"]);
+    assert.deepEqual(synced, ["disk-scratch.qcow2.partial", "guest"]);
   });
 
   it("refuse an image whose format does not match its description", async () => {

@@ -10,7 +10,7 @@ import { BlixardError } from "#model/errors.ts";
 import type { MaterializedImage } from "#model/image.ts";
 import type { VmDisk } from "#model/vm-disk.ts";
 import { systemCodeOf } from "#model/system-error.ts";
-import { syncFile } from "#process/durable-file.ts";
+import { syncDirectory, syncFile } from "#process/durable-file.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { GuestUser } from "./confinement.ts";
@@ -106,6 +106,8 @@ async function ensureFile(
       await syncFile(partial);
       if (user !== undefined) await chown(partial, user.uid, user.gid);
       await rename(partial, path);
+      // Otherwise, the disk may be missing after a power failure, although the cluster knows that the VM has it.
+      await syncDirectory(dir);
     } catch (error) {
       await rm(partial, { force: true });
       throw error;
