@@ -105,9 +105,10 @@ describe("a copy of a VM's disks", () => {
       Math.max(0, ...[...(await logTextOf(hosts[0], vmId)).matchAll(/at=(\d+)\./g)].map(([, count]) => Number(count)));
     await waitFor("the guest to write", async () => (await written()) > 3);
     network.isDown = true;
-    await waitFor("the guest to need the other host", () => network.refusals > 0);
+    // The console may still show a write that was completed before.
+    await waitFor("the guest to need the other host", () => network.refusals > 10);
     const reached = await written();
-    await waitFor("more attempts to reach it", () => network.refusals > 10);
+    await waitFor("more attempts to reach it", () => network.refusals > 20);
     assert.equal(await written(), reached, "writes wait for the other host");
     network.isDown = false;
     await waitFor("the guest to write again", async () => (await written()) > reached + 3);
