@@ -16,7 +16,7 @@ import type { BenchmarkRow } from "./report.ts";
 import { bootstrap } from "./statistics.ts";
 
 const TELEMETRY_PAIRS = 6;
-/** The difference is large. */
+/** Two are enough, because the difference is large. */
 const CONNECT_PAIRS = 2;
 /** Afterwards, V8 has compiled what calls need. */
 const WARM_UP_TURNS = 10;

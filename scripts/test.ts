@@ -21,6 +21,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { buildBundle } from "./build.ts";
 import { findCacheDir } from "./setup/cache-dir.mjs";
 import { longestFirst, readDurations, storeDurations } from "./test/durations.ts";
+import { RUN_MARK } from "./test/run-mark.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
 /** Only ends files that hang. The longest take minutes, and ten times as long on a busy machine. */
@@ -31,7 +32,6 @@ const SURVIVOR_GRACE_MS = 5_000;
 const LISTED_FILES = 15;
 /** Most files wait for guests and timers half of the time, so more of them run than there are processors. */
 const WAITING_FILES = 2;
-const RUN_MARK = "BLIXARD_TEST_RUN";
 /** Also used by later clones. */
 const DURATIONS_PATH = join(findCacheDir(process.env), "test-durations.json");
 const TEST_FLAGS = [
@@ -218,7 +218,7 @@ async function runOnce(files: readonly string[], concurrency: number): Promise<O
     concurrency,
     timeout: FILE_TIMEOUT_MS,
     env: { ...process.env, [RUN_MARK]: mark },
-    // Most files end before the slowest compiler pays.
+    // Most files end before TurboFan saves any time.
     execArgv: [...TEST_FLAGS, "--no-turbofan"],
   });
   stream.on("test:fail", ({ file, name }) => failedFiles.add(relative(repositoryDir, file ?? name)));

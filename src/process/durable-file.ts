@@ -56,7 +56,7 @@ export async function replaceDurableFile(path: string, text: string): Promise<vo
 }
 
 /**
- * Creates an empty file (0600) whose existence is the information, durably. It needs no temporary name.
+ * Creates an empty marker file (0600) and syncs it. It has no content, so it needs no temporary name.
  * @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE
  */
 export async function createDurableMark(path: string): Promise<void> {

@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import { RUN_MARK } from "../../scripts/test/run-mark.ts";
 
 /**
  * The guardian's program for tests. `npm test` has just built the bundle, which starts in a third of the time. A test
@@ -6,5 +7,5 @@ import { join } from "node:path";
  */
 export const guardianEntryPath = join(
   import.meta.dirname,
-  process.env["BLIXARD_TEST_RUN"] === undefined ? "../../src/guardian/main.ts" : "../../dist/guardian.js",
+  process.env[RUN_MARK] === undefined ? "../../src/guardian/main.ts" : "../../dist/guardian.js",
 );

@@ -101,7 +101,7 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
 function unknownTrace(traceId: string, silentNodeIds: readonly string[]): BlixardError {
   const silent = silentNodeIds.length === 0 ? "" : `, and ${silentNodeIds.join(", ")} did not answer`;
   return new BlixardError("TRACE_NOT_FOUND", `no node has spans of trace ${traceId}${silent}`, {
-    hint: "The trace may have been removed to free memory, or it is older than the last start of the nodes.",
+    hint: "The trace may have been removed to free memory, or it is older than the last start of the nodes. Nodes do not keep single calls of clients that send no trace.",
   });
 }
 

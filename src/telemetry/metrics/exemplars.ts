@@ -19,7 +19,7 @@ export interface ExemplarSource {
   readonly active: () => TraceContext | undefined;
   /** Whether the trace is exported even though it was not sampled. */
   readonly isPromoted: (traceId: string) => boolean;
-  /** An exemplar may refer to this span. */
+  /** Called when an exemplar may refer to this span. */
   readonly onOffered?: (context: TraceContext) => void;
 }
 

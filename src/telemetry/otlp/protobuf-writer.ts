@@ -178,7 +178,7 @@ export class ProtobufWriter {
     this.end(mark);
   }
 
-  /** Encoded fields including tags. */
+  /** Appends fields that are already encoded, including their tags. */
   rawBytes(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
     this.#buffer.set(bytes, this.#length);

@@ -1,6 +1,7 @@
 /**
  * The span recorder stores finished spans at any sampling ratio, so that `vm trace` is complete. Export is decided
- * separately. Traces are only found by their ID, so it does not store an ordinary span whose ID nobody here has got.
+ * separately. Callers find traces only by their ID. So an ordinary span is not kept if its trace ID was never passed on or
+ * stored; it is only exported, if it is sampled.
  *
  *   span ends ─→ kept ─┬─ sampled, or its trace was promoted ──────────→ exported
  *                      ├─ failed, slow, or ruled: the trace is promoted → it and all held ones exported
@@ -52,7 +53,7 @@ export interface SpanRecorder {
 export interface RecordingPipeline extends SpanRecorder {
   /**
    * @param sampled the sampled flag of the span's own context
-   * @param isReferenced somebody may know the ID of its trace without an export. Default true
+   * @param isReferenced the trace ID was passed on or stored. Default true
    */
   record(span: RecordedSpan, sampled: boolean, isReferenced?: boolean): void;
   /** Promotes the trace if the span names a VM with a trace rule. */

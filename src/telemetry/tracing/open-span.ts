@@ -51,7 +51,7 @@ export interface EndedSpan {
   /** When it began. */
   readonly sampled: boolean;
   readonly hasFailed: boolean;
-  /** Somebody may know the ID of its trace without an export. */
+  /** The trace ID was passed on or stored. */
   readonly isReferenced: boolean;
   toRecord(): RecordedSpan;
 }

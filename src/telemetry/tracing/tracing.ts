@@ -4,7 +4,7 @@
  *   Tracing (port) ─→ OpenSpan ─(ends)─→ batch ─→ recorder ─→ (decision) ─→ OTLP
  *
  * Contexts are W3C `TraceContext` values. A context is remote, unless it comes from an open span of this process. Every
- * span is recorded; the sampled flag says whether it is also exported when it ends. The root span decides, and its
+ * span goes to the recorder; the sampled flag says whether it is exported when it ends. The root span decides, and its
  * descendants follow:
  *
  *   no parent, or a parent that leaves it to us → the ratio, by trace ID
