@@ -1,9 +1,11 @@
 /** Nodes with one VM, for benchmarks of unary calls, and collectors for their spans. */
+import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 import { createServer, type Server, type Socket } from "node:net";
-import { createClient } from "@connectrpc/connect";
-import { createGrpcTransport } from "@connectrpc/connect-node";
-import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { create, toBinary } from "@bufbuild/protobuf";
+import { encodeEnvelope } from "@connectrpc/connect/protocol";
+import { GetVmRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { demoImage } from "#test/support/demo-image.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { connectToNode } from "./connect-to-node.ts";
@@ -23,10 +25,12 @@ export async function startApiNode(toml: string, launcher?: string): Promise<Api
       `[node]\nid = "bench"\nbind = "127.0.0.1:0"\n[runtime]\ndriver = "simulated"\n` +
       `[observability.metrics.http_server]\nenabled = true\nbind = "127.0.0.1:0"\n${toml}`,
   });
-  const client = createClient(VmService, createGrpcTransport(await connectToNode(node)));
+  const options = await connectToNode(node);
   const image = await demoImage();
   await node.json(["image", "import", "tiny", "--kernel", image.kernelPath, "--initrd", image.initrdPath]);
-  await client.createVm({ name: "probe", spec: { image: "tiny" } });
+  await node.json(["vm", "create", "probe", "--image", "tiny"]);
+  const session = connect(options.baseUrl);
+  const getVm = createCall(session, options.authorization);
   return {
     pid: node.daemonPid,
     async call(count) {
@@ -35,14 +39,28 @@ export async function startApiNode(toml: string, launcher?: string): Promise<Api
       const callInTurn = async (): Promise<void> => {
         while (remaining-- > 0) {
           const sent = performance.now();
-          await client.getVm({ vm: "probe" });
+          await getVm();
           latencies.push(performance.now() - sent);
         }
       };
       await Promise.all(Array.from({ length: CONCURRENCY }, callInTurn));
       return latencies;
     },
-    [Symbol.asyncDispose]: () => node[Symbol.asyncDispose](),
+    async [Symbol.asyncDispose]() {
+      session.destroy();
+      await node[Symbol.asyncDispose]();
+    },
+  };
+}
+
+/** A gRPC library needs more time for a call than the node, which would then wait for it. */
+function createCall(session: ClientHttp2Session, authorization: string): () => Promise<void> {
+  const body = encodeEnvelope(0, toBinary(GetVmRequestSchema, create(GetVmRequestSchema, { vm: "probe" })));
+  const path = `/${VmService.typeName}/${VmService.method.getVm.name}`;
+  const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc", authorization };
+  return async () => {
+    const [trailers] = (await once(session.request(headers).resume().end(body), "trailers")) as [IncomingHttpHeaders];
+    if (trailers["grpc-status"] !== "0") throw new Error(`GetVm failed: ${String(trailers["grpc-message"])}`);
   };
 }
 

@@ -3,8 +3,8 @@
  * exports every span to a collector. A node serves as many calls as its CPU time allows, so the throughput is compared
  * by CPU time. The last row compares the bundle with one that contains Connect as it is published.
  *
- * The nodes take turns, because the speed of a shared machine changes. Two equal processes differ by one or two percent
- * for as long as they live, so each observation has a new pair of nodes.
+ * The nodes take short turns, because the speed of a shared machine changes within seconds. Two equal processes differ by
+ * one or two percent for as long as they live, so each observation has a new pair of nodes.
  */
 import { cp, mkdtempDisposable, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -19,10 +19,10 @@ const TELEMETRY_PAIRS = 6;
 /** Two are enough, because the difference is large. */
 const CONNECT_PAIRS = 2;
 /** Afterwards, V8 has compiled what calls need. */
-const WARM_UP_TURNS = 10;
-const MEASURED_TURNS = 12;
-/** Each turn contains exports and garbage collections. */
-const CALLS_A_TURN = 2_000;
+const WARM_UP_CALLS = 24_000;
+/** Enough for many exports and several full garbage collections. */
+const MEASURED_CALLS = 24_000;
+const CALLS_A_TURN = 200;
 
 export async function benchApiThroughput(): Promise<BenchmarkRow[]> {
   await using collector = await startAnsweringCollector();
@@ -52,8 +52,8 @@ async function comparePairs(pairs: number, startOne: () => Promise<ApiNode>, sta
     await using one = await startOne();
     await using other = await startOther();
     let [oneSeconds, otherSeconds] = [0, 0];
-    for (let turn = 0; turn < WARM_UP_TURNS; turn++) await Promise.all([takeTurn(one), takeTurn(other)]);
-    for (let turn = 0; turn < MEASURED_TURNS; turn++) {
+    await Promise.all([one.call(WARM_UP_CALLS), other.call(WARM_UP_CALLS)]);
+    for (let turn = 0; turn < MEASURED_CALLS / CALLS_A_TURN; turn++) {
       oneSeconds += await takeTurn(one);
       otherSeconds += await takeTurn(other);
     }
