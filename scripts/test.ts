@@ -26,12 +26,10 @@ import { RUN_MARK } from "./test/run-mark.ts";
 const repositoryDir = join(import.meta.dirname, "..");
 /** Only ends files that hang. The longest take minutes, and ten times as long on a busy machine. */
 const FILE_TIMEOUT_MS = 60 * 60_000;
-/** Ends a unit test that hangs, and only this one. */
-const UNIT_TEST_TIMEOUT_MS = 10 * 60_000;
 const SURVIVOR_GRACE_MS = 5_000;
 const LISTED_FILES = 15;
 /** Most files wait for guests and timers half of the time, so more of them run than there are processors. */
-const WAITING_FILES = 2;
+const WAITING_FILES = 3;
 /** Also used by later clones. */
 const DURATIONS_PATH = join(findCacheDir(process.env), "test-durations.json");
 const TEST_FLAGS = [
@@ -41,6 +39,7 @@ const TEST_FLAGS = [
   "--min-semi-space-size=32",
   "--initial-old-space-size=256",
   "--external-memory-accounted-in-global-limit",
+  `--import=${import.meta.resolve("./test/untracked-promises.ts")}`,
 ];
 // Set by CI: failed files run a second time. Those that succeed then are reported as unstable. If more files than this
 // fail, there is no second run.
@@ -188,8 +187,7 @@ function sum(outcomes: readonly Outcome[]): Outcome {
 /** Prints the results at the end, so that they do not mix with those of other tests. */
 async function runTogether(files: readonly string[]): Promise<Outcome> {
   if (files.length === 0) return NOTHING;
-  const limit = `--test-timeout=${UNIT_TEST_TIMEOUT_MS}`;
-  const options = [...TEST_FLAGS, "--test", "--test-isolation=none", "--test-reporter=spec", limit];
+  const options = [...TEST_FLAGS, join(import.meta.dirname, "test", "run-together.ts")];
   const mark = randomUUID();
   const env = { ...process.env, [RUN_MARK]: mark };
   const { code, output } = await capture(join("node_modules", ".bin", "node"), [...options, ...files], env);
