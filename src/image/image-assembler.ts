@@ -55,16 +55,17 @@ export function createImageAssembler(options: ImageAssemblerOptions): ImageAssem
   }
 
   async function assembleFiles(manifest: ImageManifest, signal: AbortSignal): Promise<"hit" | "miss"> {
-    if ((await Promise.all(manifest.files.map((file) => files.has(file)))).every(Boolean)) return "hit";
+    let result: "hit" | "miss" = "hit";
     for (const file of manifest.files) {
       if (await files.has(file)) continue;
+      result = "miss";
       await assembling.run(file.sha256, signal, async (shared) => {
         await makeDirectories();
         await fetchFile(file, shared);
         await assembleFile(file, shared);
       });
     }
-    return "miss";
+    return result;
   }
 
   return {

@@ -55,19 +55,6 @@ export async function replaceDurableFile(path: string, text: string): Promise<vo
   await syncDirectory(dirname(path));
 }
 
-/**
- * Creates an empty marker file (0600) and syncs it. It has no content, so it needs no temporary name.
- * @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE
- */
-export async function createDurableMark(path: string): Promise<void> {
-  try {
-    await using file = await open(path, "a", PRIVATE_FILE_MODE);
-    await Promise.all([file.sync(), syncDirectory(dirname(path))]);
-  } catch (error) {
-    throw toStorageError(error, path);
-  }
-}
-
 interface WriteBeside {
   readonly path: string;
   readonly temporary: string;

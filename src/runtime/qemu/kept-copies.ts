@@ -7,7 +7,7 @@ import { mkdir, open } from "node:fs/promises";
 import type { Duplex } from "node:stream";
 import { BlixardError } from "#model/errors.ts";
 import { listenInChild } from "#process/child-listener.ts";
-import { createDurableMark } from "#process/durable-file.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { CopyRequest } from "../runtime.ts";
@@ -56,7 +56,7 @@ export function createKeptCopies(vmsDir: string, host: () => LaunchHost): KeptCo
       await withStorageErrors(async () => {
         await mkdir(directory.root, { recursive: true, mode: 0o700 });
         // The saved memory of a template does not match these disks, so the VM boots from them.
-        await createDurableMark(directory.continued);
+        await replaceDurableFile(directory.continued, "");
         // The VM may get more disks before it starts here.
         await writeVmDescription(directory.copyDescription, { vmName, spec, imageDigest: image.digest });
       });

@@ -7,7 +7,7 @@ import { guardianSpawn, qemuSpawn, vmDisks, vmNetwork } from "#gen/telemetry/spa
 import { toBlixardError, withContext } from "#model/errors.ts";
 import type { VmDisk } from "#model/vm-disk.ts";
 import { unlessAborted } from "#model/waiting.ts";
-import { createDurableMark } from "#process/durable-file.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../runtime.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
@@ -87,8 +87,8 @@ async function makeDisks(
 ): Promise<readonly QemuDisk[]> {
   const { vmId, image, spec, hasDisks } = request;
   const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
-  const [own, ofCopy] = await Promise.all([directory.description, directory.copyDescription].map(readVmDescription));
-  const before = own ?? ofCopy;
+  const before =
+    (await readVmDescription(directory.description)) ?? (await readVmDescription(directory.copyDescription));
   // Identifies the disks from the beginning. Later, it says which disks exist already.
   if (before === undefined) await describeVm(directory, request);
   const hadDisk = ({ name }: VmDisk): boolean =>
@@ -106,7 +106,7 @@ async function makeDisks(
       signal,
     });
     if (needsUefi(image)) await ensureUefiVariables(place, findUefiFirmware(host.tools).variablesPath);
-    if (before !== undefined) await describeVm(directory, request);
+    await describeVm(directory, request);
     return made;
   };
   const count = spec.disks.length + (image.disk === undefined ? 0 : 1);
@@ -161,7 +161,7 @@ async function startMachine(
   const saved = await findSavedState(request, directory, host);
   // It boots from the disks of a template, or arrives with its own. So it will never continue from the template.
   const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
-  if (isBeyondTemplate) await createDurableMark(directory.continued);
+  if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");
   const { plan, note, command } = planLaunch(request, directory, host, { ...made, saved });
   await writeGuestFiles(request, directory, host, made, plan);
   if (request.arriving !== undefined) {

@@ -3,7 +3,7 @@ import { chmod, chown, stat } from "node:fs/promises";
 import { BlixardError } from "#model/errors.ts";
 import { findOtherSetting } from "#model/template.ts";
 import { succeeds } from "#model/waiting.ts";
-import { createDurableMark } from "#process/durable-file.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
 import type { GuestState, LaunchRequest } from "../runtime.ts";
 import type { InstanceNote } from "./instance-note.ts";
 import type { LaunchHost } from "./launch-host.ts";
@@ -46,7 +46,7 @@ export async function leaveSavedState(
   { machine }: Pick<InstanceNote, "machine">,
 ): Promise<void> {
   const isFromTemplate = machine?.plan.memory?.kind === "private";
-  if (isFromTemplate && !(await succeeds(stat(directory.continued)))) await createDurableMark(directory.continued);
+  if (isFromTemplate && !(await succeeds(stat(directory.continued)))) await replaceDurableFile(directory.continued, "");
   await forgetSuspension(directory);
 }
 
