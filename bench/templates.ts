@@ -91,7 +91,7 @@ export async function benchTemplates(): Promise<BenchmarkRow[]> {
     templateBatchesMs.push(await measureBatch(clients.vms, "template", FROM_TEMPLATE));
   }
   return [
-    row("create to ready from a template over a cold start, p50", "×", rounds, ratioOf("templateMs", "coldMs"), 0.1),
+    ratioRow("create to ready from a template over a cold start, p50", rounds, ["templateMs", "coldMs"], 0.1),
     {
       what: `${BATCH} VMs from a template over ${BATCH} cold starts`,
       unit: "×",
@@ -99,13 +99,7 @@ export async function benchTemplates(): Promise<BenchmarkRow[]> {
       budget: { atMost: 0.067 },
       observations: TEMPLATE_BATCHES,
     },
-    row(
-      "private memory of a VM from a template over a cold one",
-      "×",
-      rounds,
-      ratioOf("templateBytes", "coldBytes"),
-      0.25,
-    ),
+    ratioRow("private memory of a VM from a template over a cold one", rounds, ["templateBytes", "coldBytes"], 0.25),
     {
       what: "added to the restore by a bare QEMU, p50",
       unit: "ms",
@@ -116,18 +110,15 @@ export async function benchTemplates(): Promise<BenchmarkRow[]> {
   ];
 }
 
-function row(
+function ratioRow(
   what: string,
-  unit: string,
   rounds: readonly Round[],
-  estimate: (sample: readonly Round[]) => number,
+  [value, over]: readonly [keyof Round, keyof Round],
   atMost: number,
 ): BenchmarkRow {
-  return { what, unit, interval: bootstrap(rounds, estimate), budget: { atMost }, observations: rounds.length };
+  const interval = bootstrap(rounds, (sample) => p50(sample, value) / p50(sample, over));
+  return { what, unit: "×", interval, budget: { atMost }, observations: rounds.length };
 }
-
-const ratioOf = (value: keyof Round, over: keyof Round) => (sample: readonly Round[]) =>
-  p50(sample, value) / p50(sample, over);
 
 function p50(sample: readonly Round[], field: keyof Round): number {
   return quantile(
