@@ -222,6 +222,11 @@ describe("files", () => {
     );
   });
 
+  // Its later tests would belong to no suite (scripts/test/untracked-promises.ts).
+  test("no function of a suite is async", () => {
+    assertNone(code.filter(isTest), (_, text) => text.match(/^ *describe\(.*, async \(/gm) ?? []);
+  });
+
   test("no check is silenced and no test is switched off", () => {
     const silenced =
       /@ts-(?:ignore|expect-error|nocheck)|(?:oxlint|eslint)-disable|\b(?:test|it|describe)\.(?:only|todo)\(/g;

@@ -95,6 +95,18 @@ test("attributes that repeat and change are sent with the value of each span", (
   );
 });
 
+test("spans with more different attributes than the encoder remembers are sent unchanged", () => {
+  const [model] = fc.sample(span, { numRuns: 1, seed: 1 });
+  assert.ok(model !== undefined);
+  const spans = Array.from({ length: 1_200 }, (_, index) => ({
+    ...model,
+    attributes: { always: "the same", [`key-${index}`]: index },
+    links: [],
+    events: [],
+  }));
+  assert.deepEqual(decode(encode(spans).requests), spans);
+});
+
 test("no request exceeds the limit, and every span is in exactly one", () => {
   fc.assert(
     fc.property(fc.array(span, { maxLength: 12 }), fc.integer({ min: 0, max: 6_000 }), (spans, maximumBytes) => {
