@@ -15,7 +15,7 @@ import { readCpuSeconds } from "./process-usage.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap } from "./statistics.ts";
 
-const TELEMETRY_PAIRS = 6;
+const TELEMETRY_PAIRS = 8;
 /** Two are enough, because the difference is large. */
 const CONNECT_PAIRS = 2;
 /** Afterwards, V8 has compiled what calls need. */
