@@ -1,6 +1,7 @@
 // `npm test`:
 //
-//   npm test                      everything
+//   npm test                      all checks, and all tests of the program and its documents
+//   npm test -- deploy setup      the tests of deploy/ and of `npm run setup`, which `.ci/run` adds
 //   npm test -- checks            types, lint, format, dead code, generated code, rules of the repository
 //   npm test -- unit integration  some groups of tests
 //   npm test -- src/store         the tests in a folder or file
@@ -59,9 +60,14 @@ const GROUPS: Record<string, string[]> = {
   // `npm run test:cluster` runs the others too. The demo covers the loss of a node with real guests.
   cluster: ["test/cluster/forming.test.ts"],
   e2e: ["test/docs/**/*.test.ts", "test/e2e/**/*.test.ts"],
-  deploy: ["test/deploy/**/*.test.ts"],
   integration: ["test/integration/**/*.test.ts", "test/simulation/**/*.test.ts"],
   unit: ["{src,scripts,images,bench}/**/*.test.ts", "test/*.test.ts", "test/support/**/*.test.ts"],
+};
+
+/** These only run if they are named. They take over a minute, and few changes affect them. */
+const EXTRA_GROUPS: Record<string, string[]> = {
+  deploy: ["test/deploy/**/*.test.ts"],
+  setup: ["test/setup/**/*.test.ts"],
 };
 
 interface Outcome {
@@ -80,12 +86,12 @@ process.env["NODE_COMPILE_CACHE"] ??= join(repositoryDir, "node_modules", ".cach
 process.exitCode = (await main(process.argv.slice(2))) ? 0 : 1;
 
 async function main(parts: string[]): Promise<boolean> {
-  const everything = parts.length === 0;
-  const files = everything ? listGroups(Object.keys(GROUPS)) : parts.flatMap(listPart);
+  const isDefault = parts.length === 0;
+  const files = (isDefault ? Object.keys(GROUPS) : parts).flatMap(listPart);
   const failures = (
     await Promise.all([
-      everything || parts.includes("checks") ? runChecks() : [],
-      files.length > 0 ? buildAndTest(files, everything ? readMinimum() : 1) : [],
+      isDefault || parts.includes("checks") ? runChecks() : [],
+      files.length > 0 ? buildAndTest(files, isDefault ? readMinimum() : 1) : [],
     ])
   ).flat();
   if (files.length === 0 && parts.some((part) => part !== "checks")) {
@@ -105,13 +111,10 @@ async function buildAndTest(files: string[], minimum: number): Promise<string[]>
   return runTests(files, minimum);
 }
 
-function listGroups(names: string[]): string[] {
-  return names.flatMap((name) => globSync(GROUPS[name] ?? []).toSorted());
-}
-
 function listPart(part: string): string[] {
   if (part === "checks") return globSync("test/*.test.ts");
-  if (part in GROUPS) return listGroups([part]);
+  const patterns = GROUPS[part] ?? EXTRA_GROUPS[part];
+  if (patterns !== undefined) return globSync(patterns).toSorted();
   const path = relative(repositoryDir, part);
   const files = part.endsWith(".ts") && existsSync(path) ? [path] : globSync(`${path}/**/*.test.ts`).toSorted();
   return files.filter((file) => !file.startsWith("test/stack/"));
