@@ -49,7 +49,7 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [
 /**
  * Writes the bundle into `outDir`, completely or not at all:
  *
- *   main.js        starts the program (`src/load-bundle.ts`)
+ *   main.cjs       starts the program (`src/load-bundle.ts`)
  *   program.cjs    the program for short commands, with its parts in chunks/
  *   program.mjs    the same for the daemon: ES modules start more slowly, but then run faster
  *   guardian.js    a separate program
@@ -66,23 +66,23 @@ export async function buildBundle(
   await rm(partialDir, { recursive: true, force: true });
   await mkdir(partialDir, { recursive: true });
   const files = [
-    ...(await bundleFile("src/load-bundle.ts", join(partialDir, "main.js"))),
-    ...(await bundleFile("src/guardian/main.ts", join(partialDir, "guardian.js"))),
+    ...(await bundleFile("src/load-bundle.ts", join(partialDir, "main.cjs"), "cjs")),
+    ...(await bundleFile("src/guardian/main.ts", join(partialDir, "guardian.js"), "esm")),
     ...(await bundleProgram(partialDir, "esm", rewrites)),
     ...(await bundleProgram(partialDir, "cjs", rewrites)),
   ];
   await mkdir(join(partialDir, "web"));
   for (const [name, content] of await bundlePages()) await writeFile(join(partialDir, "web", name), content);
   // The launcher compares this time with the sources. If a file changes during the build, the bundle is outdated.
-  await utimes(join(partialDir, "main.js"), startedAt, startedAt);
+  await utimes(join(partialDir, "main.cjs"), startedAt, startedAt);
   await rm(outDir, { recursive: true, force: true });
   await rename(partialDir, outDir);
   return files;
 }
 
-async function bundleFile(input: string, file: string): Promise<BundleFile[]> {
+async function bundleFile(input: string, file: string, format: "esm" | "cjs"): Promise<BundleFile[]> {
   await using bundle = await rolldown({ ...OPTIONS, input });
-  return toFiles(await bundle.write({ file, format: "esm", codeSplitting: false }));
+  return toFiles(await bundle.write({ file, format, codeSplitting: false }));
 }
 
 async function bundleProgram(dir: string, format: "esm" | "cjs", rewrites: readonly Plugin[]): Promise<BundleFile[]> {
@@ -106,11 +106,8 @@ async function bundleProgram(dir: string, format: "esm" | "cjs", rewrites: reado
     charset: "ascii",
     comments: { legal: true, annotation: false, jsdoc: false },
   });
-  const files = toFiles(output);
-  if (format === "esm") return files;
-  const compiled = files.filter(({ name }) => /^(?:program|chunks\/(?:commands|calls|rolldown-runtime))\b/.test(name));
-  compileAhead(compiled.map(({ name }) => join(dir, name)));
-  return files;
+  if (format === "cjs") compileAhead(join(dir, "program.cjs"));
+  return toFiles(output);
 }
 
 async function sourcesLoadedAtOnce(...input: string[]): Promise<Set<string>> {
@@ -119,10 +116,10 @@ async function sourcesLoadedAtOnce(...input: string[]): Promise<Set<string>> {
   return new Set(toFiles(await bundle.generate({ format: "cjs" })).flatMap(({ sources }) => sources));
 }
 
-/** In a process of its own, because it changes settings of the compiler. */
-function compileAhead(files: readonly string[]): void {
-  const args = [join(import.meta.dirname, "compile-ahead.ts"), ...files];
-  const { status } = spawnSync(process.execPath, args, { stdio: ["ignore", "ignore", "inherit"] });
+/** In a process of its own, without the user's settings. */
+function compileAhead(program: string): void {
+  const args = [join(import.meta.dirname, "compile-ahead.ts"), program];
+  const { status } = spawnSync(process.execPath, args, { env: {}, stdio: ["ignore", "ignore", "inherit"] });
   if (status !== 0) throw new Error("the bundle cannot be compiled");
 }
 

@@ -265,6 +265,7 @@ function mayImport(file: string, specifier: string): boolean {
 
 function allowedFor(file: string): readonly string[] {
   if (file === "src/main.ts") return ["cli"];
+  if (file === "src/load-bundle.ts") return ["process/run-modules.ts"];
   const allowed = layers[folderOf(file)] ?? [];
   return commandsWithDaemon.some((command) => file === `src/cli/commands/${command}.ts`)
     ? [...allowed, "daemon"]

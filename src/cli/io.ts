@@ -107,6 +107,8 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
       // Connections and timers that nobody has closed must not keep a finished command alive.
       const exit = (): void => (interrupt.signal.aborted && code !== 0 ? endBySignal("SIGTERM") : process.exit());
       setTimeout(exit, EXIT_LIMIT_MS).unref();
+      // When nothing is left to do, Node.js would still free all its memory.
+      process.once("beforeExit", () => process.exit());
     },
     startTimeMs,
     now: () => startTimeMs + process.uptime() * 1000,

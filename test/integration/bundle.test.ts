@@ -60,7 +60,7 @@ describe("the bundle", () => {
   });
 
   test("also runs when the options of Node.js do not fit the compiled functions", () => {
-    const result = spawnSync(process.execPath, ["--no-opt", join(distDir, "main.js"), "--version"], {
+    const result = spawnSync(process.execPath, ["--no-opt", join(distDir, "main.cjs"), "--version"], {
       encoding: "utf8",
     });
     assert.equal(result.status, 0, result.stderr);

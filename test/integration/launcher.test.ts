@@ -177,8 +177,8 @@ function createPackage(home: string): string {
 
 function writeBundle(home: string, secondsLater: number): void {
   mkdirSync(join(home, "dist"), { recursive: true });
-  writeFileSync(join(home, "dist", "main.js"), report("bundle"));
-  utimesSync(join(home, "dist", "main.js"), later(secondsLater), later(secondsLater));
+  writeFileSync(join(home, "dist", "main.cjs"), report("bundle"));
+  utimesSync(join(home, "dist", "main.cjs"), later(secondsLater), later(secondsLater));
 }
 
 function later(seconds: number): Date {
