@@ -2,7 +2,7 @@
  * Compares VMs that are created through the API with etcd transactions of the same size by the same client, in
  * alternating blocks. The guests are simulated.
  */
-import type { KeyValueStore } from "#store/key-value-store.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import type { RemoteNodes } from "./remote-nodes.ts";
 import type { BenchmarkRow } from "./report.ts";

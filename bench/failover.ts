@@ -11,7 +11,7 @@ import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { guestBoot } from "#gen/telemetry/spans.ts";
-import { DEFAULT_LEASE_TTL_MS } from "#control/node-gateway.ts";
+import { DEFAULT_LEASE_TTL_MS } from "#control/cluster/node-gateway.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, TestCluster } from "../test/cluster/support/test-cluster.ts";

@@ -21,7 +21,7 @@ import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { MAXIMUM_USER_DATA_BYTES } from "#model/cloud-init.ts";
+import { MAXIMUM_USER_DATA_BYTES } from "#model/vm/cloud-init.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { createLoopWatch } from "./loop-watch.ts";
 import type { BenchmarkRow } from "./report.ts";

@@ -3,8 +3,8 @@
  * 100,000 VMs. The agents' guests are simulated. The machine may be shared, so the figures are CPU time and ratios.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { kindPrefix } from "#store/keys.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
+import { kindPrefix } from "#store/kv/keys.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { compareCreates } from "./compare-creates.ts";
 import { createLoopWatch } from "./loop-watch.ts";

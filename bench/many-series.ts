@@ -1,6 +1,6 @@
 /** 200,000 series, like a large node: 20 gauges for each of 10,000 VMs. */
 import { vmUptime } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { createMetricsEngine, type MetricsEngine } from "#telemetry/metrics/metrics-engine.ts";
 
 export const METRICS = 20;

@@ -8,7 +8,7 @@ import {
   type GaugeMetricData,
   type ResourceMetrics,
 } from "@opentelemetry/sdk-metrics";
-import type { SpanResource } from "#model/recorded-span.ts";
+import type { SpanResource } from "#model/telemetry/recorded-span.ts";
 import type { MetricFamily } from "#telemetry/metrics/snapshot.ts";
 import { encodeMetrics, type MetricsEncoderOptions } from "#telemetry/otlp/encode-metrics.ts";
 import { ProtobufWriter } from "#telemetry/otlp/protobuf-writer.ts";

@@ -1,15 +1,15 @@
 /** Writes a large cluster to a store: live nodes and running VMs. */
-import type { VmIntent } from "#model/vm.ts";
-import { parseVmSpec } from "#model/vm-spec.ts";
-import { planAssignment } from "#control/plan-assignment.ts";
-import { createImageRepository } from "#store/image-repository.ts";
-import { assignmentKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "#store/keys.ts";
-import type { KeyValueStore, StoreOperation } from "#store/key-value-store.ts";
-import { createNodeRepository } from "#store/node-repository.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
+import { planAssignment } from "#control/scheduler/plan-assignment.ts";
+import { createImageRepository } from "#store/repositories/image-repository.ts";
+import { assignmentKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "#store/kv/keys.ts";
+import type { KeyValueStore, StoreOperation } from "#store/kv/key-value-store.ts";
+import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "#store/records/vm-codec.ts";
 import { vmStatusCodec } from "#store/records/vm-status-codec.ts";
-import { newIntent, vmIdOf } from "#store/vm-repository.ts";
+import { newIntent, vmIdOf } from "#store/repositories/vm-repository.ts";
 import { anImage, aRegistration, aStatus } from "#test/support/store-fixtures.ts";
 
 export interface ClusterSize {

@@ -108,12 +108,12 @@ describe("folders", () => {
   });
 
   test("an import that breaks the layers is found", () => {
-    assert.equal(mayImport("src/agent/agent.ts", "#store/keys.ts"), false);
-    assert.equal(mayImport("src/store/keys.ts", "#telemetry/metrics/family.ts"), false);
-    assert.equal(mayImport("src/store/keys.ts", "#telemetry/port.ts"), true);
+    assert.equal(mayImport("src/agent/agent.ts", "#store/kv/keys.ts"), false);
+    assert.equal(mayImport("src/store/kv/keys.ts", "#telemetry/metrics/family.ts"), false);
+    assert.equal(mayImport("src/store/kv/keys.ts", "#telemetry/port.ts"), true);
     assert.equal(mayImport("src/cli/commands/vm/list.ts", "#daemon/start-node.ts"), false);
     assert.equal(mayImport("src/daemon/start-node.ts", "node:child_process"), false);
-    assert.equal(mayImport("src/model/vm.ts", "node:fs"), false);
+    assert.equal(mayImport("src/model/vm/vm.ts", "node:fs"), false);
   });
 
   test("a folder names its own files by relative paths", () => {

@@ -11,7 +11,7 @@ import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 
 const source = join(import.meta.dirname, "renew.c");
-const target = join(import.meta.dirname, "../../src/runtime/qemu/renew-program.ts");
+const target = join(import.meta.dirname, "../../src/runtime/qemu/seed/renew-program.ts");
 const FLAGS = [
   ...["-Os", "-Wall", "-Wextra", "-Werror", "-static", "-nostdlib", "-ffreestanding", "-fno-pie", "-no-pie"],
   ...["-fno-stack-protector", "-fno-asynchronous-unwind-tables", "-fcf-protection=none"],

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { buildDemoImage, type DemoImage } from "./build.ts";
 import { sumOfRenewSource } from "./build-renew.ts";
-import { renewSourceSum } from "../../src/runtime/qemu/renew-program.ts";
+import { renewSourceSum } from "../../src/runtime/qemu/seed/renew-program.ts";
 
 test("building twice, at different times and places, gives the same bytes, and the command line for the import", async (t) => {
   const dir = mkdtempSync(join(tmpdir(), "blixard-image-"));

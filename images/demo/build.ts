@@ -12,10 +12,10 @@ import { parseArgs, promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
 import { findExecutable, splitPath } from "../../scripts/setup/host.mjs";
-import { sshPortsScript } from "../../src/runtime/qemu/guest-ssh-service.ts";
+import { sshPortsScript } from "../../src/runtime/qemu/seed/guest-ssh-service.ts";
 import { type CpioEntry, createCpioArchive } from "./cpio.ts";
 import { collectModules, formatModulesDep } from "./kernel-modules.ts";
-import { renewProgram } from "../../src/runtime/qemu/renew-program.ts";
+import { renewProgram } from "../../src/runtime/qemu/seed/renew-program.ts";
 
 /** These functions of the kernel prepare tracefs, for which the guest has no tools. They take an eighth of the boot. */
 const TRACING_SETUP = [

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { hasCapability } from "#test/support/capability.ts";
-import { renewProgram } from "../../src/runtime/qemu/renew-program.ts";
+import { renewProgram } from "../../src/runtime/qemu/seed/renew-program.ts";
 
 test("the disk of a saved guest has no machine ID, and the guest itself keeps its own", async (context) => {
   if (!hasCapability(context, "root", process.getuid?.() === 0)) return;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
-import { kvmProbeCode } from "#runtime/qemu/kvm-probe-rom.ts";
+import { kvmProbeCode } from "#runtime/qemu/host/kvm-probe-rom.ts";
 import { assembleProbe } from "./build.ts";
 
 const missing = ["as", "ld"].filter((name) => !isInstalled(name));

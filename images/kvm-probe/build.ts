@@ -10,7 +10,7 @@ import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 
 const source = join(import.meta.dirname, "probe.S");
-const target = join(import.meta.dirname, "../../src/runtime/qemu/kvm-probe-rom.ts");
+const target = join(import.meta.dirname, "../../src/runtime/qemu/host/kvm-probe-rom.ts");
 const TIMEOUT_MS = 60_000;
 
 /**

@@ -1,7 +1,7 @@
 /** Generates docs/reference/cli.md from the commands of the CLI. */
 import { type Command, optionName, type OptionDefinition } from "../../src/cli/command.ts";
 import { commandTable, plainCommands, type VerbEntry } from "../../src/cli/command-table.ts";
-import { vmFileSchema } from "../../src/cli/vm-file.ts";
+import { vmFileSchema } from "../../src/cli/vm/vm-file.ts";
 import { isSection, type Key, type SectionKeys } from "../../src/config/schema-types.ts";
 import { escapeCell } from "./markdown.ts";
 import type { GeneratedFiles } from "./output.ts";

@@ -10,7 +10,7 @@ import { existsSync } from "node:fs";
 import { mkdir, mkdtemp, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { readIdentity } from "#process/identity.ts";
 import { type DirectoryLock, acquireLock } from "#process/lock-file.ts";
 import { findCacheDir } from "../setup/cache-dir.mjs";

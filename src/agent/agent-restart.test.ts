@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { vmRecoveries } from "#gen/telemetry/metrics.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type AgentBench, createAgentBench } from "#test/support/agent-bench.ts";
 import { aMachine, anAssignment, createTrace } from "#test/support/agent-fixtures.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
-import type { VmStatus } from "#model/vm.ts";
+import type { VmStatus } from "#model/vm/vm.ts";
 import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
 
 describe("an agent whose control plane was recovered without the last requests", () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { vmCount, vmOperationDuration } from "#gen/telemetry/metrics.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createAgentBench } from "#test/support/agent-bench.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
 import { aMachine, anAssignment, createTrace } from "#test/support/agent-fixtures.ts";

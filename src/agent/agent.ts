@@ -8,14 +8,14 @@
  *   stop:  guests keep running, and the lease expires
  */
 import type { Duplex } from "node:stream";
-import type { Clock } from "#model/clock.ts";
-import { diskCopyOfKeeper } from "#model/disk-copy.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { LeaseGrant } from "#model/lease-grant.ts";
-import type { VmAssignment, VmState, VmStatus } from "#model/vm.ts";
-import { isReceiver } from "#model/vm-migration.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm-snapshot.ts";
-import { backoffMs, pause, succeeds, unlessAborted, withDeadline } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
+import { isReceiver } from "#model/vm/vm-migration.ts";
+import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import { backoffMs, pause, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type {
   GuestSave,
   GuestState,
@@ -29,16 +29,16 @@ import type {
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, GuestReceivers, Heartbeat } from "./control-plane.ts";
 import { createAssignedVms } from "./assigned-vms.ts";
-import { createFencing } from "./fencing.ts";
-import { createHeartbeats } from "./heartbeat.ts";
+import { createFencing } from "./node/fencing.ts";
+import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
-import { createLaunchGate } from "./launch-gate.ts";
-import { createSlots } from "#model/slots.ts";
-import { createStatusReporter } from "./status-reporter.ts";
-import type { VmEnvironment } from "./vm-environment.ts";
-import { changeVmSnapshots } from "./vm-snapshots.ts";
-import type { VmSupervisor } from "./vm-supervisor.ts";
-import { createVmTelemetry } from "./vm-telemetry.ts";
+import { createLaunchGate } from "./node/launch-gate.ts";
+import { createSlots } from "#base/slots.ts";
+import { createStatusReporter } from "./node/status-reporter.ts";
+import type { VmEnvironment } from "./vm/vm-environment.ts";
+import { changeVmSnapshots } from "./vm/vm-snapshots.ts";
+import type { VmSupervisor } from "./vm/vm-supervisor.ts";
+import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 
 export interface AgentOptions {
   readonly registration: AgentRegistration;

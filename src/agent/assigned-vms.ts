@@ -6,16 +6,16 @@
  * restored from an older backup. Orphans are kept and reported, and their guests keep running.
  */
 import { nodeStartRecover } from "#gen/telemetry/spans.ts";
-import { momentOf } from "#model/clock.ts";
-import type { VmAssignment, VmStatus } from "#model/vm.ts";
-import { isOutdated } from "#model/vm-epoch.ts";
+import { momentOf } from "#base/clock.ts";
+import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
+import { isOutdated } from "#model/vm/vm-epoch.ts";
 import type { RecoveredMachine } from "#runtime/runtime.ts";
 import type { AssignmentEvent } from "./control-plane.ts";
-import type { VmGoal } from "./plan-vm-step.ts";
-import { type FoundOnHost, observeOrphan, restoreObservation } from "./restore-observation.ts";
-import type { VmEnvironment } from "./vm-environment.ts";
-import type { VmObservation } from "./vm-observation.ts";
-import { createVmSupervisor, type VmSupervisor } from "./vm-supervisor.ts";
+import type { VmGoal } from "./state/plan-vm-step.ts";
+import { type FoundOnHost, observeOrphan, restoreObservation } from "./state/restore-observation.ts";
+import type { VmEnvironment } from "./vm/vm-environment.ts";
+import type { VmObservation } from "./state/vm-observation.ts";
+import { createVmSupervisor, type VmSupervisor } from "./vm/vm-supervisor.ts";
 
 export interface AssignedVms {
   /** Finds what an earlier daemon left. The first snapshot of assignments decides what happens to it. */

@@ -1,16 +1,16 @@
 /**
- * The agent's interface to the control plane. On a server, `control/node-gateway.ts` implements it in the same process.
+ * The agent's interface to the control plane. On a server, `control/cluster/node-gateway.ts` implements it in the same process.
  * Other nodes call a server (`peer/`). The agent never uses the store.
  */
-import type { DiskCopyChange } from "#model/disk-copy.ts";
-import type { ConfirmedHeartbeat } from "#model/fencing.ts";
-import type { LeaseGrant } from "#model/lease-grant.ts";
-import type { ImageManifest, ImageReference } from "#model/image.ts";
-import type { NodeRegistration } from "#model/node.ts";
-import type { PortRoute } from "#model/port-route.ts";
+import type { DiskCopyChange } from "#model/vm/disk-copy.ts";
+import type { ConfirmedHeartbeat } from "#model/cluster/fencing.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import type { ImageManifest, ImageReference } from "#model/image/image.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
+import type { PortRoute } from "#model/vm/port-route.ts";
 import type { ConnectArrival, GuestState } from "#runtime/runtime.ts";
-import type { MigrationEnd } from "#model/vm-migration.ts";
-import type { VmAssignment, VmMigration, VmStatus } from "#model/vm.ts";
+import type { MigrationEnd } from "#model/vm/vm-migration.ts";
+import type { VmAssignment, VmMigration, VmStatus } from "#model/vm/vm.ts";
 
 /** Last confirmed heartbeat. */
 export interface Heartbeat extends ConfirmedHeartbeat {

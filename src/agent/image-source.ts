@@ -1,5 +1,5 @@
 /** The agent's interface to images. `src/image/` implements it. */
-import type { ImageManifest, MaterializedImage } from "#model/image.ts";
+import type { ImageManifest, MaterializedImage } from "#model/image/image.ts";
 
 export interface ImageSource {
   /**

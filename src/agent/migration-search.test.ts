@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Moment } from "#model/clock.ts";
-import type { VmAssignment, VmMigration, VmPlacement } from "#model/vm.ts";
-import { endAssignments, endMigration, type MigrationEnd, nextEpoch } from "#model/vm-migration.ts";
+import type { Moment } from "#base/clock.ts";
+import type { VmAssignment, VmMigration, VmPlacement } from "#model/vm/vm.ts";
+import { endAssignments, endMigration, type MigrationEnd, nextEpoch } from "#model/vm/vm-migration.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
 import {
   arrivalFailed,
@@ -14,8 +14,8 @@ import {
   guestOffered,
   machineArriving,
   migrationCalledOff,
-} from "./migration-observation.ts";
-import { planVmStep, supersedes } from "./plan-vm-step.ts";
+} from "./state/migration-observation.ts";
+import { planVmStep, supersedes } from "./state/plan-vm-step.ts";
 import {
   guestBecameReady,
   launchBegan,
@@ -24,8 +24,8 @@ import {
   machineResumed,
   machineStopped,
   stopBegan,
-} from "./machine-observation.ts";
-import { newObservation, settle, type VmObservation, vmRemoved } from "./vm-observation.ts";
+} from "./state/machine-observation.ts";
+import { newObservation, settle, type VmObservation, vmRemoved } from "./state/vm-observation.ts";
 
 const NOW: Moment = { timeMs: 0, monotonicMs: 0 };
 const machine = { instanceId: "run", startTimeMs: 0, publishedPorts: [] };

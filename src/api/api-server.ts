@@ -7,15 +7,15 @@
  *      serving ─stop─► draining (no new calls, streams end) ─► deadline ─► closed
  */
 import type { Socket } from "node:net";
-import type { Clock } from "#model/clock.ts";
-import { toBlixardError } from "#model/errors.ts";
+import type { Clock } from "#base/clock.ts";
+import { toBlixardError } from "#base/errors.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { createCallTelemetry } from "./call/call-telemetry.ts";
 import { createDispatcher, type CallLimits, type ListenerView } from "./call/dispatcher.ts";
-import { atMost } from "#model/waiting.ts";
+import { atMost } from "#base/waiting.ts";
 import { createRoutes, type ServedService } from "./routes.ts";
 import { ensureTokenFile } from "./transport/bearer-token.ts";
 import { createHttpFront, type HttpFront, type HttpFrontLimits } from "./transport/http-front.ts";

@@ -2,10 +2,10 @@
  * Interfaces that the handlers need from the rest of the node. The composition root passes the agent, the image store,
  * the recorder etc., which match structurally.
  */
-import type { MemberReport } from "#model/consensus.ts";
-import type { DiskFirmware, ImageFile, ImageManifest, SavedGuest } from "#model/image.ts";
-import type { RecordedSpan } from "#model/recorded-span.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm-snapshot.ts";
+import type { MemberReport } from "#model/cluster/consensus.ts";
+import type { DiskFirmware, ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
+import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
 
 /** Guests on this node: the agent. */
 export interface LocalMachines {

@@ -1,6 +1,6 @@
 /** Errors of commands: their output on stderr and their exit code. */
-import { BlixardError, causeChain, toBlixardError } from "#model/errors.ts";
-import { explainSystemError } from "#model/system-error.ts";
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { explainSystemError } from "#base/system-error.ts";
 import { printable } from "./output/text.ts";
 import type { Style } from "./output/style.ts";
 

@@ -1,7 +1,7 @@
 /** Everything that a command may use from its process: streams, environment, clock, interrupts. Tests replace it. */
 import { randomBytes } from "node:crypto";
 import { isatty } from "node:tty";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 /** A program that replaces this process when the command is done, with its terminal, pipes, signals and exit code. */
 export interface Successor {

@@ -1,4 +1,4 @@
-import { systemCodeOf } from "#model/system-error.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 /**
  * Whether any process has this ID, even if it is another one by now. Daemons use `isAlive` in src/process/identity.ts.

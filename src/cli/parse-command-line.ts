@@ -4,7 +4,7 @@
  */
 import { Argument, Command as Parser, CommanderError, Option } from "commander";
 import { suggest } from "#config/suggest.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type ArgumentDefinition, type Command, type Example, type OptionDefinition, optionName } from "./command.ts";
 import { usageError } from "./usage-error.ts";
 

@@ -6,7 +6,7 @@
  *
  * Called by main.ts and by tests. It must load quickly, so each command imports what it needs.
  */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { commandTable, type NounEntry, plainCommands, type VerbEntry } from "./command-table.ts";
 import { exitCodes } from "./failure.ts";
 import type { CliIo } from "./io.ts";

@@ -1,5 +1,5 @@
 /** Runs one parsed command with a connection to the node and a trace. Renders its failure. */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { findNode, type NodeTarget } from "./client/find-node.ts";
 import { NodeConnection } from "./client/node-connection.ts";
 import type { Command } from "./command.ts";

@@ -1,4 +1,4 @@
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 /** Creates an error about the command line. */
 export function usageError(message: string, hint?: string): never {

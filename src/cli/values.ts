@@ -1,5 +1,5 @@
 /** Values that several options use. Errors begin with the name of the option. */
-import { parseDuration, parseSize } from "#model/quantity.ts";
+import { parseDuration, parseSize } from "#base/quantity.ts";
 import { usageError } from "./usage-error.ts";
 
 export function durationMs(text: string): number {

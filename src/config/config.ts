@@ -8,7 +8,7 @@
  * secrets are `Secret` values.
  */
 import { dirname, resolve } from "node:path";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { destinationsOfSections, enabledDestinations } from "./destinations.ts";
 import { destinationsOfFile, isReplacedByOtelFile } from "./otel-file/replaced-keys.ts";
 import type { OtelFile, PlacedDestination } from "./otel-file/read-otel-file.ts";

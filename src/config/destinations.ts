@@ -2,7 +2,7 @@
  * OTLP destinations of each signal: one from the keys of its section, or any number from OTEL_CONFIG_FILE. Exporters
  * see only this result.
  */
-import type { Secret } from "#model/secret.ts";
+import type { Secret } from "#base/secret.ts";
 import type { observabilityKeys } from "./observability-keys.ts";
 import type { ObjectOf } from "./schema-types.ts";
 

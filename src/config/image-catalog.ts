@@ -1,6 +1,6 @@
 /** The catalog of well-known images: a TOML file, either Blixard's or a site's own. */
 import { dirname, resolve } from "node:path";
-import type { CatalogImage } from "#model/image.ts";
+import type { CatalogImage } from "#model/image/image.ts";
 import { readTomlFile } from "./config.ts";
 import { packagePath } from "./paths.ts";
 import { ConfigError, type Problem } from "./problem.ts";

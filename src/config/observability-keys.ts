@@ -1,6 +1,6 @@
 /** The keys of `[observability]`. */
-import { otlpVendorOf } from "#model/otlp-vendors.ts";
-import { telemetryDefaults } from "#model/telemetry-defaults.ts";
+import { otlpVendorOf } from "#model/telemetry/otlp-vendors.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { list, map } from "./collection-kinds.ts";
 import { followingOtlpKeys, tracingOtlpKeys } from "./otlp-keys.ts";
 import { optional, section, withComputedDefault, withDefault } from "./schema-types.ts";

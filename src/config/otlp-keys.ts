@@ -2,7 +2,7 @@
  * Keys for OTLP destinations, the same for traces, metrics and logs. By default, metrics and logs use the destination
  * and credentials of traces. If they have their own endpoint, they do not use these credentials.
  */
-import { telemetryDefaults } from "#model/telemetry-defaults.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { map } from "./collection-kinds.ts";
 import {
   following,

@@ -2,7 +2,7 @@
  * Problems in a configuration, reported together. Each has a position, the invalid text (never a secret) and a
  * suggestion.
  */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 export type Place =
   | {

@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, write
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { checkRunDirectory, checkRuntimeBase, makeRunDirectory } from "./run-directory.ts";
 
 const parent = mkdtempSync(join(tmpdir(), "blixard-run-"));

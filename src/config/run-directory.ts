@@ -4,7 +4,7 @@
  */
 import { chmodSync, lstatSync, mkdirSync, statSync, type Stats } from "node:fs";
 import { dirname } from "node:path";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { makeDirectories } from "./make-directories.ts";
 import { currentUserId, resolveRunDirectory } from "./paths.ts";
 

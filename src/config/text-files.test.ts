@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { loadConfig, type LoadedConfig } from "./config.ts";
 import { ConfigError } from "./problem.ts";
 import { renderConfig } from "./show.ts";

@@ -2,8 +2,8 @@
 import { closeSync, constants, fstatSync, openSync, readSync } from "node:fs";
 import { open, readlink, type FileHandle } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
-import { BlixardError } from "#model/errors.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 /** Maximum size of a configuration file. */
 export const MAXIMUM_CONFIG_BYTES = 1024 * 1024;

@@ -5,8 +5,8 @@
  */
 import { isIP } from "node:net";
 import { resolve } from "node:path";
-import { formatDuration, formatSize, parseDuration, parseSize } from "#model/quantity.ts";
-import { Secret } from "#model/secret.ts";
+import { formatDuration, formatSize, parseDuration, parseSize } from "#base/quantity.ts";
+import { Secret } from "#base/secret.ts";
 import type { TomlNode } from "./toml-document.ts";
 
 /** A redacted secret in TOML. */

@@ -1,23 +1,23 @@
 /** The leader's loops that only need the store. Each does one part of the work on VMs and nodes. */
-import type { Clock } from "#model/clock.ts";
-import { createAssignmentRepository } from "#store/assignment-repository.ts";
-import { createDiskCopyRepository } from "#store/disk-copy-repository.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
-import { createMigrationRepository } from "#store/migration-repository.ts";
-import { createNodeHistoryRepository } from "#store/node-history-repository.ts";
-import { createNodeRepository } from "#store/node-repository.ts";
-import { createOperationRepository } from "#store/operations.ts";
-import { createPlacementRepository } from "#store/placement-repository.ts";
-import { createVmRepository } from "#store/vm-repository.ts";
+import type { Clock } from "#base/clock.ts";
+import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
+import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
+import { createNodeHistoryRepository } from "#store/repositories/node-history-repository.ts";
+import { createNodeRepository } from "#store/repositories/node-repository.ts";
+import { createOperationRepository } from "#store/writes/operations.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
+import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { createAssignmentReconciler } from "./assignment-reconciler.ts";
-import { createDeletionReconciler } from "./deletion-reconciler.ts";
-import { createDiskCopyReconciler } from "./disk-copy-reconciler.ts";
-import { createDrainReconciler } from "./drain-reconciler.ts";
-import { createNodeHistoryReconciler } from "./node-history-reconciler.ts";
-import { createOperationReconciler } from "./operation-reconciler.ts";
-import { createPlacementReconciler } from "./placement-reconciler.ts";
-import type { Reconciler } from "./reconciler.ts";
+import { createAssignmentReconciler } from "./vm/assignment-reconciler.ts";
+import { createDeletionReconciler } from "./vm/deletion-reconciler.ts";
+import { createDiskCopyReconciler } from "./moves/disk-copy-reconciler.ts";
+import { createDrainReconciler } from "./moves/drain-reconciler.ts";
+import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.ts";
+import { createOperationReconciler } from "./loop/operation-reconciler.ts";
+import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
+import type { Reconciler } from "./loop/reconciler.ts";
 
 export interface ReconcilersOptions {
   readonly store: KeyValueStore;

@@ -1,8 +1,8 @@
 /** Idempotency of requests that change something. */
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { parseOperationId } from "#model/names.ts";
-import type { CallOptions } from "#store/key-value-store.ts";
-import { digestRequest, type Operation } from "#store/operations.ts";
+import type { CallOptions } from "#store/kv/key-value-store.ts";
+import { digestRequest, type Operation } from "#store/writes/operations.ts";
 
 export interface RequestOptions extends CallOptions {
   /** Default: a new one. */

@@ -2,9 +2,9 @@
  * Registers images that are on a node but not in the store, because the store is new or was restored from an older
  * backup. Runs when a node starts. Images with a recorded deletion stay deleted.
  */
-import { BlixardError } from "#model/errors.ts";
-import type { ImageManifest } from "#model/image.ts";
-import type { ImageRepository } from "#store/image-repository.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { Logger } from "#telemetry/port.ts";
 
 export interface RestoreImagesOptions {

@@ -2,13 +2,13 @@
  * Trace rules export all traces of one VM. They are validated and stored here. Each node's recorder reads them from the
  * watch cache and applies them.
  */
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { parseVmReference } from "#model/names.ts";
-import { checkTraceRuleDuration, parseTraceRuleId, type TraceRule } from "#model/trace-rule.ts";
-import { findVm } from "#store/find.ts";
-import { readBack } from "#store/read-back.ts";
-import type { TraceRuleRepository } from "#store/trace-rule-repository.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import { checkTraceRuleDuration, parseTraceRuleId, type TraceRule } from "#model/telemetry/trace-rule.ts";
+import { findVm } from "#store/cache/find.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { TraceRuleRepository } from "#store/repositories/trace-rule-repository.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Tracing } from "#telemetry/port.ts";
 import { beginOperation, type OperationSource, type RequestOptions } from "./request.ts";
 

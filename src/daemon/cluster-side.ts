@@ -5,13 +5,13 @@ import type { ServedService } from "#api/routes.ts";
 import type { Agent } from "#agent/agent.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import type { ImageStore } from "#image/image-store.ts";
-import type { ImageManifest } from "#model/image.ts";
-import type { LeaseGrant } from "#model/lease-grant.ts";
-import type { MetricsEndpoint } from "#model/node.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import type { MetricsEndpoint } from "#model/cluster/node.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import type { TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { NodeEnvironment } from "./node-environment.ts";
-import type { Observability } from "./start-observability.ts";
+import type { Observability } from "./telemetry/start-observability.ts";
 
 export type StartEnvironment = NodeEnvironment & {
   readonly telemetry: TelemetryRuntime;

@@ -1,5 +1,5 @@
 /** Notifies when users, roles or keys of nodes change, because a revoked user's open console must be closed. */
-import type { WatchCache } from "#store/watch-cache.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 
 /** Ends when the signal is aborted or the cache stops. */
 export async function followAccess(

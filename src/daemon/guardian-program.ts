@@ -5,8 +5,8 @@
 import { join, resolve } from "node:path";
 import type { Config } from "#config/config.ts";
 import { makeRunDirectory } from "#config/run-directory.ts";
-import { BlixardError } from "#model/errors.ts";
-import { ensureDataDirectory } from "./data-directory.ts";
+import { BlixardError } from "#base/errors.ts";
+import { ensureDataDirectory } from "./files/data-directory.ts";
 
 /** When run from source, it is in its own folder; in a bundle, it is beside the entry point. */
 export function guardianEntry(): string {

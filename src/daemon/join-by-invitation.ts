@@ -6,9 +6,9 @@ import { X509Certificate } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "#config/config.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import { atMost } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { atMost } from "#base/waiting.ts";
 import { isRefused, joinCluster } from "#peer/join-cluster.ts";
 import { parseInvitation, formatServerAddress } from "#trust/invitation.ts";
 import {
@@ -19,7 +19,7 @@ import {
   writeTrustMaterial,
 } from "#trust/trust-material.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { readServers, writeServers } from "./cluster-place.ts";
+import { readServers, writeServers } from "./files/cluster-place.ts";
 import { ownAddresses } from "./start-trust.ts";
 
 export interface JoinRequest {

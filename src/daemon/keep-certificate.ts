@@ -7,7 +7,7 @@ import {
   createCertificateKeeper,
 } from "#trust/certificate-keeper.ts";
 import { type TrustMaterial, trustFilesIn, writeTrustMaterial } from "#trust/trust-material.ts";
-import { reportCertificates } from "./certificate-expirations.ts";
+import { reportCertificates } from "./telemetry/certificate-expirations.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { NodeEnvironment } from "./node-environment.ts";
 

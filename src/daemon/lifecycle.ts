@@ -5,9 +5,9 @@
  * each with its own timeout. If a part fails or times out, this is reported, and the others still stop. If a start
  * fails, the parts that were already started stop too.
  */
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import { atMost } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { atMost } from "#base/waiting.ts";
 
 export interface Part {
   /** Name for messages: "api", "store". */

@@ -1,9 +1,9 @@
 /** Needed by all parts of a node. */
 import type { Config } from "#config/config.ts";
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
-import type { PeerListener } from "#store/etcd/peer-listener.ts";
-import type { NodeIdentity } from "./data-directory.ts";
+import type { PeerListener } from "#store/etcd/member/peer-listener.ts";
+import type { NodeIdentity } from "./files/data-directory.ts";
 
 export interface NodeEnvironment {
   readonly config: Config;

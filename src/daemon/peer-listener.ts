@@ -2,9 +2,9 @@
 import { lookup } from "node:dns/promises";
 import { join } from "node:path";
 import type { Config } from "#config/config.ts";
-import type { PeerListener } from "#store/etcd/peer-listener.ts";
+import type { PeerListener } from "#store/etcd/member/peer-listener.ts";
 import { trustFilesIn } from "#trust/trust-material.ts";
-import { advertisedHostOf, type MachineAddresses } from "./advertised-address.ts";
+import { advertisedHostOf, type MachineAddresses } from "./telemetry/advertised-address.ts";
 
 /** Undefined if the port changes with every start, because other members could not find it. */
 export async function planPeerListener(

@@ -9,7 +9,7 @@ import { createPeerConnections, type PeerConnections } from "#peer/peer-connecti
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { createServerList, type ServerList } from "#peer/server-list.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
-import { writeServers } from "./cluster-place.ts";
+import { writeServers } from "./files/cluster-place.ts";
 import type { StartEnvironment } from "./cluster-side.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 

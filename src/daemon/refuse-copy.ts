@@ -10,12 +10,12 @@ import { X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import type { Config } from "#config/config.ts";
-import type { Clock } from "#model/clock.ts";
-import { succeeds, withDeadline } from "#model/waiting.ts";
-import { nodeRunsElsewhere } from "#store/node-repository.ts";
+import type { Clock } from "#base/clock.ts";
+import { succeeds, withDeadline } from "#base/waiting.ts";
+import { nodeRunsElsewhere } from "#store/repositories/node-repository.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import { readIntactTrustMaterial, trustFilesIn, type TrustMaterial } from "#trust/trust-material.ts";
-import type { NodeIdentity } from "./data-directory.ts";
+import type { NodeIdentity } from "./files/data-directory.ts";
 import { ownAddresses } from "./start-trust.ts";
 
 export interface RefuseCopyOptions {

@@ -3,7 +3,7 @@
  * ends in limited time, whatever hangs. A second signal ends it at once.
  */
 import type { Config } from "#config/config.ts";
-import { succeeds, unlessAborted } from "#model/waiting.ts";
+import { succeeds, unlessAborted } from "#base/waiting.ts";
 import { notifyServiceManager, type ServiceState } from "#process/service-manager.ts";
 import { loadLibrary } from "#trust/x509.ts";
 import { startNode } from "./start-node.ts";

@@ -7,17 +7,17 @@
  *          └► not yet, another answers ──► agent ─► it serves ─► the node starts again as a server
  */
 import type { Config } from "#config/config.ts";
-import { BlixardError, type ErrorCode } from "#model/errors.ts";
-import { finishRecovery } from "#store/etcd/recover-member.ts";
-import type { EtcdSupervisor } from "#store/etcd/supervisor.ts";
-import { readClusterPlace } from "./cluster-place.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import { finishRecovery } from "#store/etcd/member/recover-member.ts";
+import type { EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
+import { readClusterPlace } from "./files/cluster-place.ts";
 import type { ClusterSide, StartEnvironment } from "./cluster-side.ts";
 import { hasExpiredCertificate } from "./join-by-invitation.ts";
-import type { KnownNodesBoard } from "./known-nodes.ts";
+import type { KnownNodesBoard } from "./telemetry/known-nodes.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { refuseCopy } from "./refuse-copy.ts";
 import { startJoined, type StartingMember } from "./start-joined.ts";
-import { startServer } from "./start-server.ts";
+import { startServer } from "./server/start-server.ts";
 import { startMember } from "./start-store.ts";
 import { waitForMember } from "./wait-for-member.ts";
 

@@ -1,6 +1,6 @@
 /** Starts work that follows the store for as long as the node runs. After an error, it begins again. */
-import type { Clock } from "#model/clock.ts";
-import { repeatUntilStopped } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { repeatUntilStopped } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 

@@ -4,11 +4,11 @@
  */
 import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { Agent } from "#agent/agent.ts";
-import { isReceiver } from "#model/vm-migration.ts";
-import { fixedPortsOf, opensPortsAtLaunch, type PublishedPort } from "#model/vm-network.ts";
+import { isReceiver } from "#model/vm/vm-migration.ts";
+import { fixedPortsOf, opensPortsAtLaunch, type PublishedPort } from "#model/vm/vm-network.ts";
 import { createPortForwarder, type PortForwarder } from "#peer/port-forwarder.ts";
 import { createPortTarget } from "#peer/port-target.ts";
-import { isSameMachine, planApiAddress } from "./advertised-address.ts";
+import { isSameMachine, planApiAddress } from "./telemetry/advertised-address.ts";
 import type { ClusterSide, StartEnvironment } from "./cluster-side.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 

@@ -4,40 +4,40 @@
  */
 import { join } from "node:path";
 import type { Config } from "#config/config.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import { findTool } from "#process/find-tool.ts";
-import type { Consensus } from "#store/consensus.ts";
-import { createClusterRepository } from "#store/cluster-repository.ts";
+import type { Consensus } from "#store/kv/consensus.ts";
+import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
 import {
   type AuthorityReloaderOptions,
   createAuthorityReloader,
   RESTART_ROLE,
-} from "#store/etcd/authority-reloader.ts";
-import { createEtcdConnection, type EtcdConnection } from "#store/etcd/connection.ts";
-import { endpointAddress, type EtcdEndpoint, parseEtcdEndpoint, unixEndpoint } from "#store/etcd/endpoint.ts";
-import { createEtcdConsensus, type EtcdConsensus } from "#store/etcd/etcd-consensus.ts";
-import { createEtcdKeyValueStore } from "#store/etcd/etcd-key-value-store.ts";
-import { createEtcdMaintenance, type EtcdMaintenance } from "#store/etcd/etcd-maintenance.ts";
-import { createEtcdMembers, type EtcdMembers } from "#store/etcd/etcd-members.ts";
-import { type RaftMetricsSource, registerRaftMetrics } from "#store/etcd/member-facts.ts";
-import { createMemberExitReporter } from "#store/etcd/member-signals.ts";
-import { DEFAULT_QUOTA_BYTES } from "#store/etcd/prepare-member.ts";
-import { createSpaceKeeper } from "#store/etcd/space-keeper.ts";
-import { createEtcdSupervisor, type EtcdSupervisor } from "#store/etcd/supervisor.ts";
-import { createInstrumentedKeyValueStore, createWatchResumeCounter } from "#store/instrumented-key-value-store.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
-import { createLeadership } from "#store/leadership.ts";
-import { createMemberReporter } from "#store/member-reporter.ts";
-import { nodeIdOfMember } from "#store/node-members.ts";
-import { createServerRepository, type ServerRepository } from "#store/server-repository.ts";
-import { createWatchCache, type WatchCache } from "#store/watch-cache.ts";
+} from "#store/etcd/member/authority-reloader.ts";
+import { createEtcdConnection, type EtcdConnection } from "#store/etcd/client/connection.ts";
+import { endpointAddress, type EtcdEndpoint, parseEtcdEndpoint, unixEndpoint } from "#store/etcd/client/endpoint.ts";
+import { createEtcdConsensus, type EtcdConsensus } from "#store/etcd/member/etcd-consensus.ts";
+import { createEtcdKeyValueStore } from "#store/etcd/client/etcd-key-value-store.ts";
+import { createEtcdMaintenance, type EtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
+import { createEtcdMembers, type EtcdMembers } from "#store/etcd/client/etcd-members.ts";
+import { type RaftMetricsSource, registerRaftMetrics } from "#store/etcd/member/member-facts.ts";
+import { createMemberExitReporter } from "#store/etcd/member/member-signals.ts";
+import { DEFAULT_QUOTA_BYTES } from "#store/etcd/member/prepare-member.ts";
+import { createSpaceKeeper } from "#store/etcd/member/space-keeper.ts";
+import { createEtcdSupervisor, type EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
+import { createInstrumentedKeyValueStore, createWatchResumeCounter } from "#store/etcd/client/instrumented-key-value-store.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { createLeadership } from "#store/writes/leadership.ts";
+import { createMemberReporter } from "#store/repositories/member-reporter.ts";
+import { nodeIdOfMember } from "#store/cache/node-members.ts";
+import { createServerRepository, type ServerRepository } from "#store/repositories/server-repository.ts";
+import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { reportCertificates } from "./certificate-expirations.ts";
-import { readServers } from "./cluster-place.ts";
+import { reportCertificates } from "./telemetry/certificate-expirations.ts";
+import { readServers } from "./files/cluster-place.ts";
 import type { NodeEnvironment } from "./node-environment.ts";
 import type { Lifecycle } from "./lifecycle.ts";
-import { readClientTls } from "./tls-files.ts";
+import { readClientTls } from "./files/tls-files.ts";
 
 export interface NodeStore {
   readonly store: KeyValueStore;

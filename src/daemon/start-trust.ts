@@ -8,13 +8,13 @@ import { randomUUID, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import type { ApiTlsOptions } from "#api/api-server.ts";
 import type { Config } from "#config/config.ts";
-import { type Access, createAccess } from "#control/access.ts";
-import { createCertificateIssuer, issuerFingerprintOf } from "#control/certificate-issuer.ts";
-import { createCertificatePrincipal } from "#control/certificate-principal.ts";
-import { createMembership, type Membership } from "#control/membership.ts";
-import { createAccessRepository } from "#store/access-repository.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import { type Access, createAccess } from "#control/access/access.ts";
+import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
+import { createCertificatePrincipal } from "#control/access/certificate-principal.ts";
+import { createMembership, type Membership } from "#control/cluster/membership.ts";
+import { createAccessRepository } from "#store/repositories/access-repository.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { type CertificateKeeper, type IssuedCertificate, requestCertificate } from "#trust/certificate-keeper.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
@@ -26,7 +26,7 @@ import {
   type TrustMaterial,
   writeTrustMaterial,
 } from "#trust/trust-material.ts";
-import { planCertifiedAddresses, readMachineAddresses } from "./advertised-address.ts";
+import { planCertifiedAddresses, readMachineAddresses } from "./telemetry/advertised-address.ts";
 import { followAccess } from "./follow-access.ts";
 import { startFollower } from "./start-follower.ts";
 import { keepCertificate } from "./keep-certificate.ts";

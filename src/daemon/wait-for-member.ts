@@ -4,8 +4,8 @@
  */
 import { once } from "node:events";
 import { connect } from "node:net";
-import type { Clock } from "#model/clock.ts";
-import { atMost, succeeds, withDeadline } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { atMost, succeeds, withDeadline } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
 

@@ -6,8 +6,8 @@
  */
 import type { Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
-import { causeChain } from "#model/errors.ts";
-import { backoffMs, succeeds } from "#model/waiting.ts";
+import { causeChain } from "#base/errors.ts";
+import { backoffMs, succeeds } from "#base/waiting.ts";
 import type { ChildListener } from "#process/child-listener.ts";
 import type { ChildHandle } from "#process/spawn.ts";
 

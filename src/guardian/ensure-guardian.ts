@@ -2,7 +2,7 @@
 import { closeSync, mkdirSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { BlixardError, toBlixardError } from "#model/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { isAlive } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";

@@ -3,7 +3,7 @@
  * connections. A lost connection does not mean that guests have ended; the next guardian reports that.
  */
 import { connect, type Socket } from "node:net";
-import { BlixardError, toBlixardError } from "#model/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { isAlive } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import {

@@ -16,7 +16,7 @@
  */
 import { mkdir, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { acquireLock } from "#process/lock-file.ts";
 import { createFence } from "./fence.ts";
@@ -25,7 +25,7 @@ import { loadReports } from "./guest-records.ts";
 import { createGuests } from "./guests.ts";
 import { sweepOrphans } from "./orphan-sweep.ts";
 import { createOwnLog, type OwnLog } from "./own-log.ts";
-import { MAXIMUM_SOCKET_PATH_BYTES } from "#model/socket-path.ts";
+import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
 import { createSerialHubs } from "./serial-hubs.ts";
 import { serialLogLimits } from "./serial-log.ts";
 import { startGuardianServer } from "./server.ts";

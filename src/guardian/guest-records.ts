@@ -5,7 +5,7 @@
  */
 import { mkdir, readFile, readdir, unlink } from "node:fs/promises";
 import { join } from "node:path";
-import { systemCodeOf } from "#model/system-error.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import { type GuestExit, type GuestReport, parseObject } from "./protocol.ts";
 

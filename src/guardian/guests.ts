@@ -4,7 +4,7 @@
  *
  *   (record written) → starting → running → exited → (acknowledged: forgotten)
  */
-import { BlixardError, toBlixardError } from "#model/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { CONSOLE_BLOCK_BYTES } from "./console-output.ts";
 import { type Guest, type Patience, startGuest } from "./guest.ts";
 import type { GuestChannel } from "./guest-channel.ts";

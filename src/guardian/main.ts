@@ -5,7 +5,7 @@
  * service manager is notified.
  */
 import { parseArgs } from "node:util";
-import { BlixardError, causeChain } from "#model/errors.ts";
+import { BlixardError, causeChain } from "#base/errors.ts";
 import { avoidMiscompiledLoops } from "#process/compiler-flags.ts";
 import { readBootId, readIdentity, readUptimeSeconds } from "#process/identity.ts";
 import { writesToJournal } from "#process/journal.ts";

@@ -1,6 +1,6 @@
 /** The guardian's own log: JSON lines in two files with a total limit of 1 MiB. */
 import { appendFileSync, renameSync, statSync } from "node:fs";
-import { causeChain } from "#model/errors.ts";
+import { causeChain } from "#base/errors.ts";
 
 export interface OwnLog {
   /** Never throws: a full disk costs log lines, not guests. */

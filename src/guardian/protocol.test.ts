@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { encodeFrameHeader, type GuestCommand, parseRequest, readFrames } from "./protocol.ts";
 
 const guest: GuestCommand = {

@@ -10,7 +10,7 @@
  * A guardian outlives daemons, so a newer daemon can meet an older guardian. Fields are only added; for other changes,
  * `protocol` increases.
  */
-import { BlixardError, type ErrorCode, errorCodes } from "#model/errors.ts";
+import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 
 export const PROTOCOL_VERSION = 1;

@@ -7,7 +7,7 @@
  */
 import { type FileHandle, open, readdir, stat, unlink } from "node:fs/promises";
 import { join } from "node:path";
-import { systemCodeOf } from "#model/system-error.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 export interface SerialLogLimits {
   /** Maximum size of all segments together. */

@@ -4,7 +4,7 @@
 import { chmod, mkdir, stat } from "node:fs/promises";
 import { createServer, type Server, type Socket } from "node:net";
 import { dirname } from "node:path";
-import { BlixardError, toBlixardError } from "#model/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { type ProcessIdentity, readNetworkNamespace } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import type { Fence } from "./fence.ts";

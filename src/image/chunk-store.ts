@@ -4,8 +4,8 @@
 import { createHash } from "node:crypto";
 import { mkdir, readdir, readFile, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { BlixardError } from "#model/errors.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { syncDirectory, type DurableFiles } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { isSha256 } from "./manifest.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { aKernel, anInitrd } from "#test/support/image-files.ts";
 import { importImage, inPieces, listFiles, never, startImageStore } from "#test/support/image-fixture.ts";
 import { waitFor } from "#test/support/wait-for.ts";

@@ -1,10 +1,10 @@
 /** Creates an image's files on this node: downloads missing chunks from other nodes and joins them. */
 import { imageMaterializationDuration } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
-import { forEachConcurrently } from "#model/concurrency.ts";
-import { toBlixardError, withContext } from "#model/errors.ts";
-import type { ImageFile, ImageManifest } from "#model/image.ts";
-import { succeeds } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { toBlixardError, withContext } from "#base/errors.ts";
+import type { ImageFile, ImageManifest } from "#model/image/image.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { ChunkStore } from "./chunk-store.ts";
 import type { FileStore } from "./file-store.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { parseImageHeader, type ImageHeaderInput } from "./image-header.ts";
 
 const kernel = { role: "kernel", sizeBytes: 1000n };

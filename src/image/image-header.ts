@@ -1,8 +1,8 @@
 /** Checks the header of an import, so that an impossible image is refused before anything is stored. */
-import { BlixardError } from "#model/errors.ts";
-import type { DiskFirmware, ImageFileRole } from "#model/image.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { DiskFirmware, ImageFileRole } from "#model/image/image.ts";
 import { describe, hasControlCharacter, invalid, parseImageName } from "#model/names.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 
 /** Untrusted input of a caller. */
 export interface ImageHeaderInput {

@@ -4,9 +4,9 @@
  */
 import { imageImportDuration, imageImportIo } from "#gen/telemetry/metrics.ts";
 import { imageImport } from "#gen/telemetry/spans.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError, toBlixardError, withContext } from "#model/errors.ts";
-import type { ImageFile, ImageManifest, SavedGuest } from "#model/image.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
+import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { GarbageCollector } from "./garbage-collector.ts";
 import type { ImageAssembler } from "./image-assembler.ts";

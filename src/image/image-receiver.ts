@@ -4,20 +4,20 @@
  *   bytes ─► one file (size, checksums) ─► decompressed ─► converted ─► inspected ─► chunks
  */
 import { createHash, hash } from "node:crypto";
-import { BlixardError } from "#model/errors.ts";
-import type { ImageFile, ImageFileRole } from "#model/image.ts";
-import { approximateSize } from "#model/quantity.ts";
-import { createByteReader, type ByteReader } from "./byte-reader.ts";
-import { readAnnounced } from "./announced-bytes.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { ImageFile, ImageFileRole } from "#model/image/image.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { createByteReader, type ByteReader } from "./formats/byte-reader.ts";
+import { readAnnounced } from "./convert/announced-bytes.ts";
 import type { ChunkStore } from "./chunk-store.ts";
 import type { FileStore } from "./file-store.ts";
 import { type AnnouncedFile, MAXIMUM_FILE_BYTES } from "./image-header.ts";
-import { createGuestReader } from "./guest-reader.ts";
-import { inspectBoot } from "./inspect-boot.ts";
-import { type FileFacts, incompleteDisk, inspectFile } from "./inspect-file.ts";
+import { createGuestReader } from "./formats/guest-reader.ts";
+import { inspectBoot } from "./formats/inspect-boot.ts";
+import { type FileFacts, incompleteDisk, inspectFile } from "./formats/inspect-file.ts";
 import { CHUNK_SIZE_BYTES } from "./manifest.ts";
-import { openDisk, type OpenDiskOptions } from "./open-disk.ts";
-import { findLastCluster, type ReadFileAt } from "./qcow2-extent.ts";
+import { openDisk, type OpenDiskOptions } from "./formats/open-disk.ts";
+import { findLastCluster, type ReadFileAt } from "./formats/qcow2-extent.ts";
 
 export interface ImageReceiver {
   /** @throws BlixardError IMAGE_INVALID, DISK_FULL, CANCELLED */

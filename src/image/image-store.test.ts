@@ -4,7 +4,7 @@ import { chmod, open, readdir, readFile, rm, stat, truncate, writeFile } from "n
 import { join } from "node:path";
 import { test } from "node:test";
 import { imageImportDuration, imageMaterializationDuration, imageStorageUsage } from "#gen/telemetry/metrics.ts";
-import { BlixardError, type ErrorCode } from "#model/errors.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { aKernel, anInitrd, aRawDisk } from "#test/support/image-files.ts";
 import { importImage, inPieces, listFiles, never, startImageStore } from "#test/support/image-fixture.ts";
 import { waitFor } from "#test/support/wait-for.ts";

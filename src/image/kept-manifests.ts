@@ -5,8 +5,8 @@
  */
 import { access, mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { ImageManifest, ImageReference } from "#model/image.ts";
-import { succeeds } from "#model/waiting.ts";
+import type { ImageManifest, ImageReference } from "#model/image/image.ts";
+import { succeeds } from "#base/waiting.ts";
 import { type DurableFiles, syncDirectory } from "#process/durable-file.ts";
 import { digestOfImage } from "./manifest.ts";
 

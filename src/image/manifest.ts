@@ -1,6 +1,6 @@
 /** How files are split into chunks, and what the digest of an image covers. */
 import { createHash } from "node:crypto";
-import type { ImageFile, ImageManifest } from "#model/image.ts";
+import type { ImageFile, ImageManifest } from "#model/image/image.ts";
 
 /** Size of every chunk except the last one of a file. */
 export const CHUNK_SIZE_BYTES = 4 * 2 ** 20;

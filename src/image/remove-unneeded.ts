@@ -1,5 +1,5 @@
 /** Removes chunks and files that no image needs. */
-import type { ImageManifest, ImageReference } from "#model/image.ts";
+import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { ChunkStore } from "./chunk-store.ts";
 import type { FileStore } from "./file-store.ts";

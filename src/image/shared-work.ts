@@ -2,7 +2,7 @@
  * Shares work between concurrent callers. A caller that cancels gets its own error at once. The work is only cancelled
  * when nobody waits for it any more.
  */
-import { unlessAborted } from "#model/waiting.ts";
+import { unlessAborted } from "#base/waiting.ts";
 export interface SharedWork<T> {
   run(key: string, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T>;
 }

@@ -2,7 +2,7 @@
  * Validates texts that users choose: names of VMs and images, operation IDs, labels. Every parser accepts any value and
  * returns the text, or throws a BlixardError INVALID_ARGUMENT that names the field.
  */
-import { BlixardError } from "./errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 const VM_NAME = /^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/;
 const IMAGE_NAME = /^[a-z0-9][a-z0-9._-]{0,62}$/;

@@ -1,5 +1,5 @@
 /** Errors for objects that a request names, and that do not exist. */
-import { BlixardError } from "./errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 /** @param reference name or ID */
 export function vmNotFound(reference: string): BlixardError {

@@ -1,7 +1,7 @@
 /** Asks servers which keys of callers they accept. Every server can answer, also without a quorum. */
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
-import type { Clock } from "#model/clock.ts";
-import { atMost, succeeds } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { atMost, succeeds } from "#base/waiting.ts";
 import type { PresentedKey } from "#trust/certificate-holder.ts";
 import type { KeyAnswers } from "#trust/checked-keys.ts";
 import { tokenRoleCodec } from "#wire/enum-codec.ts";

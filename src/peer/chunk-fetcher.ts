@@ -5,8 +5,8 @@
 import { hash } from "node:crypto";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { imageFetchFailures, imageFetchIo } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError, type ErrorCode, withContext } from "#model/errors.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, type ErrorCode, withContext } from "#base/errors.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { PeerConnections } from "./peer-connections.ts";

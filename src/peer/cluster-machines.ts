@@ -5,8 +5,8 @@ import {
   type OpenConsoleRequest,
   type SaveGuestResponse,
 } from "#gen/api/blixard/node/v1/machine_pb.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm-snapshot.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { savedMachineFromMessage } from "#wire/template-codec.ts";

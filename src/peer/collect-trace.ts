@@ -1,8 +1,8 @@
 /** Each node stores its own spans of a trace. This file collects those of other nodes. */
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { forEachConcurrently } from "#model/concurrency.ts";
-import type { Node } from "#model/node.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import type { Node } from "#model/cluster/node.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 export interface CollectTraceOptions {

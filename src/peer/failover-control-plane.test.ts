@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createFakeControlPlane } from "#test/support/agent-fixtures.ts";
 import { createFailoverControlPlane } from "./failover-control-plane.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";

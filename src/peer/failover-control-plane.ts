@@ -4,9 +4,9 @@
  * server that has lost its quorum would otherwise send nothing, without an error.
  */
 import type { ControlPlane } from "#agent/control-plane.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError, toBlixardError } from "#model/errors.ts";
-import { atMost } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { atMost } from "#base/waiting.ts";
 import { HEARTBEAT_TIMEOUT_MS } from "./remote-control-plane.ts";
 import type { ServerList } from "./server-list.ts";
 

@@ -4,7 +4,7 @@
  */
 import type { DescMethod, DescService, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { readDataTime, writeDataTime } from "#wire/data-time.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
 import { fromRpcError, isInterrupted } from "#wire/rpc-error.ts";

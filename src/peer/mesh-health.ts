@@ -3,9 +3,9 @@
  * one missed response, a peer is suspect; after three, it is down.
  */
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
-import type { Clock } from "#model/clock.ts";
-import { forEachConcurrently } from "#model/concurrency.ts";
-import type { NodeLink } from "#model/node-link.ts";
+import type { Clock } from "#base/clock.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import type { NodeLink } from "#model/cluster/node-link.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
 export interface MeshHealthOptions {

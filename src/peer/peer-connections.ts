@@ -12,7 +12,7 @@ import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-no
 import { getOption } from "@bufbuild/protobuf";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { rpcClient } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";

@@ -1,8 +1,8 @@
 /** Carries connections to published ports of other nodes' guests: each through its own tunnel to the guest's node. */
 import type { Socket } from "node:net";
 import { peerPortConnectionActive, peerPortConnectionFailures, peerPortIo } from "#gen/telemetry/metrics.ts";
-import type { ErrorCode } from "#model/errors.ts";
-import type { PortRoute } from "#model/port-route.ts";
+import type { ErrorCode } from "#base/errors.ts";
+import type { PortRoute } from "#model/vm/port-route.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import { PORT_TUNNEL_PROTOCOL } from "./port-target.ts";

@@ -8,10 +8,10 @@
 import { createServer, type Server } from "node:net";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { peerPortCount } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
-import type { PortRoute } from "#model/port-route.ts";
-import { portsCollide, type PublishedPort } from "#model/vm-network.ts";
-import { repeatUntilStopped } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import type { PortRoute } from "#model/vm/port-route.ts";
+import { portsCollide, type PublishedPort } from "#model/vm/vm-network.ts";
+import { repeatUntilStopped } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import { createPortCarrier, type PortCarrierLimits, type PortConnection } from "./port-carrier.ts";

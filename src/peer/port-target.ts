@@ -4,8 +4,8 @@
  */
 import { connect, type Socket } from "node:net";
 import { peerPortConnectionFailures } from "#gen/telemetry/metrics.ts";
-import { BlixardError, type ErrorCode } from "#model/errors.ts";
-import { ANY_ADDRESS, type PublishedPort } from "#model/vm-network.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import { ANY_ADDRESS, type PublishedPort } from "#model/vm/vm-network.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { acceptTunnels, readGreeting, type TunnelEnd, tunnelEnd, type TunnelListener } from "./tunnel.ts";
 

@@ -1,5 +1,5 @@
 /** The servers that this node knows, and the one in use. */
-import { BlixardError, type ErrorCode } from "#model/errors.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
 
 export interface ServerList {
   /** `host:port` */

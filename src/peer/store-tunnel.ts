@@ -8,7 +8,7 @@
 import { mkdir, rm } from "node:fs/promises";
 import { connect, createServer, type Socket } from "node:net";
 import { dirname } from "node:path";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import { acceptTunnels, joinEnds, type TunnelEnd, tunnelEnd, type TunnelListener } from "./tunnel.ts";
 

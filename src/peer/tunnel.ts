@@ -4,8 +4,8 @@
  * backpressure. If a connection breaks, the other one is reset, so that nobody mistakes partial data for complete data.
  */
 import type { Socket } from "node:net";
-import { BlixardError, type ErrorCode, toBlixardError } from "#model/errors.ts";
-import { KEEP_ALIVE } from "#model/keep-alive.ts";
+import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
+import { KEEP_ALIVE } from "#base/keep-alive.ts";
 
 /** The first line of a tunnel. */
 export interface TunnelTarget {

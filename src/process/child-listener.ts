@@ -5,7 +5,7 @@
 import { closeSync, openSync, unlinkSync } from "node:fs";
 import { createServer, type Server, Socket } from "node:net";
 import { join } from "node:path";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 export interface ChildListener {
   /** A connection from which nothing was read. Undefined if the child has ended. */

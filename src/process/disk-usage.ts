@@ -1,7 +1,7 @@
 /** Measures what a directory takes on the disk. */
 import { lstat, readdir } from "node:fs/promises";
 import { join } from "node:path";
-import { forEachConcurrently } from "#model/concurrency.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
 
 export interface DiskUsage {
   readonly bytes: number;

@@ -2,7 +2,7 @@
  * Ends a process with SIGTERM and, after a timeout, with SIGKILL. Uses its identity, so it never hits another process.
  */
 import { setTimeout as delay } from "node:timers/promises";
-import { systemCodeOf } from "#model/system-error.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { isAlive, type ProcessIdentity } from "./identity.ts";
 
 export interface EndProcessOptions {

@@ -10,8 +10,8 @@
 import { mkdir, readFile, readdir, unlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { BlixardError } from "#model/errors.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { readDirectoryIdentity } from "./directory-identity.ts";
 import { isAlive, type ProcessIdentity } from "./identity.ts";
 

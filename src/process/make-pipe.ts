@@ -5,7 +5,7 @@
  */
 import { constants, openSync, unlinkSync } from "node:fs";
 import { join } from "node:path";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { findTool } from "./find-tool.ts";
 import { spawnProcess } from "./spawn.ts";
 

@@ -1,5 +1,5 @@
 /** Runs a short command to its end, with limits on time and output. */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type ExitStatus, type SpawnOptions, spawnProcess } from "./spawn.ts";
 
 export interface RunOptions extends Pick<

@@ -5,7 +5,7 @@
  * `systemd-notify` sends it. With sufficient privileges (root's CAP_SYS_ADMIN), it sends on behalf of this process. The
  * unit can then use `NotifyAccess=main`, which ignores messages from guests; otherwise it needs `NotifyAccess=all`.
  */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { findTool } from "./find-tool.ts";
 import { runCommand } from "./run.ts";
 

@@ -11,7 +11,7 @@ import { type ChildProcess, type StdioOptions, spawn } from "node:child_process"
 import { accessSync, constants } from "node:fs";
 import type { Duplex, Readable, Writable } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
-import { BlixardError, type ErrorCode } from "#model/errors.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { type ProcessIdentity, readIdentity } from "./identity.ts";
 
 /** `ignore` is /dev/null. A number is one of our descriptors. A stream is handed over and must not have been read. */

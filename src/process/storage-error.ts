@@ -1,6 +1,6 @@
 /** Converts file system errors to errors with a hint. */
-import { BlixardError, toBlixardError } from "#model/errors.ts";
-import { isDiskFull, systemCodeOf } from "#model/system-error.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
 
 const UNUSABLE: ReadonlySet<string> = new Set([
   "EACCES",

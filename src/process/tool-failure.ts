@@ -2,8 +2,8 @@
  * Why a program failed. If the host lacked threads, memory or space, the program's input may be fine, and nobody should
  * have to download it again.
  */
-import { BlixardError } from "#model/errors.ts";
-import { isDiskFull } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { isDiskFull } from "#base/system-error.ts";
 import { runCommand, type RunOptions, type RunResult } from "./run.ts";
 import { toStorageError } from "./storage-error.ts";
 

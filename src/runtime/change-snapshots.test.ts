@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MAXIMUM_SNAPSHOTS, noSnapshots, type SnapshotChange, type SnapshotRecord } from "#model/vm-snapshot.ts";
-import { succeeds } from "#model/waiting.ts";
+import { MAXIMUM_SNAPSHOTS, noSnapshots, type SnapshotChange, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
+import { succeeds } from "#base/waiting.ts";
 import { changeSnapshots, finishSnapshots, type SnapshotDisks } from "./change-snapshots.ts";
 
 const CRASH = new Error("the daemon has crashed");

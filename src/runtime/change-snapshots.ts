@@ -1,9 +1,9 @@
 /**
- * Changes the snapshots of a VM, for every kind of hypervisor. `model/vm-snapshot.ts` has the record and the order of
+ * Changes the snapshots of a VM, for every kind of hypervisor. `model/vm/vm-snapshot.ts` has the record and the order of
  * the steps. After a crash at any moment, `finishSnapshots` does the rest.
  */
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import {
   findDoneChange,
   forgetTag,
@@ -16,8 +16,8 @@ import {
   type SnapshotGuest,
   type SnapshotRecord,
   type VmSnapshot,
-} from "#model/vm-snapshot.ts";
-import { succeeds } from "#model/waiting.ts";
+} from "#model/vm/vm-snapshot.ts";
+import { succeeds } from "#base/waiting.ts";
 
 type DisksState = "running" | "suspended" | "stopped";
 

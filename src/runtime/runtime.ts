@@ -9,11 +9,11 @@
  *   recover ─► Machine (after a restart of the daemon)
  */
 import type { Duplex } from "node:stream";
-import type { ImageFileRole, MaterializedImage, SavedGuest } from "#model/image.ts";
-import type { TraceContext } from "#model/trace-context.ts";
-import type { PublishedPort } from "#model/vm-network.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm-snapshot.ts";
-import type { Accelerator, KeptVm, ReadinessSource, RuntimeDriver, VmExit, VmSpec } from "#model/vm.ts";
+import type { ImageFileRole, MaterializedImage, SavedGuest } from "#model/image/image.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import type { PublishedPort } from "#model/vm/vm-network.ts";
+import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import type { Accelerator, KeptVm, ReadinessSource, RuntimeDriver, VmExit, VmSpec } from "#model/vm/vm.ts";
 
 export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;

@@ -1,4 +1,4 @@
-import { succeeds, unlessAborted } from "#model/waiting.ts";
+import { succeeds, unlessAborted } from "#base/waiting.ts";
 
 /**
  * Does the work on each VM in order, one after the other. Earlier work can take minutes. If `signal` is aborted

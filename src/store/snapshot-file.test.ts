@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { anImage, aRegistration } from "#test/support/store-fixtures.ts";
-import { createClusterRepository } from "./cluster-repository.ts";
-import { createImageRepository } from "./image-repository.ts";
-import type { KeyValueStore } from "./key-value-store.ts";
-import { parseKey, recordKinds, STORE_PREFIX, vmKey } from "./keys.ts";
+import { createClusterRepository } from "./repositories/cluster-repository.ts";
+import { createImageRepository } from "./repositories/image-repository.ts";
+import type { KeyValueStore } from "./kv/key-value-store.ts";
+import { parseKey, recordKinds, STORE_PREFIX, vmKey } from "./kv/keys.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
-import { createNodeRepository } from "./node-repository.ts";
+import { createNodeRepository } from "./repositories/node-repository.ts";
 import { checkSnapshot, restoreSnapshot, writeSnapshot } from "./snapshot-file.ts";
 
 const clock = createManualClock();

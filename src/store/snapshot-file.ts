@@ -15,10 +15,10 @@ import {
   type SnapshotPart,
   SnapshotPartSchema,
 } from "#gen/store/blixard/store/v1/snapshot_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { collectionOf, kindPrefix, type RecordKind, recordKinds } from "./keys.ts";
-import type { KeyValue, KeyValueStore, StoreOperation } from "./key-value-store.ts";
+import { collectionOf, kindPrefix, type RecordKind, recordKinds } from "./kv/keys.ts";
+import type { KeyValue, KeyValueStore, StoreOperation } from "./kv/key-value-store.ts";
 import type { Cluster } from "./records/cluster-codec.ts";
 
 export interface SnapshotInfo {

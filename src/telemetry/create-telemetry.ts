@@ -10,8 +10,8 @@
  * thrown at callers.
  */
 import { otelSdkLogCreated, telemetryLogAttributesDropped, telemetryLogSuppressed } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
-import type { SpanResource, SpanScope } from "#model/recorded-span.ts";
+import type { Clock } from "#base/clock.ts";
+import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { createMetricsServer, type MetricsServer, type MetricsServerOptions } from "./http/metrics-server.ts";
 import { createHumanFormatter, formatJson, withPriority } from "./logging/format.ts";
 import type { LogSink } from "./logging/log-record.ts";

@@ -1,4 +1,4 @@
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import type { AttributeValue } from "./port.ts";
 import { errorMessageOf } from "./tracing/span-error.ts";
 

@@ -7,7 +7,7 @@
  * updates a field. Problems in telemetry never throw into the caller.
  */
 import type { HeaderReader } from "#trace/headers.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 
 export type AttributeValue = string | number | boolean;
 

@@ -1,5 +1,5 @@
 /** The real clock, for the composition root. */
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 
 /** If the difference to the wall clock exceeds this, the clock was set or the machine slept. */
 const MAXIMUM_DRIFT_MS = 50;

@@ -2,10 +2,10 @@
  * Options of telemetry: plain values, secrets as `Secret`, effects as parameters. The daemon creates them from its
  * Config. Telemetry itself reads neither the environment nor configuration files.
  */
-import type { ClientTls } from "#model/client-tls.ts";
-import type { Clock } from "#model/clock.ts";
-import type { Secret } from "#model/secret.ts";
-import type { SpanAttributeValue } from "#model/recorded-span.ts";
+import type { ClientTls } from "#base/client-tls.ts";
+import type { Clock } from "#base/clock.ts";
+import type { Secret } from "#base/secret.ts";
+import type { SpanAttributeValue } from "#model/telemetry/recorded-span.ts";
 import type { PropagatorName } from "#trace/propagators.ts";
 import type { LogLevel } from "./port.ts";
 

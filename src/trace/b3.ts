@@ -2,7 +2,7 @@
  * B3 propagation, as one header or several. Both are always read; the configuration selects which one is written.
  * Without a sampling state, the node decides. Source: openzipkin/b3-propagation; OpenTelemetry, "B3 Requirements".
  */
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { withoutDecision } from "./w3c-trace-context.ts";
 import { type HeaderReader, paddedId, type TraceFormat } from "./headers.ts";
 

@@ -1,4 +1,4 @@
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 
 /** Access to request headers for propagation formats. */
 export interface HeaderReader {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { formatBaggage } from "./baggage.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { UNDECIDED_TRACE_STATE } from "./w3c-trace-context.ts";
 import type { HeaderReader } from "./headers.ts";
 import { createPropagation, type PropagatorName } from "./propagators.ts";

@@ -4,7 +4,7 @@
  * between Blixard's own processes. Pure; malformed headers are ignored.
  */
 import { type BaggageMember, parseBaggage } from "./baggage.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { formatTraceparent, parseTraceparent } from "./w3c-trace-context.ts";
 import { b3Multiple, b3Single } from "./b3.ts";
 import type { HeaderReader, Headers, TraceFormat } from "./headers.ts";

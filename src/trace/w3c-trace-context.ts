@@ -2,7 +2,7 @@
  * The headers `traceparent` and `tracestate`. They also travel in records of the store and in a guest's fw_cfg.
  * Source: W3C Trace Context Level 2.
  */
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 
 const TRACEPARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
 const MAXIMUM_TRACEPARENT_LENGTH = 512;

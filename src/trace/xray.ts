@@ -2,7 +2,7 @@
  * AWS X-Ray's `X-Amzn-Trace-Id`. It contains the same trace ID with the first eight digits separated. In IDs created by
  * X-Ray they are a time; since 2023, X-Ray accepts any. Source: AWS X-Ray developer guide, "Tracing header".
  */
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { withoutDecision } from "./w3c-trace-context.ts";
 import { paddedId, type TraceFormat } from "./headers.ts";
 

@@ -7,8 +7,8 @@
  * Nodes learn the authorities when they renew their certificate. So after one lifetime of a certificate, every node
  * with a valid one knows the new authority.
  */
-import type { Authority } from "#model/authority.ts";
-import { BlixardError } from "#model/errors.ts";
+import type { Authority } from "#model/access/authority.ts";
+import { BlixardError } from "#base/errors.ts";
 import { AUTHORITY_LIFETIME_MS, createAuthority } from "./certificates.ts";
 import { splitCertificates } from "./identify-peer.ts";
 import { certificateLifetimesMs } from "./plan-renewal.ts";

@@ -1,9 +1,9 @@
 /** The owner of a client certificate. The certificate only names it; the store says whether its key is still accepted. */
 import { X509Certificate } from "node:crypto";
-import type { TokenRole } from "#model/access.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { Principal } from "#model/principal.ts";
+import type { TokenRole } from "#model/access/access.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Principal } from "#model/access/principal.ts";
 import { identifyPeer } from "./identify-peer.ts";
 import { fingerprintOf } from "./key-pair.ts";
 import type { PeerIdentity } from "./spiffe-id.ts";

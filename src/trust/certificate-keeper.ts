@@ -1,8 +1,8 @@
 /** Renews one certificate for as long as the process runs. New connections use the new one. */
 import { X509Certificate } from "node:crypto";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError, toBlixardError } from "#model/errors.ts";
-import { backoffMs, repeatUntilStopped } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { backoffMs, repeatUntilStopped } from "#base/waiting.ts";
 import { createKeyPair } from "./key-pair.ts";
 import { certificateLifetimesMs, planRenewal } from "./plan-renewal.ts";
 import type { TrustMaterial } from "./trust-material.ts";

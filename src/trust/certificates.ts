@@ -4,7 +4,7 @@
  */
 import { isIP, isIPv6 } from "node:net";
 import type { KeyObject } from "node:crypto";
-import type { Authority } from "#model/authority.ts";
+import type { Authority } from "#model/access/authority.ts";
 import { splitCertificates } from "./identify-peer.ts";
 import { createKeyPair } from "./key-pair.ts";
 import { certificateLifetimesMs } from "./plan-renewal.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { test, type TestContext } from "node:test";
-import type { TokenRole } from "#model/access.ts";
+import type { TokenRole } from "#model/access/access.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import type { CertificateHolder } from "./certificate-holder.ts";

@@ -8,10 +8,10 @@
  * Answers never expire, so known callers keep their access while no server answers. They are not stored, because a
  * node accepts connections only after it has registered with a server.
  */
-import { accessLimits, type TokenRole } from "#model/access.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import { repeatUntilStopped, type Repetition } from "#model/waiting.ts";
+import { accessLimits, type TokenRole } from "#model/access/access.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { repeatUntilStopped, type Repetition } from "#base/waiting.ts";
 import {
   type CertificateHolder,
   type CertificatePolicy,

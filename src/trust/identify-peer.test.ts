@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { describe, it } from "node:test";
-import type { Authority } from "#model/authority.ts";
+import type { Authority } from "#model/access/authority.ts";
 import { bundleAuthorities } from "./authority-rotation.ts";
 import { COMMON_SERVER_NAME, createAuthority, issueNodeCertificate, issueUserCertificate } from "./certificates.ts";
 import { identifyPeer, type PeerPolicy } from "./identify-peer.ts";

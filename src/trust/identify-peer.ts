@@ -3,7 +3,7 @@
  * listeners accept all certificates to be able to report why they refuse one.
  */
 import { X509Certificate } from "node:crypto";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type PeerIdentity, readSpiffeId } from "./spiffe-id.ts";
 
 export interface PeerPolicy {

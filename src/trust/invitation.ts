@@ -1,5 +1,5 @@
 /** Parses `TOKEN@HOST:PORT`, which is used to join or log in. */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type JoinToken, parseJoinToken } from "./join-token.ts";
 
 export interface ServerAddress {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { AccessToken } from "#model/access.ts";
-import { Secret } from "#model/secret.ts";
+import type { AccessToken } from "#model/access/access.ts";
+import { Secret } from "#base/secret.ts";
 import { parseInvitation } from "./invitation.ts";
 import {
   checkToken,

@@ -8,10 +8,10 @@
  * the request that created the token gets the same text, although nobody has stored it.
  */
 import { hash, hkdfSync, randomBytes, timingSafeEqual, X509Certificate } from "node:crypto";
-import type { AccessToken, TokenHolder } from "#model/access.ts";
-import type { Authority } from "#model/authority.ts";
-import { BlixardError } from "#model/errors.ts";
-import { Secret } from "#model/secret.ts";
+import type { AccessToken, TokenHolder } from "#model/access/access.ts";
+import type { Authority } from "#model/access/authority.ts";
+import { BlixardError } from "#base/errors.ts";
+import { Secret } from "#base/secret.ts";
 import { describeExpiry } from "./identify-peer.ts";
 import { fingerprintOf } from "./key-pair.ts";
 

@@ -1,6 +1,6 @@
 /** Keys and their fingerprints. */
 import { generateKeyPairSync, hash, type KeyObject } from "node:crypto";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 
 export interface KeyPair {
   readonly publicKey: KeyObject;

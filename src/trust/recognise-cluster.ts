@@ -5,7 +5,7 @@
  */
 import { connect, type TLSSocket } from "node:tls";
 import type { X509Certificate } from "node:crypto";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { COMMON_SERVER_NAME } from "./certificates.ts";
 import { formatServerAddress, type ServerAddress } from "./invitation.ts";
 import { isIssuedBy } from "./identify-peer.ts";

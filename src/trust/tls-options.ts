@@ -1,7 +1,7 @@
 /** TLS options for all connections of the cluster: version 1.3, with certificates on both sides. */
 import { X509Certificate } from "node:crypto";
 import type { ConnectionOptions, PeerCertificate } from "node:tls";
-import { toBlixardError } from "#model/errors.ts";
+import { toBlixardError } from "#base/errors.ts";
 import { COMMON_SERVER_NAME } from "./certificates.ts";
 import { identifyPeer } from "./identify-peer.ts";
 import type { TrustMaterial } from "./trust-material.ts";

@@ -9,9 +9,9 @@
 import { X509Certificate, createPrivateKey } from "node:crypto";
 import { chmod, mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { BlixardError } from "#model/errors.ts";
-import { Secret } from "#model/secret.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { Secret } from "#base/secret.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { splitCertificates } from "./identify-peer.ts";

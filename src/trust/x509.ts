@@ -3,8 +3,8 @@
  */
 import { createPrivateKey, createPublicKey, randomBytes, webcrypto, type KeyObject } from "node:crypto";
 import type * as Library from "@peculiar/x509";
-import { BlixardError } from "#model/errors.ts";
-import type { Secret } from "#model/secret.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Secret } from "#base/secret.ts";
 
 const KEY_ALGORITHM = { name: "ECDSA", namedCurve: "P-256" } as const;
 const SIGNING_ALGORITHM = { name: "ECDSA", hash: "SHA-256" } as const;

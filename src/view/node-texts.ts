@@ -2,8 +2,8 @@
 import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { type Node, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
-import { WRONG_CLOCK_MS } from "#model/node-link.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { enumText } from "./enum-text.ts";
 import { shortDuration } from "./time.ts";
 

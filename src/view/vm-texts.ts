@@ -1,11 +1,11 @@
 /** What people read about a VM, in the terminal and in the browser. */
 import { type PublishedPort, ReadinessSource, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { answersOnEveryNode } from "#model/port-route.ts";
-import { approximateSize, formatDuration } from "#model/quantity.ts";
-import { quoteForShell } from "#model/shell-words.ts";
-import type { VmSpec } from "#model/vm.ts";
-import { vmFieldEntries, type VmFieldName, vmFields } from "#model/vm-fields.ts";
-import type { VmNetwork } from "#model/vm-network.ts";
+import { answersOnEveryNode } from "#model/vm/port-route.ts";
+import { approximateSize, formatDuration } from "#base/quantity.ts";
+import { quoteForShell } from "#base/shell-words.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+import { vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
+import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { enumText } from "./enum-text.ts";
 import { timestampText } from "./time.ts";

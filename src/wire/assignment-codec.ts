@@ -1,7 +1,7 @@
 /** Converts assignments between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type AssignmentRecord, AssignmentRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { VmAssignment } from "#model/vm.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "./common-codec.ts";
 import { diskCopyFromRecord, diskCopyToRecord } from "./disk-copy-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";

@@ -8,8 +8,8 @@ import {
   type NodeResources as NodeResourcesMessage,
   NodeResourcesSchema,
 } from "#gen/api/blixard/v1/node_pb.ts";
-import type { MetricsEndpoint, NodeResources } from "#model/node.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { MetricsEndpoint, NodeResources } from "#model/cluster/node.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
 const noResources: NodeResources = { vcpus: 0, memoryBytes: 0, diskBytes: 0 };

@@ -5,7 +5,7 @@ import {
   type ServerPartRecord,
   ServerPartRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { ServerPart } from "#model/consensus.ts";
+import type { ServerPart } from "#model/cluster/consensus.ts";
 import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 

@@ -1,7 +1,7 @@
 /** Converts the copy of a VM's disks between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type DiskCopyRecord, DiskCopyRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { VmDiskCopy } from "#model/vm.ts";
+import type { VmDiskCopy } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 

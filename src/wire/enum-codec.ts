@@ -11,10 +11,10 @@ import {
   DiskFormat as DiskFormatEnum,
   ImageFileRole as ImageFileRoleEnum,
 } from "#gen/api/blixard/v1/image_pb.ts";
-import type { TokenRole } from "#model/access.ts";
-import type { DiskFirmware, DiskFormat, ImageFileRole } from "#model/image.ts";
-import type { DesiredVmState, ReadinessSource as ReadinessWord, VmState } from "#model/vm.ts";
-import type { SnapshotGuest } from "#model/vm-snapshot.ts";
+import type { TokenRole } from "#model/access/access.ts";
+import type { DiskFirmware, DiskFormat, ImageFileRole } from "#model/image/image.ts";
+import type { DesiredVmState, ReadinessSource as ReadinessWord, VmState } from "#model/vm/vm.ts";
+import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
 
 export interface EnumCodec<Word extends string, Wire extends number> {
   toWire(word: Word): Wire;

@@ -7,7 +7,7 @@ import {
   type ImageRecord,
   ImageRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { ImageFile, ImageManifest } from "#model/image.ts";
+import type { ImageFile, ImageManifest } from "#model/image/image.ts";
 import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
 import { savedGuestFromRecord, savedGuestToRecord } from "./template-codec.ts";

@@ -1,7 +1,7 @@
 /** Converts an image to the API's message. */
 import { create } from "@bufbuild/protobuf";
 import { DiskFirmware, DiskFormat, ImageSchema, type Image as ImageMessage } from "#gen/api/blixard/v1/image_pb.ts";
-import type { ImageManifest } from "#model/image.ts";
+import type { ImageManifest } from "#model/image/image.ts";
 import { timeToMessage } from "./common-codec.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
 

@@ -1,8 +1,8 @@
 /** Converts lease grants between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type LeaseGrant as LeaseGrantMessage, LeaseGrantSchema } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { LeaseGrant } from "#model/lease-grant.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { serverPartFromMessage, serverPartToMessage } from "./consensus-codec.ts";
 
 /** @throws BlixardError INTERNAL if it is missing */

@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { type ControlLoop, ControlLoopSchema } from "#gen/api/blixard/v1/cluster_pb.ts";
-import type { LoopPass } from "#model/loop-pass.ts";
+import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { timeToMessage } from "./common-codec.ts";
 
 export function loopToMessage({ name, startTimeMs, durationMs, changes, lastError }: LoopPass): ControlLoop {

@@ -1,7 +1,7 @@
 /** Converts node registrations between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type NodeRecord, NodeRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { NodeRegistration } from "#model/node.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
 import {
   metricsEndpointFromMessage,
   metricsEndpointToMessage,

@@ -1,7 +1,7 @@
 /** Converts a node to the API's message. */
 import { create } from "@bufbuild/protobuf";
 import { NodeSchema, NodeState, type Node as NodeMessage } from "#gen/api/blixard/v1/node_pb.ts";
-import { hasStopped, type Node, type NodeAllocation } from "#model/node.ts";
+import { hasStopped, type Node, type NodeAllocation } from "#model/cluster/node.ts";
 import { durationToMessage, resourcesToMessage } from "./common-codec.ts";
 import { publicFieldsOf } from "./node-codec.ts";
 

@@ -1,8 +1,8 @@
 /** Converts the error of a call to a `BlixardError` with the code, causes and hint from the node. */
 import { Code, ConnectError } from "@connectrpc/connect";
 import { type ErrorDetail, ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
-import { BlixardError, type ErrorCode, errorCodes } from "#model/errors.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 export function fromRpcError(error: unknown): BlixardError {
   if (error instanceof BlixardError) return error;

@@ -1,4 +1,4 @@
-import type { VmSpec } from "#model/vm.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
 import { decodeVmSpec, type DecodeVmSpec } from "./vm-spec-codec.ts";
 
 const MAXIMUM_SHARED_SPECS = 10_000;

@@ -7,7 +7,7 @@ import {
   type RecordSpansRequest,
   type Span as SpanMessage,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import type { RecordedSpan, SpanAttributes, SpanAttributeValue, SpanKind } from "#model/recorded-span.ts";
+import type { RecordedSpan, SpanAttributes, SpanAttributeValue, SpanKind } from "#model/telemetry/recorded-span.ts";
 
 const kinds: Readonly<Record<SpanKind, SpanKindEnum>> = {
   internal: SpanKindEnum.INTERNAL,

@@ -8,7 +8,7 @@ import {
   TemplateSchema,
 } from "#gen/api/blixard/v1/template_pb.ts";
 import { type SavedGuestRecord, SavedGuestRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { ImageManifest, SavedGuest, SavedMachine } from "#model/image.ts";
+import type { ImageManifest, SavedGuest, SavedMachine } from "#model/image/image.ts";
 import { timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { vmSpecFromMessage, vmSpecToMessage, vmSpecToReply } from "./vm-spec-codec.ts";

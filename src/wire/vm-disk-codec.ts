@@ -1,8 +1,8 @@
 /** Converts a VM's disks between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { DiskSchema, type Disk as DiskMessage } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { VmDisk } from "#model/vm-disk.ts";
-import type { VmDiskInput } from "#model/vm-disk.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import type { VmDiskInput } from "#model/vm/vm-disk.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
 export function diskFromMessage(message: DiskMessage): VmDisk {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { TraceContext } from "#model/trace-context.ts";
-import type { Vm } from "#model/vm.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import { aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { vmToMessage } from "./vm-message.ts";
 

@@ -8,8 +8,8 @@ import {
   VmSchema,
   type Vm as VmMessage,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { TraceContext } from "#model/trace-context.ts";
-import type { Vm, VmDiskCopy, VmMigration } from "#model/vm.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import type { Vm, VmDiskCopy, VmMigration } from "#model/vm/vm.ts";
 import { timeToMessage, traceContextToMessage } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
 import { moveToMessage } from "./vm-move-codec.ts";

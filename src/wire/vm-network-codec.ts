@@ -9,8 +9,8 @@ import {
   type PublishedPort as PublishedPortMessage,
   UserNetworkSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { PublishedPort, VmNetwork } from "#model/vm-network.ts";
-import type { PublishedPortInput, VmNetworkInput } from "#model/vm-network.ts";
+import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
+import type { PublishedPortInput, VmNetworkInput } from "#model/vm/vm-network.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
 export function networkFromMessage(message: NetworkMessage | undefined): VmNetwork {

@@ -1,7 +1,7 @@
 /** Converts operations on a VM between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type VmOperation as VmOperationMessage, VmOperationSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { type VmOperation, type VmOperationKind, vmOperationKinds } from "#model/vm.ts";
+import { type VmOperation, type VmOperationKind, vmOperationKinds } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 

@@ -1,7 +1,7 @@
 /** Converts snapshots between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type VmSnapshot as VmSnapshotMessage, VmSnapshotSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { VmSnapshot } from "#model/vm-snapshot.ts";
+import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { snapshotGuestCodec } from "./enum-codec.ts";
 

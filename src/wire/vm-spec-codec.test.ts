@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { NetworkSchema, VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { requestFieldName, vmFieldEntries } from "#model/vm-fields.ts";
-import { parseVmSpec } from "#model/vm-spec.ts";
+import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "./vm-spec-codec.ts";
 
 test("an unknown kind of network from a newer version is passed on and not treated as none", () => {

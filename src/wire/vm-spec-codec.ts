@@ -10,17 +10,17 @@ import {
   VmSpecSchema,
   type VmSpec as VmSpecMessage,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { VmDisk } from "#model/vm-disk.ts";
-import type { VmSpec } from "#model/vm.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
 import {
   requestFieldName,
   type VmField,
   vmFieldEntries,
   type VmFieldName,
   type VmSpecValues,
-} from "#model/vm-fields.ts";
-import type { VmNetwork } from "#model/vm-network.ts";
-import { decideVmSpec, type VmSpecInput, withoutSecrets } from "#model/vm-spec.ts";
+} from "#model/vm/vm-fields.ts";
+import type { VmNetwork } from "#model/vm/vm-network.ts";
+import { decideVmSpec, type VmSpecInput, withoutSecrets } from "#model/vm/vm-spec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { diskFromMessage, diskInputFromMessage, diskToMessage } from "./vm-disk-codec.ts";
 import { networkFromMessage, networkInputFromMessage, networkToMessage } from "./vm-network-codec.ts";

@@ -21,8 +21,8 @@ import {
   type VmExit,
   vmExitCauses,
   type VmStatus,
-} from "#model/vm.ts";
-import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm-exit.ts";
+} from "#model/vm/vm.ts";
+import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import { optionalTimeFromMessage, optionalTimeToMessage, timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { readinessCodec, vmStateCodec } from "./enum-codec.ts";
 import { refusalToMessage } from "./refusal-codec.ts";

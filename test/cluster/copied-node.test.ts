@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { cp, rm } from "node:fs/promises";
 import { test } from "node:test";
-import { succeeds } from "#model/waiting.ts";
+import { succeeds } from "#base/waiting.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { TestNode } from "#test/support/test-node.ts";

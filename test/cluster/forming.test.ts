@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import type { NodeIdentity } from "#daemon/data-directory.ts";
+import type { NodeIdentity } from "#daemon/files/data-directory.ts";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";

@@ -21,7 +21,7 @@ import { join, resolve } from "node:path";
 import { after, test } from "node:test";
 import { parse as parseYaml } from "yaml";
 import { commandTable, plainCommands } from "#cli/command-table.ts";
-import { parseVmFile } from "#cli/vm-file.ts";
+import { parseVmFile } from "#cli/vm/vm-file.ts";
 import { parseConfig } from "#config/config.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { DocumentSession } from "./document-session.ts";

@@ -5,7 +5,7 @@ import { mkdtemp, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import type { MaterializedImage } from "#model/image.ts";
+import type { MaterializedImage } from "#model/image/image.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import {

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { acceptInvitation } from "#store/etcd/membership.ts";
+import { acceptInvitation } from "#store/etcd/member/membership.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { TestNode } from "#test/support/test-node.ts";

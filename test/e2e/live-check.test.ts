@@ -79,7 +79,7 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "attribute blixard.telemetry.drop_reason": mistake,
   "attribute blixard.telemetry.item_count": { why: "needs a message that repeats too often; src/telemetry/logging" },
   "attribute db.response.status_code": {
-    why: "only when the last of a call's attempts is answered with a failure; src/store/etcd/call-failure.test.ts",
+    why: "only when the last of a call's attempts is answered with a failure; src/store/etcd/client/call-failure.test.ts",
     varies: true,
   },
   "attribute otel.metric.overflow": overflow,

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { findCacheDir } from "#config/paths.ts";
-import type { MaterializedImage } from "#model/image.ts";
+import type { MaterializedImage } from "#model/image/image.ts";
 import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import {
   createQemuScene,

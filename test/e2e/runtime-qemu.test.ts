@@ -11,7 +11,7 @@ import { describe, it } from "node:test";
 import { connectGuardian } from "#guardian/guardian-client.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive, readIdentity } from "#process/identity.ts";
-import { planChannels, planQemuArguments, type QemuPlan } from "#runtime/qemu/qemu-arguments.ts";
+import { planChannels, planQemuArguments, type QemuPlan } from "#runtime/qemu/plan/qemu-arguments.ts";
 import type { Machine, MachineUsage } from "#runtime/runtime.ts";
 import {
   exitOf,

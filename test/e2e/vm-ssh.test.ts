@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { after, before, test } from "node:test";
-import { quoteWordsForShell } from "#model/shell-words.ts";
+import { quoteWordsForShell } from "#base/shell-words.ts";
 import { importSshGuest, makeSshKey, type SshKey } from "#test/support/ssh-guest.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";

@@ -9,7 +9,7 @@ import { runCli } from "#cli/run-cli.ts";
 import { type Config, parseConfig } from "#config/config.ts";
 import { joinAgain, joinByInvitation } from "#daemon/join-by-invitation.ts";
 import { grpcServerRejected, grpcServerStreamActive } from "#gen/telemetry/metrics.ts";
-import { accessLimits } from "#model/access.ts";
+import { accessLimits } from "#model/access/access.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { joinCluster, type JoinedCluster } from "#peer/join-cluster.ts";

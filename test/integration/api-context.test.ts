@@ -12,7 +12,7 @@ import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { rulesOf } from "#api/call/method-rules.ts";
 import type { PropagatorName } from "#trace/propagators.ts";
-import type { RecordedSpan } from "#model/recorded-span.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { startApi, type ApiFixture } from "#test/support/api-server.ts";
 import { callHttp2, callPlain, envelope, openSocket, type PlainAnswer } from "#test/support/http-calls.ts";
 import { anImage } from "#test/support/store-fixtures.ts";

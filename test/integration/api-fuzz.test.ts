@@ -16,7 +16,7 @@ import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts";
-import { errorCodes } from "#model/errors.ts";
+import { errorCodes } from "#base/errors.ts";
 import { startApi, type ApiFixture } from "#test/support/api-server.ts";
 import {
   callHttp2,

@@ -14,7 +14,7 @@ import { status } from "@grpc/grpc-js";
 import { createApiServer } from "#api/api-server.ts";
 import { grpcServerRejected } from "#gen/telemetry/metrics.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError, type ErrorCode } from "#model/errors.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { noMachines, startApi, type ApiFixture } from "#test/support/api-server.ts";
 import { callHttp2, callPlain, envelope, openSocket } from "#test/support/http-calls.ts";

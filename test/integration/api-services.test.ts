@@ -26,8 +26,8 @@ import {
   type WatchVmsResponse,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { MessageInitShape } from "@bufbuild/protobuf";
-import type { ErrorCode } from "#model/errors.ts";
-import { vmKey } from "#store/keys.ts";
+import type { ErrorCode } from "#base/errors.ts";
+import { vmKey } from "#store/kv/keys.ts";
 import { noMachines, startApi, type ApiFixture, type ApiFixtureOptions } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { anImage, aRegistration } from "#test/support/store-fixtures.ts";

@@ -10,8 +10,8 @@ import {
   rpcServerCallDuration,
 } from "#gen/telemetry/metrics.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { RecordedSpan } from "#model/recorded-span.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { noMachines, startApi, type ApiFixture } from "#test/support/api-server.ts";
 import { callHttp2, callPlain, envelope } from "#test/support/http-calls.ts";
 import { createGrpcClient } from "#test/support/grpc-client.ts";

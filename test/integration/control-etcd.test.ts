@@ -1,11 +1,11 @@
 /** Control and agent over a real etcd, with simulated machines. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Vm } from "#model/vm.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { createImageRepository } from "#store/image-repository.ts";
-import { STORE_PREFIX } from "#store/keys.ts";
+import { createImageRepository } from "#store/repositories/image-repository.ts";
+import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { createSimulatedNode, type SimulatedNode } from "#test/simulation/support/simulated-node.ts";
 import { startTestEtcd, type TestEtcd } from "#test/support/etcd.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";

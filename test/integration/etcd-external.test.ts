@@ -1,12 +1,12 @@
 /** Uses an existing etcd over TCP, with and without TLS, and with an endpoint that is down. */
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
-import { BlixardError, causeChain } from "#model/errors.ts";
+import { BlixardError, causeChain } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { createEtcdConnection, type EtcdConnectionOptions } from "#store/etcd/connection.ts";
-import { parseEtcdEndpoint } from "#store/etcd/endpoint.ts";
-import { createEtcdKeyValueStore } from "#store/etcd/etcd-key-value-store.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
+import { createEtcdConnection, type EtcdConnectionOptions } from "#store/etcd/client/connection.ts";
+import { parseEtcdEndpoint } from "#store/etcd/client/endpoint.ts";
+import { createEtcdKeyValueStore } from "#store/etcd/client/etcd-key-value-store.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { startExternalEtcd } from "#test/support/external-etcd.ts";
 import { loopbackCertificate } from "#test/support/loopback-certificate.ts";
 

@@ -17,14 +17,14 @@ import {
   raftWalFsyncDuration,
 } from "#gen/telemetry/metrics.ts";
 import { nodeStartStore } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { createEtcdMaintenance } from "#store/etcd/etcd-maintenance.ts";
-import { createEtcdMembers } from "#store/etcd/etcd-members.ts";
-import { readEtcdVersion } from "#store/etcd/etcd-version.ts";
-import { registerRaftMetrics } from "#store/etcd/member-facts.ts";
-import { createSpaceKeeper } from "#store/etcd/space-keeper.ts";
-import { createInstrumentedKeyValueStore } from "#store/instrumented-key-value-store.ts";
+import { createEtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
+import { createEtcdMembers } from "#store/etcd/client/etcd-members.ts";
+import { readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
+import { registerRaftMetrics } from "#store/etcd/member/member-facts.ts";
+import { createSpaceKeeper } from "#store/etcd/member/space-keeper.ts";
+import { createInstrumentedKeyValueStore } from "#store/etcd/client/instrumented-key-value-store.ts";
 import { findTestEtcd, startTestEtcd, type TestEtcd } from "#test/support/etcd.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { waitFor } from "#test/support/wait-for.ts";

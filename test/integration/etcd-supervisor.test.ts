@@ -4,11 +4,11 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, truncate,
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
-import { BlixardError, causeChain, type ErrorCode } from "#model/errors.ts";
+import { BlixardError, causeChain, type ErrorCode } from "#base/errors.ts";
 import { isAlive, readIdentity } from "#process/identity.ts";
 import { spawnProcess } from "#process/spawn.ts";
-import type { MemberExit } from "#store/etcd/keep-member.ts";
-import { createEtcdSupervisor, type EtcdSupervisorOptions } from "#store/etcd/supervisor.ts";
+import type { MemberExit } from "#store/etcd/member/keep-member.ts";
+import { createEtcdSupervisor, type EtcdSupervisorOptions } from "#store/etcd/member/supervisor.ts";
 import { findTestEtcd, prepareTestEtcd, startTestEtcd, type TestEtcd } from "#test/support/etcd.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -123,7 +123,7 @@ test("a member that crashes after its log was deleted is not started with an emp
 test("a member always ends with its daemon, and the next daemon starts normally", async (t) => {
   const etcd = await prepared(t);
   const program = `
-    import { createEtcdSupervisor } from ${JSON.stringify(import.meta.resolve("#store/etcd/supervisor.ts"))};
+    import { createEtcdSupervisor } from ${JSON.stringify(import.meta.resolve("#store/etcd/member/supervisor.ts"))};
     import { createSystemClock } from ${JSON.stringify(import.meta.resolve("#telemetry/system-clock.ts"))};
     const nothing = () => {};
     const logger = { debug: nothing, info: nothing, warn: nothing, error: nothing, event: nothing };

@@ -7,7 +7,7 @@ import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { test } from "node:test";
-import type { ImageManifest } from "#model/image.ts";
+import type { ImageManifest } from "#model/image/image.ts";
 import { aRawDisk, openImageStore } from "#test/support/image-files.ts";
 import { createSeededRandom, testSeed } from "#test/support/seeded-random.ts";
 

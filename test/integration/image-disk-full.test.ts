@@ -13,7 +13,7 @@ import { test, type TestContext } from "node:test";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import { download } from "#cli/download/download.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { measureDiskUsage } from "#process/disk-usage.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import { aRawDisk, imageTools, openImageStore } from "#test/support/image-files.ts";

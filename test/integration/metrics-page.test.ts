@@ -4,7 +4,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import * as metrics from "#gen/telemetry/metrics.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { renderPage } from "#telemetry/exposition/page.ts";
 import type { PageFormat } from "#telemetry/exposition/page-context.ts";
 import { createMetricsEngine } from "#telemetry/metrics/metrics-engine.ts";

@@ -8,7 +8,7 @@ import type { AddressInfo } from "node:net";
 import { test, type TestContext } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
 import { status } from "@grpc/grpc-js";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import type { OtlpOptions } from "#telemetry/telemetry-options.ts";
 import {
   answer,

@@ -6,7 +6,7 @@ import { Code, ConnectError, createClient, type Client } from "@connectrpc/conne
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import type { CardinalityReader, TelemetryDoctor } from "#api/ports.ts";
 import { CheckOutcome, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { startApi, type ApiFixtureOptions } from "#test/support/api-server.ts";
 
 async function startClient(context: TestContext, options: ApiFixtureOptions): Promise<Client<typeof TelemetryService>> {

@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { VmSpecInput } from "#model/vm-spec.ts";
-import type { DesiredVmState, Vm, VmState } from "#model/vm.ts";
-import type { StoreView } from "#store/store-view.ts";
+import type { VmSpecInput } from "#model/vm/vm-spec.ts";
+import type { DesiredVmState, Vm, VmState } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { ask, type ClusterMember, createSimulatedCluster, type SimulatedCluster } from "./support/cluster.ts";
 import type { SimulatedNode } from "./support/simulated-node.ts";
 

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { NodeState } from "#gen/api/blixard/v1/node_pb.ts";
-import type { Admission } from "#control/admission.ts";
-import { explainDrain } from "#control/plan-drain.ts";
-import type { VmSpecInput } from "#model/vm-spec.ts";
+import type { Admission } from "#control/vm/vm-admission.ts";
+import { explainDrain } from "#control/moves/plan-drain.ts";
+import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import { nodeToMessage } from "#wire/node-message.ts";
 import { ask, createSimulatedCluster, type SimulatedCluster } from "./support/cluster.ts";
 

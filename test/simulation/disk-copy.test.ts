@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
-import type { Vm } from "#model/vm.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import { ask, type ClusterMember, createSimulatedCluster, type SimulatedCluster } from "./support/cluster.ts";
 
 const SEEDS = 2;

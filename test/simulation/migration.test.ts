@@ -1,9 +1,9 @@
 /** Simulates guests that move between nodes while they run, also when nodes, the store or users interfere. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
-import type { VmSpecInput } from "#model/vm-spec.ts";
-import type { Vm } from "#model/vm.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { VmSpecInput } from "#model/vm/vm-spec.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
 import { ask, createSimulatedCluster, type SimulatedCluster } from "./support/cluster.ts";
 import type { SimulatedNodeOptions } from "./support/simulated-node.ts";

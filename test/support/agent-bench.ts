@@ -1,6 +1,6 @@
 /** An agent with simulated machines and a manual clock. */
-import type { MaterializedImage } from "#model/image.ts";
-import type { VmAssignment } from "#model/vm.ts";
+import type { MaterializedImage } from "#model/image/image.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
 import type { LaunchRequest, Machine, RecoveredMachine, Runtime } from "#runtime/runtime.ts";
 import { createSimulatedRuntime, type SimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import { createFakeControlPlane, type FakeControlPlane, noReceivers } from "#test/support/agent-fixtures.ts";

@@ -1,11 +1,11 @@
 /** A control plane in memory for an agent. The test sets the assignments and reads the reports. */
 import type { AssignmentEvent, ControlPlane, GuestReceivers } from "#agent/control-plane.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { ImageManifest } from "#model/image.ts";
-import type { LeaseGrant } from "#model/lease-grant.ts";
-import type { TraceContext } from "#model/trace-context.ts";
-import type { VmAssignment, VmExit, VmExitCause, VmStatus } from "#model/vm.ts";
-import { parseVmSpec, type VmSpecInput } from "#model/vm-spec.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import type { VmAssignment, VmExit, VmExitCause, VmStatus } from "#model/vm/vm.ts";
+import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
 import type { Machine, MachineUsage } from "#runtime/runtime.ts";
 import { anImage } from "./store-fixtures.ts";

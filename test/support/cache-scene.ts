@@ -5,9 +5,9 @@ import {
 } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { createWatchCache, type WatchCache, type WatchCacheOptions } from "#store/watch-cache.ts";
+import { createWatchCache, type WatchCache, type WatchCacheOptions } from "#store/cache/watch-cache.ts";
 import type { vmIntentCodec } from "#store/records/vm-codec.ts";
-import { vmIdOf } from "#store/vm-repository.ts";
+import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { aCreateVm, aSpec } from "./store-fixtures.ts";
 
 export interface CacheScene extends AsyncDisposable {

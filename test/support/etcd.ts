@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { createEtcdConnection, type EtcdConnection } from "#store/etcd/connection.ts";
-import type { EtcdEndpoint } from "#store/etcd/endpoint.ts";
-import { createEtcdKeyValueStore, type EtcdKeyValueStoreOptions } from "#store/etcd/etcd-key-value-store.ts";
-import { createEtcdSupervisor, type EtcdSupervisor, type EtcdSupervisorOptions } from "#store/etcd/supervisor.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
+import { createEtcdConnection, type EtcdConnection } from "#store/etcd/client/connection.ts";
+import type { EtcdEndpoint } from "#store/etcd/client/endpoint.ts";
+import { createEtcdKeyValueStore, type EtcdKeyValueStoreOptions } from "#store/etcd/client/etcd-key-value-store.ts";
+import { createEtcdSupervisor, type EtcdSupervisor, type EtcdSupervisorOptions } from "#store/etcd/member/supervisor.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 
 export interface TestEtcd extends AsyncDisposable {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import type { ImageStore, ImageStoreOptions } from "#image/image-store.ts";
-import type { ImageManifest } from "#model/image.ts";
+import type { ImageManifest } from "#model/image/image.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import fc from "fast-check";
-import { BlixardError, type ErrorCode } from "#model/errors.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { DEADLINE_MS, waitFor } from "./wait-for.ts";
 import type {
   KeyValueStore,
@@ -13,7 +13,7 @@ import type {
   TransactionResult,
   WatchBatch,
   WatchEvent,
-} from "#store/key-value-store.ts";
+} from "#store/kv/key-value-store.ts";
 import { createStoreModel, storeCommands } from "./key-value-store-model.ts";
 
 export interface StoreUnderTest extends AsyncDisposable {

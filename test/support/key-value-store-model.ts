@@ -1,6 +1,6 @@
 /** A simple model of the store, and random histories. The contract tests compare implementations with it. */
 import fc from "fast-check";
-import type { Compare, KeyValue, StoreOperation, Transaction, TransactionResult } from "#store/key-value-store.ts";
+import type { Compare, KeyValue, StoreOperation, Transaction, TransactionResult } from "#store/kv/key-value-store.ts";
 
 export interface StoreModel {
   readonly revision: bigint;

@@ -1,6 +1,6 @@
 /** Container images with arbitrary layers, including invalid ones. */
 import { createHash } from "node:crypto";
-import { formatTarHeader, tarPaddingBytes, type TarHeader } from "#model/tar-header.ts";
+import { formatTarHeader, tarPaddingBytes, type TarHeader } from "#base/tar-header.ts";
 
 export interface LayerEntry extends Omit<TarHeader, "sizeBytes"> {
   readonly content?: string | Buffer;

@@ -1,6 +1,6 @@
 /** A clock that only the test advances. */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 
 export interface ManualClock extends Clock {
   /** Advances from one pending delay to the next. After each, callers that waited for it can run. */

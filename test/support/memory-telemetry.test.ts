@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 
 const outer = { name: "outer", kind: "internal", brief: "", attributes: {} } as const;

@@ -7,10 +7,10 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomBytes } from "node:crypto";
 import { attributes as registry } from "#gen/telemetry/attributes.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { RecordedSpan, SpanAttributes, SpanStatus } from "#model/recorded-span.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { RecordedSpan, SpanAttributes, SpanStatus } from "#model/telemetry/recorded-span.ts";
 import { createPropagation, type PropagatorName } from "#trace/propagators.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import type {
   Attributes,
   AttributesOf,

@@ -5,7 +5,7 @@ import { request as httpsRequest } from "node:https";
 import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { vmCount, vmUptime } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { createMetricsServer, type MetricsServer, type MetricsServerOptions } from "#telemetry/http/metrics-server.ts";
 import { readinessOf } from "#telemetry/http/readiness.ts";
 import { createMetricsEngine, type MetricsEngine } from "#telemetry/metrics/metrics-engine.ts";

@@ -4,7 +4,7 @@
  */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { PeerTlsFiles } from "#store/etcd/peer-listener.ts";
+import type { PeerTlsFiles } from "#store/etcd/member/peer-listener.ts";
 
 const certificate = `-----BEGIN CERTIFICATE-----
 MIIBzjCCAXWgAwIBAgIUQy4gl2QRSYmSMoFq3f0DaK+nfMkwCgYIKoZIzj0EAwIw

@@ -1,6 +1,6 @@
 /** Finished spans for tests. */
 import { randomBytes } from "node:crypto";
-import type { RecordedSpan } from "#model/recorded-span.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 
 export function buildSpan(overrides: Partial<RecordedSpan> = {}): RecordedSpan {
   const startUnixNano = overrides.startUnixNano ?? BigInt(Date.now()) * 1_000_000n;

@@ -1,10 +1,10 @@
 /** Records for tests of the store. */
-import type { ImageFile, ImageManifest, SavedMachine } from "#model/image.ts";
-import type { NodeRegistration } from "#model/node.ts";
-import type { VmSpec, VmStatus } from "#model/vm.ts";
-import { parseVmSpec } from "#model/vm-spec.ts";
-import type { DeleteImage } from "#store/image-repository.ts";
-import type { CreateVm } from "#store/vm-repository.ts";
+import type { ImageFile, ImageManifest, SavedMachine } from "#model/image/image.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
+import type { VmSpec, VmStatus } from "#model/vm/vm.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
+import type { DeleteImage } from "#store/repositories/image-repository.ts";
+import type { CreateVm } from "#store/repositories/vm-repository.ts";
 import type { ReportOrder } from "#wire/vm-status-codec.ts";
 
 export function anImage(overrides: Partial<ImageManifest> = {}): ImageManifest {

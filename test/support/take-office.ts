@@ -1,6 +1,6 @@
-import { leadershipKey } from "#store/keys.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
-import type { LeaderTerm } from "#store/leader-term.ts";
+import { leadershipKey } from "#store/kv/keys.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import type { LeaderTerm } from "#store/kv/leader-term.ts";
 
 /** Makes a node the leader, without an election. A term that it had before is over. */
 export async function takeOffice(store: Pick<KeyValueStore, "transact">): Promise<LeaderTerm> {

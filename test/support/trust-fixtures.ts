@@ -1,5 +1,5 @@
 /** A cluster's certificate authority, with certificates for tests of TLS. */
-import type { Authority } from "#model/authority.ts";
+import type { Authority } from "#model/access/authority.ts";
 import { createAuthority, issueNodeCertificate, issueUserCertificate } from "#trust/certificates.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";

@@ -1,6 +1,6 @@
 /** A store that can lose responses: the caller does not know whether its write happened. */
-import { BlixardError } from "#model/errors.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 
 export type TransactionFate = "answered" | "answer_lost" | "request_lost";
 

@@ -1,7 +1,7 @@
 /** Random specs of VMs, derived from the table of fields, so new fields are included automatically. */
 import fc from "fast-check";
-import type { VmSpec } from "#model/vm.ts";
-import { type VmField, vmFieldEntries, vmFields } from "#model/vm-fields.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+import { type VmField, vmFieldEntries, vmFields } from "#model/vm/vm-fields.ts";
 
 const text = fc.string({ maxLength: 20 });
 const word = fc.string({ minLength: 1, maxLength: 20 });

@@ -8,7 +8,7 @@ import { readPages } from "#cli/console/read-pages.ts";
 import { GetClusterStatusResponseSchema } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ListNodesResponseSchema } from "#gen/api/blixard/v1/node_pb.ts";
 import { WatchVmsResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { runningVm } from "#test/support/fake-vm.ts";
 import { startConsoleServer } from "#web/server/console-server.ts";

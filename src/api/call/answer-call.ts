@@ -5,7 +5,7 @@
 import { createContextValues } from "@connectrpc/connect";
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import type { UniversalHandler, UniversalServerRequest, UniversalServerResponse } from "@connectrpc/connect/protocol";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
 import { CALL_ENDED, type Call, callKey } from "./call.ts";
 import type { CallMeasurement } from "./call-telemetry.ts";

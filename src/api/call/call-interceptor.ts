@@ -5,8 +5,8 @@
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { Interceptor } from "@connectrpc/connect";
-import { BlixardError, type ErrorCode } from "#model/errors.ts";
-import { unlessAborted } from "#model/waiting.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { beginAudit } from "./audit.ts";
 import { callKey, type Call } from "./call.ts";

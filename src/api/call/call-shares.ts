@@ -7,8 +7,8 @@
  *
  * Each node of the cluster has its own share, because every node keeps a few streams open, and there may be a thousand.
  */
-import { BlixardError } from "#model/errors.ts";
-import { describePrincipal } from "#model/principal.ts";
+import { BlixardError } from "#base/errors.ts";
+import { describePrincipal } from "#model/access/principal.ts";
 import type { Caller } from "./call.ts";
 
 export interface CallShareLimits {

@@ -9,7 +9,7 @@ import {
   rpcServerCallDuration,
 } from "#gen/telemetry/metrics.ts";
 import { rpcServer } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { CounterCell, HistogramCell, ManualSpan, Telemetry, UpDownCounterCell } from "#telemetry/port.ts";
 import type { Call, ListenerKind, RejectionReason, RpcSystem } from "./call.ts";
 import { isServerFailure, statusNameOf } from "./errors.ts";

@@ -4,8 +4,8 @@
  */
 import type { DescMethod } from "@bufbuild/protobuf";
 import { createContextKey, type ConnectError, type ContextKey, type ContextValues } from "@connectrpc/connect";
-import { BlixardError } from "#model/errors.ts";
-import { describePrincipal, type Principal } from "#model/principal.ts";
+import { BlixardError } from "#base/errors.ts";
+import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
 import type { CallRules } from "./method-rules.ts";
 

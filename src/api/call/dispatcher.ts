@@ -4,9 +4,9 @@
  */
 import type { DescMethod } from "@bufbuild/protobuf";
 import type { UniversalHandler } from "@connectrpc/connect/protocol";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError, toBlixardError } from "#model/errors.ts";
-import { createTurnQueue } from "#model/turns.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { createTurnQueue } from "#base/turns.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
 import { createActiveCalls } from "./active-calls.ts";

@@ -1,5 +1,5 @@
 /** Deadlines of callers that are too far away for a timer. */
-import { MAXIMUM_TIMER_MS } from "#model/waiting.ts";
+import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 
 const unitsMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 };
 

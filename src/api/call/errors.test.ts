@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { ErrorDetailSchema, type ErrorDetail } from "#gen/api/blixard/v1/common_pb.ts";
-import { BlixardError, errorCodes, withContext, type ErrorCode } from "#model/errors.ts";
+import { BlixardError, errorCodes, withContext, type ErrorCode } from "#base/errors.ts";
 import { statusNameOf, toConnectError } from "./errors.ts";
 
 function detailOf(error: ConnectError): ErrorDetail {

@@ -5,8 +5,8 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
-import { BlixardError, causeChain, errorCodes, type ErrorCode } from "#model/errors.ts";
-import { explainSystemError } from "#model/system-error.ts";
+import { BlixardError, causeChain, errorCodes, type ErrorCode } from "#base/errors.ts";
+import { explainSystemError } from "#base/system-error.ts";
 
 type StatusName = (typeof errorCodes)[ErrorCode]["grpc"];
 

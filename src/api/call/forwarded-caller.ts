@@ -2,8 +2,8 @@
  * The caller of a call that another node forwards. Users are identified by their own certificate, so the server checks
  * its own records, and a node cannot impersonate users.
  */
-import { BlixardError } from "#model/errors.ts";
-import type { Principal } from "#model/principal.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Principal } from "#model/access/principal.ts";
 import type { Caller } from "./call.ts";
 
 export const CALLER_HEADER = "blixard-caller";

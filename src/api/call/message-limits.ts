@@ -7,7 +7,7 @@
  * definition are refused.
  */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 export const messageLimits = {
   /** Maximum number of fields, list items and map entries, including unknown ones. */

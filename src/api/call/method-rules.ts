@@ -1,7 +1,7 @@
 /** Reads from each method's definition who may call it and what is recorded. */
 import { getOption, type DescMethod } from "@bufbuild/protobuf";
 import { CallerRole, rules as rulesOption } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import type { RequiredRole } from "#model/principal.ts";
+import type { RequiredRole } from "#model/access/principal.ts";
 
 export interface CallRules {
   readonly requiredRole: RequiredRole;

@@ -1,6 +1,6 @@
 /** Reads a request's body, with a timeout for pauses. */
-import { BlixardError } from "#model/errors.ts";
-import { unlessAborted } from "#model/waiting.ts";
+import { BlixardError } from "#base/errors.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import type { HttpRequest } from "../transport/http-front.ts";
 import { toConnectError } from "./errors.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { UNDECIDED_TRACE_STATE } from "#trace/w3c-trace-context.ts";
 import { planSpanPlace } from "./trace-headers.ts";
 

@@ -3,7 +3,7 @@
  * new trace with a link, so that strangers cannot force sampling or write into other traces. Malformed headers start a
  * new trace.
  */
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import type { IncomingContext, SpanLink } from "#telemetry/port.ts";
 import { withoutDecision } from "#trace/w3c-trace-context.ts";
 

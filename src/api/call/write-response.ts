@@ -2,7 +2,7 @@
 import { ServerResponse } from "node:http";
 import { constants } from "node:http2";
 import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { HttpResponse } from "../transport/http-front.ts";
 
 export interface WriteResponseOptions {

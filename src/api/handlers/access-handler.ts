@@ -10,14 +10,14 @@ import {
   UserSchema,
 } from "#gen/api/blixard/v1/access_pb.ts";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import type { Access } from "#control/access.ts";
-import { type AccessToken, type TokenRole, tokenRoles, type User } from "#model/access.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
+import type { Access } from "#control/access/access.ts";
+import { type AccessToken, type TokenRole, tokenRoles, type User } from "#model/access/access.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
-import { type UserRole, userRoles } from "#model/principal.ts";
-import { readBack } from "#store/read-back.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import { type UserRole, userRoles } from "#model/access/principal.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
 import { tokenRoleCodec } from "#wire/enum-codec.ts";
 import { callKey } from "../call/call.ts";

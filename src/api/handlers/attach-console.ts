@@ -1,6 +1,6 @@
 /** Connects a guest's serial console to a bidirectional stream. */
-import { BlixardError } from "#model/errors.ts";
-import { unlessAborted } from "#model/waiting.ts";
+import { BlixardError } from "#base/errors.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import type { LocalConsole } from "../ports.ts";
 
 const MAXIMUM_INPUT_BYTES = 64 * 1024;

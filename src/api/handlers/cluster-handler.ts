@@ -1,12 +1,12 @@
 /** ClusterService: leader and members of the store, and changes to them. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { ClusterService, ControlLoop } from "#gen/api/blixard/v1/cluster_pb.ts";
-import type { ServerAdmission } from "#control/server-admission.ts";
-import { toleratedLosses } from "#model/consensus.ts";
-import { toBlixardError } from "#model/errors.ts";
+import type { ServerAdmission } from "#control/cluster/server-admission.ts";
+import { toleratedLosses } from "#model/cluster/consensus.ts";
+import { toBlixardError } from "#base/errors.ts";
 import { parseNodeId } from "#model/names.ts";
-import { CONTROL_ROLE } from "#store/leadership.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import type { ConsensusMember, ConsensusReader } from "../ports.ts";
 

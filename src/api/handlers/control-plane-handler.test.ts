@@ -4,7 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { createContextValues, type HandlerContext } from "@connectrpc/connect";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { type ReportStatusRequest, ReportStatusRequestSchema } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";

@@ -14,10 +14,10 @@ import {
   WatchAssignmentsResponseSchema,
 } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
-import { createTurnQueue } from "#model/turns.ts";
+import { createTurnQueue } from "#base/turns.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { assignmentToMessage } from "#wire/assignment-codec.ts";
 import { timeFromMessage, traceContextFromMessage } from "#wire/common-codec.ts";

@@ -9,9 +9,9 @@ import {
 import { explainNode } from "#control/explain/explain-node.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
 import type { TimelineEntry } from "#control/explain/timeline.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
-import { findNode, findVm } from "#store/find.ts";
+import { findNode, findVm } from "#store/cache/find.ts";
 
 export function createExplainHandler({
   cache,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { followVmLog, type FollowVmLogOptions } from "./follow-vm-log.ts";
 

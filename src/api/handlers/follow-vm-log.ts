@@ -2,10 +2,10 @@
  * Follows the log of a VM from node to node, because each node only has the output of its own guests. Ends when the VM
  * was deleted.
  */
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import { pause } from "#model/waiting.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { pause } from "#base/waiting.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { LocalMachines } from "../ports.ts";
 
 export interface FollowVmLogOptions {

@@ -1,8 +1,8 @@
 /** gRPC health checks, as single requests or as a watch. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import { HealthCheckResponse_ServingStatus as Status, type Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
-import { BlixardError } from "#model/errors.ts";
-import { unlessAborted } from "#model/waiting.ts";
+import { BlixardError } from "#base/errors.ts";
+import { unlessAborted } from "#base/waiting.ts";
 
 export interface HealthHandler {
   readonly service: ServiceImpl<typeof Health>;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import type { HandlerContext } from "@connectrpc/connect";
 import { ImageFileRole, ImportImageRequestSchema } from "#gen/api/blixard/v1/image_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
 import { createImageHandler, type ImageHandlerOptions } from "./image-handler.ts";

@@ -1,14 +1,14 @@
 /** ImageService: stores bytes in this node's image store and manifests in the cluster's store. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { ImageService, ImportImageHeader, ImportImageRequest } from "#gen/api/blixard/v1/image_pb.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { CatalogImage } from "#model/image.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { CatalogImage } from "#model/image/image.ts";
 import { parseImageName, parseOperationId } from "#model/names.ts";
 import { imageNotFound } from "#model/not-found.ts";
-import type { ImageRepository } from "#store/image-repository.ts";
-import { readBack } from "#store/read-back.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { diskFirmwareCodec, imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { imageToMessage } from "#wire/image-message.ts";
 import type { ImageHeaderInput, ImageKeeper } from "../ports.ts";

@@ -2,7 +2,7 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import { LogLevel as LogLevelMessage, type TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { invalid, parseOperationId } from "#model/names.ts";
-import { operationIdReused } from "#store/operations.ts";
+import { operationIdReused } from "#store/writes/operations.ts";
 import type { LogLevel } from "#telemetry/port.ts";
 
 /** Logger of this node. */

@@ -1,16 +1,16 @@
 /** NodeService. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { Node as NodeMessage, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import type { Admission } from "#control/admission.ts";
-import { explainDrain } from "#control/plan-drain.ts";
-import type { Clock } from "#model/clock.ts";
-import type { Node } from "#model/node.ts";
-import { compareClocks, type NodeLink } from "#model/node-link.ts";
-import { createTurns, flatMapInTurns } from "#model/turns.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import type { Admission } from "#control/vm/vm-admission.ts";
+import { explainDrain } from "#control/moves/plan-drain.ts";
+import type { Clock } from "#base/clock.ts";
+import type { Node } from "#model/cluster/node.ts";
+import { compareClocks, type NodeLink } from "#model/cluster/node-link.ts";
+import { createTurns, flatMapInTurns } from "#base/turns.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { nodeToMessage } from "#wire/node-message.ts";
 import { callerOf } from "../call/call.ts";
-import { findNode } from "#store/find.ts";
+import { findNode } from "#store/cache/find.ts";
 
 export interface NodeHandlerOptions {
   readonly admission: Pick<Admission, "setNodeCordoned" | "drainNode" | "removeNode">;

@@ -2,13 +2,13 @@
 import { create } from "@bufbuild/protobuf";
 import type { ServiceImpl } from "@connectrpc/connect";
 import { type Orphan as OrphanMessage, OrphanSchema, type OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
-import type { Orphan, Orphans } from "#control/orphans.ts";
-import type { Clock } from "#model/clock.ts";
-import { readBack } from "#store/read-back.ts";
+import type { Orphan, Orphans } from "#control/vm/orphans.ts";
+import type { Clock } from "#base/clock.ts";
+import { readBack } from "#store/cache/read-back.ts";
 import { vmSpecToReply } from "#wire/vm-spec-codec.ts";
 import { vmStatusToMessage } from "#wire/vm-status-codec.ts";
-import { joinVm } from "#store/join-vm.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import { joinVm } from "#model/cluster/join-vm.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { vmToMessage } from "#wire/vm-message.ts";
 import { callerOf } from "../call/call.ts";
 import { parsePageRequest, selectPage } from "./pages.ts";

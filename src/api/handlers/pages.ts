@@ -1,5 +1,5 @@
 /** Pagination by name: a page begins after the last name of the previous one. Pure. */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 export interface PageRequest {
   readonly size: number;

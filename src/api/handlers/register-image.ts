@@ -1,7 +1,7 @@
 /** What images and templates have in common. */
-import type { Clock } from "#model/clock.ts";
-import { BlixardError, errorCodes } from "#model/errors.ts";
-import type { StoreView } from "#store/store-view.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, errorCodes } from "#base/errors.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import type { ImportedImage } from "../ports.ts";
 
 /** Maximum time until a write with an unknown outcome is visible in the store. */

@@ -1,11 +1,11 @@
 /** TelemetryService: traces from this node's recorder, and spans from clients. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { GetTraceRequest, RecordSpansRequest, Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
-import type { VmIntent } from "#model/vm.ts";
-import { findVm } from "#store/find.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { findVm } from "#store/cache/find.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { spansFromRequest, spanToMessage } from "#wire/span-message.ts";
 import type { TraceReader } from "../ports.ts";
 import { createCardinalityHandler, type CardinalityHandlerOptions } from "./cardinality-handler.ts";

@@ -1,17 +1,17 @@
 /** TemplateService: saves guests as images from which others continue. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { Template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { ImageManifest } from "#model/image.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { ImageManifest } from "#model/image/image.ts";
 import { parseImageName, parseOperationId, parseVmReference } from "#model/names.ts";
 import { templateNotFound } from "#model/not-found.ts";
-import type { ImageRepository } from "#store/image-repository.ts";
-import { readBack } from "#store/read-back.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { templateToMessage } from "#wire/template-codec.ts";
 import type { ImageKeeper, LocalMachines } from "../ports.ts";
-import { findVm } from "#store/find.ts";
+import { findVm } from "#store/cache/find.ts";
 import { parsePageRequest, selectPage } from "./pages.ts";
 import { imageUsers, registerImage } from "./register-image.ts";
 

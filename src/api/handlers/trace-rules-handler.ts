@@ -9,7 +9,7 @@ import {
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { TraceRules } from "#control/trace-rules.ts";
 import { invalid } from "#model/names.ts";
-import type { TraceRule } from "#model/trace-rule.ts";
+import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 
 export interface TraceRulesHandlerOptions {

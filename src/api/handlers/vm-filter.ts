@@ -1,7 +1,7 @@
 /** Selects the VMs of a list or a watch. */
 import type { VmFilter as VmFilterMessage } from "#gen/api/blixard/v1/vm_pb.ts";
 import { invalid, parseLabels, parseNodeId } from "#model/names.ts";
-import type { Vm, VmState } from "#model/vm.ts";
+import type { Vm, VmState } from "#model/vm/vm.ts";
 import { vmStateCodec } from "#wire/enum-codec.ts";
 
 export interface VmFilter {

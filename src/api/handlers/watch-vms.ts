@@ -2,9 +2,9 @@
  * Sends all current VMs, then every change. Per watcher, only the IDs of changed VMs are queued. A slow reader gets the
  * latest state of each VM and misses only intermediate ones.
  */
-import type { Vm } from "#model/vm.ts";
-import type { StoreChange, StoreView } from "#store/store-view.ts";
-import type { WatchCache } from "#store/watch-cache.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
 
 export type VmWatchEvent =
   | { readonly kind: "changed"; readonly vm: Vm }

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { inspect } from "node:util";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { ensureTokenFile, isAuthorized } from "./bearer-token.ts";
 
 async function tokenPath(context: TestContext): Promise<string> {

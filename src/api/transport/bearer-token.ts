@@ -1,9 +1,9 @@
 /** The token that proves that a TCP caller can read the node's own files. */
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { chmod, link, readFile, rm, stat, writeFile } from "node:fs/promises";
-import { BlixardError } from "#model/errors.ts";
-import { Secret } from "#model/secret.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { Secret } from "#base/secret.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 const TOKEN_BYTES = 32;
 const TOKEN = /^[A-Za-z0-9_-]{32,128}$/;

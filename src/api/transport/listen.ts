@@ -4,10 +4,10 @@ import { existsSync } from "node:fs";
 import { chmod, lstat, mkdir, rename, rm } from "node:fs/promises";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { dirname, join } from "node:path";
-import { BlixardError } from "#model/errors.ts";
-import { KEEP_ALIVE } from "#model/keep-alive.ts";
-import { MAXIMUM_SOCKET_PATH_BYTES } from "#model/socket-path.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 export interface Listener {
   /** Accepts no more connections. Open ones continue, and are not awaited. */

@@ -1,7 +1,7 @@
 /** Identifies the callers of each listener. */
-import { BlixardError, toBlixardError } from "#model/errors.ts";
-import type { Principal } from "#model/principal.ts";
-import type { Secret } from "#model/secret.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { Principal } from "#model/access/principal.ts";
+import type { Secret } from "#base/secret.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import type { ListenerView } from "../call/dispatcher.ts";
 import { isAuthorized } from "./bearer-token.ts";

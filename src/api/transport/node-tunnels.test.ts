@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Socket } from "node:net";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createGuestTarget } from "#peer/guest-tunnel.ts";
 import { createTunnelGate, type NodeTunnels } from "./node-tunnels.ts";
 

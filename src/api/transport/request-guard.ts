@@ -8,9 +8,9 @@
  * On TCP, the Host must be an IP address or localhost, which prevents DNS rebinding by web pages, and the Origin must
  * be the node's own.
  */
-import { BlixardError } from "#model/errors.ts";
-import { type AddressedRequest, refuseForeignRequest } from "#model/own-host.ts";
-import { describePrincipal, mayCall, type Principal, type RequiredRole } from "#model/principal.ts";
+import { BlixardError } from "#base/errors.ts";
+import { type AddressedRequest, refuseForeignRequest } from "#base/own-host.ts";
+import { describePrincipal, mayCall, type Principal, type RequiredRole } from "#model/access/principal.ts";
 
 export interface GuardedRequest extends AddressedRequest {
   readonly principal: Principal;

@@ -1,8 +1,8 @@
 /** Opens a TLS connection to the first server of a cluster that responds. */
 import { X509Certificate } from "node:crypto";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
-import { BlixardError } from "#model/errors.ts";
-import { KEEP_ALIVE } from "#model/keep-alive.ts";
+import { BlixardError } from "#base/errors.ts";
+import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { describeExpiry } from "#trust/identify-peer.ts";
 import { parseServerAddress } from "#trust/invitation.ts";

@@ -10,8 +10,8 @@ import { readFileSync } from "node:fs";
 import { mkdir, readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { homeDirectory } from "#config/paths.ts";
-import { BlixardError } from "#model/errors.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import {
   readIntactTrustMaterial,

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { resolveRunDirectory } from "#config/paths.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { findNode } from "./find-node.ts";
 
 const nothing = { endpoint: undefined, dataDir: undefined, tokenFile: undefined, context: undefined };

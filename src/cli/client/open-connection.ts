@@ -14,7 +14,7 @@ import {
   type UnaryResponse,
 } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { readDataTime } from "#wire/data-time.ts";
 import type { CalledServer, CallSpan, CommandTrace } from "../trace/command-trace.ts";
 import type { NodeAddress } from "./find-node.ts";

@@ -1,7 +1,7 @@
 /** `blixard ui` */
 import { once } from "node:events";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { toBlixardError } from "#model/errors.ts";
+import { toBlixardError } from "#base/errors.ts";
 import { defineCommand, option } from "../command.ts";
 import { connectionOptions } from "../node-options.ts";
 import { usageError } from "../usage-error.ts";

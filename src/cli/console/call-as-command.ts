@@ -2,7 +2,7 @@
 import { type DescMethod, getOption, type Message } from "@bufbuild/protobuf";
 import { type CallOptions, createContextValues } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import type { BlixardError } from "#model/errors.ts";
+import type { BlixardError } from "#base/errors.ts";
 import type { CalledNode } from "#web/server/forwarded-calls.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { NodeConnection } from "../client/node-connection.ts";

@@ -6,7 +6,7 @@ import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 import { setTimeout as delay } from "node:timers/promises";
 import { getCACertificates } from "node:tls";
-import { BlixardError, toBlixardError } from "#model/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 
 export interface HttpGetOptions {
   readonly headers?: Readonly<Record<string, string>>;

@@ -2,10 +2,10 @@
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
-import { BlixardError } from "#model/errors.ts";
-import type { OciDescriptor, OciImage } from "#model/oci-image.ts";
-import { sha256OfDigest } from "#model/oci-image.ts";
-import { formatTarHeader, TAR_BLOCK_BYTES, tarPaddingBytes } from "#model/tar-header.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { OciDescriptor, OciImage } from "#model/image/oci-image.ts";
+import { sha256OfDigest } from "#model/image/oci-image.ts";
+import { formatTarHeader, TAR_BLOCK_BYTES, tarPaddingBytes } from "#base/tar-header.ts";
 
 export interface ContainerArchive {
   readonly sizeBytes: number;

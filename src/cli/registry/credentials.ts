@@ -5,7 +5,7 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { homeDirectory } from "#config/paths.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";
 
 export interface RegistryCredentials {

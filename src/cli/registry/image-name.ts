@@ -1,5 +1,5 @@
 /** Names of container images as people type them for Docker, podman and skopeo. Pure. */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 
 export interface ContainerImageName {
   /** Host, with a port if there is one, as in the name. */

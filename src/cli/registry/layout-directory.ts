@@ -9,7 +9,7 @@ import {
   type OciManifest,
   parseOciJson,
   sha256OfDigest,
-} from "#model/oci-image.ts";
+} from "#model/image/oci-image.ts";
 import { type ContainerArchive, createContainerArchive } from "./container-archive.ts";
 
 /**

@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test, type TestContext } from "node:test";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type RegistryDouble, startRegistryDouble } from "#test/support/registry-double.ts";
 import { pullContainerImage, type PullOptions } from "./pull-image.ts";
 

@@ -3,7 +3,7 @@ import { createHash, type Hash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { pipeline } from "node:stream/promises";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import {
   findOciImage,
   MAXIMUM_OCI_JSON_BYTES,
@@ -12,8 +12,8 @@ import {
   parseOciJson,
   requireOciPlatform,
   sha256OfDigest,
-} from "#model/oci-image.ts";
-import { approximateSize } from "#model/quantity.ts";
+} from "#model/image/oci-image.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { type ContainerArchive, createContainerArchive } from "./container-archive.ts";
 import { download, type DownloadedFile, type DownloadOptions } from "../download/download.ts";
 import { readText } from "../download/http-get.ts";

@@ -1,6 +1,6 @@
 /** Requests to one repository of a container registry, with the login that it asks for. Source: OCI distribution specification 1.1. */
 import type { IncomingMessage } from "node:http";
-import { BlixardError, causeChain } from "#model/errors.ts";
+import { BlixardError, causeChain } from "#base/errors.ts";
 import { httpGet, httpGetText, isLoopback, readText } from "../download/http-get.ts";
 import { type FoundCredentials, findCredentials } from "./credentials.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";

@@ -1,7 +1,7 @@
 /** Recognizes a container image that was saved to a file, also if it was compressed afterwards. */
 import { open } from "node:fs/promises";
 import { createGunzip, createZstdDecompress } from "node:zlib";
-import { isOciArchive, OCI_ARCHIVE_BYTES } from "#model/oci-archive.ts";
+import { isOciArchive, OCI_ARCHIVE_BYTES } from "#model/image/oci-archive.ts";
 
 /** A block of zstd has up to 128 KiB. */
 const START_BYTES = 256 * 1024;

@@ -10,7 +10,7 @@
  * the trace instead.
  */
 import { formatBaggage, parseBaggage } from "#trace/baggage.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { formatTraceparent, parseTraceparent, timedTraceId } from "#trace/w3c-trace-context.ts";
 
 export interface TraceSources {

@@ -1,7 +1,7 @@
 /** Explains the state of a node, and what happened to the VMs that left it. Pure. */
-import type { Node } from "#model/node.ts";
-import type { VmMove, VmMoveReason } from "#model/vm.ts";
-import type { StoreView } from "#store/store-view.ts";
+import type { Node } from "#model/cluster/node.ts";
+import type { VmMove, VmMoveReason } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 

@@ -2,12 +2,12 @@
  * Explains where a VM is and why, from users' requests, the scheduler's decisions, exits of its guest, and events of
  * its nodes. Pure.
  */
-import type { PlacementEvent, Vm, VmExit, VmMoveReason, VmOperation, VmOperationKind } from "#model/vm.ts";
-import { planRestart } from "#model/restart-policy.ts";
-import { exitMeanings } from "#model/vm-exit.ts";
-import { exitsOf } from "#model/vm-history.ts";
-import type { StoreView } from "#store/store-view.ts";
-import { creationOf } from "../plan-assignment.ts";
+import type { PlacementEvent, Vm, VmExit, VmMoveReason, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
+import { planRestart } from "#model/vm/restart-policy.ts";
+import { exitMeanings } from "#model/vm/vm-exit.ts";
+import { exitsOf } from "#model/vm/vm-history.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { creationOf } from "../scheduler/plan-assignment.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 

@@ -1,6 +1,6 @@
 /** Converts events of a node to timeline entries. Pure. */
-import type { NodeLifeEventKind, NodePolicyChange } from "#model/node-history.ts";
-import type { StoreView } from "#store/store-view.ts";
+import type { NodeLifeEventKind, NodePolicyChange } from "#model/cluster/node-history.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { actorOf, type TimelineEntry } from "./timeline.ts";
 
 const lifeMessages: Readonly<Record<NodeLifeEventKind, string>> = {

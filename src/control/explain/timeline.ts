@@ -1,5 +1,5 @@
 /** Timeline of a VM or node, for `blixard explain`. */
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 
 export interface TimelineEntry {
   readonly timeMs: number;

@@ -1,6 +1,6 @@
 /** Answers affinity and anti-affinity questions during planning: the VMs on each node, and those just planned. */
-import { type LabelTerm, matchesTerm, parseLabelTerm } from "#model/label-term.ts";
-import { createNeighbourIndex, type Neighbour, type NeighbourCounts } from "#store/neighbour-index.ts";
+import { type LabelTerm, matchesTerm, parseLabelTerm } from "#model/vm/label-term.ts";
+import { createNeighbourIndex, type Neighbour, type NeighbourCounts } from "#store/cache/neighbour-index.ts";
 
 type Labels = Readonly<Record<string, string>>;
 

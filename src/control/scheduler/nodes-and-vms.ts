@@ -1,6 +1,6 @@
 /** What the scheduler needs to know of nodes and of the VMs that wait for one. */
-import type { NodeResources } from "#model/node.ts";
-import type { VmSpec } from "#model/vm.ts";
+import type { NodeResources } from "#model/cluster/node.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
 import type { PortPublisher } from "./port-claims.ts";
 
 /** Maximum number of stopped VMs to name in a refusal. */

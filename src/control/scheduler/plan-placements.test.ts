@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import fc from "fast-check";
-import { createNeighbourIndex } from "#store/neighbour-index.ts";
+import { createNeighbourIndex } from "#store/cache/neighbour-index.ts";
 import type { PendingVm, PlacementRules, SchedulableNode } from "./nodes-and-vms.ts";
 import { planPlacements } from "./plan-placements.ts";
 import { MAXIMUM_REFUSALS } from "./refusals.ts";

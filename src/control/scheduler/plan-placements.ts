@@ -9,10 +9,10 @@
  * A VM keeps its node and its resources until it is deleted, even while it is stopped, so that it can always start
  * again. A refusal therefore shows what stopped VMs hold.
  */
-import type { PlacementRefusal } from "#model/vm.ts";
-import { vmHistoryLimits } from "#model/vm-history.ts";
-import { compareStrings } from "#store/sorted-set.ts";
-import type { Neighbour, NeighbourCounts } from "#store/neighbour-index.ts";
+import type { PlacementRefusal } from "#model/vm/vm.ts";
+import { vmHistoryLimits } from "#model/vm/vm-history.ts";
+import { compareStrings } from "#store/cache/sorted-set.ts";
+import type { Neighbour, NeighbourCounts } from "#store/cache/neighbour-index.ts";
 import { createNeighbours } from "./neighbours.ts";
 import type { PendingVm, PlacementRules, SchedulableNode } from "./nodes-and-vms.ts";
 import { createPortClaims, type PortPublisher } from "./port-claims.ts";

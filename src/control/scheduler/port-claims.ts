@@ -2,7 +2,7 @@
  * Ownership of published ports. A port with a fixed number belongs to one VM of the cluster, because it works on every
  * node.
  */
-import { portsCollide, type PublishedPort } from "#model/vm-network.ts";
+import { portsCollide, type PublishedPort } from "#model/vm/vm-network.ts";
 
 export interface PortPublisher {
   readonly vmId: string;

@@ -1,5 +1,5 @@
 /** Explains in words why nodes do not suit a VM. */
-import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm.ts";
+import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm.ts";
 import type { PendingVm, StoppedVms } from "./nodes-and-vms.ts";
 import type { Refusal, Room } from "./rooms.ts";
 

@@ -2,9 +2,9 @@
  * Which nodes suit a VM, and how well. The results for all nodes are kept for the next VM with the same requirements:
  * placing a VM changes only one node, and a server may place thousands of VMs on a thousand nodes at once.
  */
-import type { NodeResources } from "#model/node.ts";
-import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm.ts";
-import { compareStrings } from "#store/sorted-set.ts";
+import type { NodeResources } from "#model/cluster/node.ts";
+import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm.ts";
+import { compareStrings } from "#store/cache/sorted-set.ts";
 import { matches, type Neighbours } from "./neighbours.ts";
 import type { PendingVm, SchedulableNode, StoppedVms } from "./nodes-and-vms.ts";
 

@@ -9,18 +9,18 @@
 import { randomUUID } from "node:crypto";
 import { link, mkdir, stat } from "node:fs/promises";
 import { vmPrepare } from "#gen/telemetry/spans.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { MaterializedImage } from "#model/image.ts";
-import type { VmSpec } from "#model/vm.ts";
-import { pause, unlessAborted, withDeadline } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { MaterializedImage } from "#model/image/image.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+import { pause, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { LaunchRequest, Machine, Runtime } from "../runtime.ts";
-import { planPreparedGuest } from "./plan-prepared-guest.ts";
-import { savedMachineOf } from "./saved-machine.ts";
-import { vmDirectoryOf } from "./vm-directory.ts";
-import { createPreparedGuestStore } from "./prepared-guest-store.ts";
-import type { QemuMachine } from "./qemu-machine.ts";
+import { planPreparedGuest } from "./saved/plan-prepared-guest.ts";
+import { savedMachineOf } from "./plan/machine-compatibility.ts";
+import { vmDirectoryOf } from "./host/vm-directory.ts";
+import { createPreparedGuestStore } from "./saved/prepared-guest-store.ts";
+import type { QemuMachine } from "./machine/qemu-machine.ts";
 import type { QemuRuntime } from "./qemu-runtime.ts";
 
 export interface PreparedGuestsOptions {

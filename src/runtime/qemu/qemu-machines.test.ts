@@ -8,13 +8,13 @@ import { type Duplex, duplexPair } from "node:stream";
 import { afterEach, beforeEach, describe, test } from "node:test";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestExit, GuestReport } from "#guardian/protocol.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
-import { createEndedGuests, type EndedGuests } from "./ended-guests.ts";
+import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
 import { createQemuMachines, type QemuMachines } from "./qemu-machines.ts";
-import { vmDirectoryOf } from "./vm-directory.ts";
+import { vmDirectoryOf } from "./host/vm-directory.ts";
 
 const killed = { code: undefined, signal: "SIGKILL", timeMs: 1, stderrTail: "", channelTails: {} };
 const exit: GuestExit = { ...killed, reason: "start_failed" };

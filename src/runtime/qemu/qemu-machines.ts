@@ -4,22 +4,22 @@
  */
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestExit, GuestReport } from "#guardian/protocol.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { readIdentity } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
-import type { BridgedGuest } from "./bridge-watch.ts";
-import type { GuestUser } from "./confinement.ts";
-import type { EgressGuard } from "./egress-guard.ts";
-import type { EndedGuests } from "./ended-guests.ts";
-import { planVmExit } from "./exit-cause.ts";
-import { type InstanceNote, parseInstanceNote } from "./instance-note.ts";
-import { createQemuMachine, type QemuMachine } from "./qemu-machine.ts";
-import { readReadiness } from "./readiness-file.ts";
-import { connectAgain } from "./stay-connected.ts";
-import { leaveSavedState } from "./saved-state.ts";
-import { vmDirectoryOf } from "./vm-directory.ts";
+import type { BridgedGuest } from "./network/bridge-watch.ts";
+import type { GuestUser } from "./host/confinement.ts";
+import type { EgressGuard } from "./network/egress-guard.ts";
+import type { EndedGuests } from "./machine/ended-guests.ts";
+import { planVmExit } from "./machine/exit-cause.ts";
+import { type InstanceNote, parseInstanceNote } from "./plan/instance-note.ts";
+import { createQemuMachine, type QemuMachine } from "./machine/qemu-machine.ts";
+import { readReadiness } from "./guest/readiness-file.ts";
+import { connectAgain } from "./monitor/stay-connected.ts";
+import { leaveSavedState } from "./saved/resume-source.ts";
+import { vmDirectoryOf } from "./host/vm-directory.ts";
 
 export interface QemuMachinesOptions {
   readonly vmsDir: string;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { BlixardError } from "#model/errors.ts";
-import { parseVmSpec } from "#model/vm-spec.ts";
+import { BlixardError } from "#base/errors.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import type { LaunchRequest, Machine } from "../runtime.ts";
 import { createSimulatedRuntime } from "./simulated-runtime.ts";

@@ -5,12 +5,12 @@
  * Machines only exist in memory and end with the daemon. So `recover` finds none, and a restarted daemon starts its VMs
  * again by their restart policy.
  */
-import type { Clock } from "#model/clock.ts";
-import { mayStartElsewhere } from "#model/disk-copy.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { VmDescription, VmExit, VmExitCause } from "#model/vm.ts";
-import { noSnapshots, type SnapshotRecord } from "#model/vm-snapshot.ts";
-import { unlessAborted } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { VmDescription, VmExit, VmExitCause } from "#model/vm/vm.ts";
+import { noSnapshots, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import { changeSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
 import { createMachineEvents } from "../machine-events.ts";

@@ -16,9 +16,9 @@ import {
   type UserRecord,
   UserRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { AccessToken, CertifiedKey, NodeKeys, TokenUse, User } from "#model/access.ts";
-import type { Authority, ClusterAuthorities } from "#model/authority.ts";
-import { Secret } from "#model/secret.ts";
+import type { AccessToken, CertifiedKey, NodeKeys, TokenUse, User } from "#model/access/access.ts";
+import type { Authority, ClusterAuthorities } from "#model/access/authority.ts";
+import { Secret } from "#base/secret.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { tokenRoleCodec } from "#wire/enum-codec.ts";
 import { keepUnknown, restoreUnknown } from "#wire/unknown-fields.ts";

@@ -1,7 +1,7 @@
 /** Converts servers/<node> and members/<node> between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { MemberReportRecordSchema, ServerPartRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { MemberReport } from "#model/consensus.ts";
+import type { MemberReport } from "#model/cluster/consensus.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { serverPartFromMessage, serverPartToMessage } from "#wire/consensus-codec.ts";
 import { createRecordCodec } from "./record-codec.ts";

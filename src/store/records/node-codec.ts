@@ -15,14 +15,14 @@ import {
   NodePolicyRecordSchema,
   NodeRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { NodeRegistration } from "#model/node.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
 import {
   type NodeHistory,
   type NodeLifeEvent,
   nodeLifeEventKinds,
   nodePolicyChanges,
   type NodePolicyEvent,
-} from "#model/node-history.ts";
+} from "#model/cluster/node-history.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { registrationFromMessage, registrationToMessage } from "#wire/node-codec.ts";
 import { keepUnknown, restoreUnknown } from "#wire/unknown-fields.ts";

@@ -7,8 +7,8 @@ import {
   type VmAnswerRecord,
   VmAnswerRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { Vm } from "#model/vm.ts";
-import { withoutSecrets } from "#model/vm-spec.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { withoutSecrets } from "#model/vm/vm-spec.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { placementFromMessage, placementToMessage } from "./placement-codec.ts";
 import { createRecordCodec } from "./record-codec.ts";

@@ -1,9 +1,9 @@
 /** Encodes and decodes records with their schema version. `#wire/` decodes the messages themselves. */
 import { type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { keepUnknown, restoreUnknown } from "#wire/unknown-fields.ts";
 import type { DecodeVmSpec } from "#wire/vm-spec-codec.ts";
-import type { KeyValue } from "../key-value-store.ts";
+import type { KeyValue } from "../kv/key-value-store.ts";
 
 /** A value, and the revision of its last change for the next compare-and-swap. */
 export interface Versioned<T> {

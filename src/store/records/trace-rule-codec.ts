@@ -1,7 +1,7 @@
 /** Converts trace-rules/<id> between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type TraceRuleRecord, TraceRuleRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { TraceRule } from "#model/trace-rule.ts";
+import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { createRecordCodec } from "./record-codec.ts";
 

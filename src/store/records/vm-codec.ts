@@ -6,7 +6,7 @@ import {
   type VmRecord,
   VmRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { VmIntent } from "#model/vm.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { desiredVmStateCodec } from "#wire/enum-codec.ts";
 import { vmOperationFromMessage, vmOperationToMessage } from "#wire/vm-operation-codec.ts";

@@ -5,7 +5,7 @@
 import { telemetryCanary as canaryEvent } from "#gen/telemetry/events.ts";
 import { telemetryCanary as canaryMetric } from "#gen/telemetry/metrics.ts";
 import { telemetryCanary as canarySpan } from "#gen/telemetry/spans.ts";
-import type { RecordedSpan, SpanResource, SpanScope } from "#model/recorded-span.ts";
+import type { RecordedSpan, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { timedTraceId } from "#trace/w3c-trace-context.ts";
 import type { LogRecord } from "../logging/log-record.ts";
 import type { NumberSeries } from "../metrics/snapshot.ts";

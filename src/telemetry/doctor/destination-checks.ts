@@ -2,7 +2,7 @@
  * Checks one destination step by step: address, port, TLS, clock, then test data for every signal. If a step fails,
  * further probes find out why, so that the finding names the mistake and not its symptom.
  */
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { otlpSignals, type Destination, type OtlpSignal } from "../otlp/destination.ts";
 import { parseExportResponse } from "../otlp/export-response.ts";
 import { revealHeaders } from "../otlp/http-transport.ts";

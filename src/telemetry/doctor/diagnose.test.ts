@@ -1,7 +1,7 @@
 /** What is made of observations, without any network. What the network shows: test/integration/telemetry-doctor.test.ts. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import type { DestinationStatus } from "../otlp/destination-status.ts";
 import type { MetricCardinality } from "../metrics/cardinality.ts";
 import { summarize, type DoctorCheck } from "./check.ts";

@@ -9,9 +9,9 @@
  * each connection that the node really uses, because an old connection can be dead while a new one works. Results
  * contain no headers or tokens. Only one diagnosis runs at a time, and each has a deadline.
  */
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { SpanResource, SpanScope } from "#model/recorded-span.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import type { CardinalityReport } from "../metrics/cardinality.ts";
 import type { DestinationStatus } from "../otlp/destination-status.ts";
 import { otlpSignals, resolveDestination, type OtlpSignal } from "../otlp/destination.ts";

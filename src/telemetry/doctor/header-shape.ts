@@ -1,5 +1,5 @@
 /** Describes the format of credentials, so that mistakes can be reported without showing the credentials. Pure. */
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import type { HeaderShape } from "./observations.ts";
 
 /** Headers in which OTLP backends usually expect credentials. */

@@ -5,7 +5,7 @@
 import { request as httpRequest, type IncomingMessage, type RequestOptions } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { callbackify } from "node:util";
-import { systemCodeOf } from "#model/system-error.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { openProxy, openSocket, openTls, proxyHeaders } from "../otlp/connection.ts";
 import type { Proxy, Target } from "../otlp/proxy.ts";
 

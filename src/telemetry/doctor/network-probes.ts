@@ -6,7 +6,7 @@ import { lookup } from "node:dns/promises";
 import { isIP, type Socket } from "node:net";
 import { addAbortSignal } from "node:stream";
 import type { PeerCertificate, TLSSocket } from "node:tls";
-import { unlessAborted } from "#model/waiting.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import { isForwarded, openProxy, openSocket, openTls } from "../otlp/connection.ts";
 import type { Destination } from "../otlp/destination.ts";
 import type {

@@ -2,10 +2,10 @@
  * Queries backends until they have the test data or the time limit is reached. Collectors batch and backends index, so
  * this can take a while.
  */
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { telemetryCanary as canaryMetric } from "#gen/telemetry/metrics.ts";
 import { telemetryCanary as canarySpan } from "#gen/telemetry/spans.ts";
-import { pause } from "#model/waiting.ts";
+import { pause } from "#base/waiting.ts";
 import { ok } from "./check.ts";
 import { found, type Verdict } from "./findings.ts";
 import { codeOf, type SmallResponse } from "./http-request.ts";

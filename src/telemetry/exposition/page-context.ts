@@ -1,4 +1,4 @@
-import type { SpanAttributes } from "#model/recorded-span.ts";
+import type { SpanAttributes } from "#model/telemetry/recorded-span.ts";
 import type { SeriesAttribute } from "../metrics/snapshot.ts";
 import type { EscapingScheme } from "./escaping.ts";
 

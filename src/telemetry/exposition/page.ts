@@ -5,7 +5,7 @@
  * pause after any chunk. Names are translated first. The escaping scheme is applied to the translated name, so scrapers
  * that support UTF-8 still get `blixard_vm_…`. text-page.ts and protobuf-page.ts write the families.
  */
-import type { SpanAttributes, SpanScope } from "#model/recorded-span.ts";
+import type { SpanAttributes, SpanScope } from "#model/telemetry/recorded-span.ts";
 import type { PageContext, PageFormat } from "./page-context.ts";
 import type { MetricFamily, SeriesAttribute } from "../metrics/snapshot.ts";
 import type { EscapingScheme } from "./escaping.ts";

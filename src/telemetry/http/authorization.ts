@@ -6,8 +6,8 @@
 import { hash, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { TLSSocket } from "node:tls";
-import { refuseForeignRequest } from "#model/own-host.ts";
-import type { Secret } from "#model/secret.ts";
+import { refuseForeignRequest } from "#base/own-host.ts";
+import type { Secret } from "#base/secret.ts";
 
 export interface AuthorizationOptions {
   /** Host names of the listener, in addition to IP addresses and localhost. */

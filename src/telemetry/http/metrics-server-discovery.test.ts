@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { httpServerRequestDuration, telemetryScrapeRejected } from "#gen/telemetry/metrics.ts";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import { countOf, get, serve } from "#test/support/metrics-listener.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import type { KnownNodes } from "./prometheus-discovery.ts";

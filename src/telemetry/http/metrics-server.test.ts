@@ -9,8 +9,8 @@ import {
   telemetryScrapeRejected,
   vmUptime,
 } from "#gen/telemetry/metrics.ts";
-import { BlixardError } from "#model/errors.ts";
-import { Secret } from "#model/secret.ts";
+import { BlixardError } from "#base/errors.ts";
+import { Secret } from "#base/secret.ts";
 import { loopbackCertificate, loopbackKey } from "#test/support/loopback-certificate.ts";
 import { countOf, fillWithSeries, get, openSlowScrape, serve } from "#test/support/metrics-listener.ts";
 import { readPage } from "#test/support/openmetrics-validator.ts";

@@ -13,9 +13,9 @@ import { createServer as createTlsServer, type Server as TlsServer } from "node:
 import type { AddressInfo } from "node:net";
 import type { SecureContextOptions } from "node:tls";
 import { httpServerRequestDuration, telemetryScrapeRejected } from "#gen/telemetry/metrics.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { Secret } from "#model/secret.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Secret } from "#base/secret.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import type { Metrics } from "../port.ts";
 import { type AuthorizationOptions, createAuthorization, type Refusal } from "./authorization.ts";
 import { type ConnectionLimits, type Connections, limitConnections } from "./connection-limits.ts";

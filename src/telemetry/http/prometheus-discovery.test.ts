@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import type { Node } from "#model/node.ts";
+import type { Node } from "#model/cluster/node.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { createDiscovery, type KnownNodes, planTargetGroups } from "./prometheus-discovery.ts";

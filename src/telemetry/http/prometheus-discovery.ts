@@ -7,8 +7,8 @@
  * `up` is 0 instead of missing. If nothing is known, the response is an error: Prometheus then keeps its targets, while
  * an empty list would remove them.
  */
-import type { Clock } from "#model/clock.ts";
-import type { MetricsEndpoint, Node } from "#model/node.ts";
+import type { Clock } from "#base/clock.ts";
+import type { MetricsEndpoint, Node } from "#model/cluster/node.ts";
 
 export interface KnownNodes {
   readonly cluster: { readonly id: string; readonly name: string } | undefined;

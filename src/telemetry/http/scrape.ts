@@ -11,7 +11,7 @@ import { pipeline, Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { constants, createGzip } from "node:zlib";
 import { telemetryScrapeDuration, telemetryScrapeRejected, telemetryScrapeSize } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import {
   type ContentCoding,
   negotiateCoding,

@@ -1,4 +1,4 @@
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import type { AttributeValue, LogLevel } from "../port.ts";
 
 /** A log record that is safe to show: limited in size and without secrets, but not escaped yet. */

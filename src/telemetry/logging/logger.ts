@@ -6,8 +6,8 @@
  * ignore the level and the rate limit; otherwise, someone who can change the level could hide their actions.
  */
 import { audit } from "#gen/telemetry/events.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { plainValue } from "../plain-value.ts";
 import type { Attributes, AttributeValue, Logger, LogLevel } from "../port.ts";
 import { errorMessageOf, errorTypeOf } from "../tracing/span-error.ts";

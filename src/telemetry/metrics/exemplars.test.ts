@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { rpcServerCallDuration, telemetryExemplars, vmPanics } from "#gen/telemetry/metrics.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import type { MetricDescriptor } from "../port.ts";
 import type { ExemplarFilter } from "../telemetry-options.ts";

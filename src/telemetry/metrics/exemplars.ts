@@ -8,7 +8,7 @@
  * exemplars do not replace those of promoted traces (with errors or slow calls). Readers of the series first call
  * `confirm`, because a trace is often promoted only after the measurement.
  */
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import type { ExemplarFilter } from "../telemetry-options.ts";
 import type { Exemplar } from "./snapshot.ts";
 

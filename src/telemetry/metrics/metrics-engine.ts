@@ -18,8 +18,8 @@ import {
   telemetrySeriesOverflows,
   telemetryTombstonesDropped,
 } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
-import { pause } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { pause } from "#base/waiting.ts";
 import type { AttributesOf, CellsByInstrument, MetricDescriptor, Metrics } from "../port.ts";
 import { type CardinalityReport, reportCardinality } from "./cardinality.ts";
 import { createEndedLog } from "./ended-log.ts";

@@ -11,8 +11,8 @@
  * next collection.
  */
 import { telemetryCollectionAge, telemetryCollectionDuration } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
-import { atMost, pause, unlessAborted } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { atMost, pause, unlessAborted } from "#base/waiting.ts";
 import type { AttributesOf, AttributeValue, MetricDescriptor, SeriesSubjects } from "../port.ts";
 import { errorTypeOf } from "../tracing/span-error.ts";
 import type { Family } from "./family.ts";

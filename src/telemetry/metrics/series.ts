@@ -2,7 +2,7 @@
  * A series is also the cell on which domain code records, so that a bound counter needs only one addition. All classes
  * have their fields in the same order.
  */
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import type { CounterCell, GaugeCell, HistogramCell, InfoCell, UpDownCounterCell } from "../port.ts";
 import { type ExemplarKeeper, SeriesExemplars } from "./exemplars.ts";
 import { ExponentialHistogram, type ExponentialIndex } from "./exponential-histogram.ts";

@@ -11,8 +11,8 @@ import {
   otelSdkProcessorSpanQueueCapacity,
   otelSdkProcessorSpanQueueSize,
 } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
-import { telemetryDefaults } from "#model/telemetry-defaults.ts";
+import type { Clock } from "#base/clock.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { Metrics } from "../port.ts";
 import type { BatchOptions } from "../telemetry-options.ts";
 import type { RequestLimits } from "./encoded-request.ts";

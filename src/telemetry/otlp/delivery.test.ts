@@ -12,8 +12,8 @@ import {
   otelSdkProcessorSpanQueueSize,
   telemetryDestinationState,
 } from "#gen/telemetry/metrics.ts";
-import type { RecordedSpan } from "#model/recorded-span.ts";
-import { Secret } from "#model/secret.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
+import { Secret } from "#base/secret.ts";
 import { loopbackCertificate, loopbackKey } from "#test/support/loopback-certificate.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { startOtlpReceiver, type OtlpReceiver, type OtlpReceiverOptions } from "#test/support/otlp-receiver.ts";

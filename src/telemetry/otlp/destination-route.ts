@@ -9,7 +9,7 @@ import {
   telemetrySpoolReplayed,
   telemetrySpoolUsage,
 } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import type { Logger, Metrics } from "../port.ts";
 import { startReplay, type Replay } from "../spool/replay.ts";
 import type { SpoolPlace } from "../spool/signal-spool.ts";

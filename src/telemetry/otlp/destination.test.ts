@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import type { OtlpOptions } from "../telemetry-options.ts";
 import { redactSecrets, resolveDestination, type Destination, type OtlpSignal } from "./destination.ts";
 

@@ -7,11 +7,11 @@
  * `insecure` is set, as the specification requires. For HTTP it requires a scheme; we accept `localhost:4318` as plain
  * text. Source: OTLP exporter specification 1.x.
  */
-import type { ClientTls } from "#model/client-tls.ts";
-import { BlixardError } from "#model/errors.ts";
-import { otlpVendorOfHost } from "#model/otlp-vendors.ts";
-import { Secret } from "#model/secret.ts";
-import { telemetryDefaults } from "#model/telemetry-defaults.ts";
+import type { ClientTls } from "#base/client-tls.ts";
+import { BlixardError } from "#base/errors.ts";
+import { otlpVendorOfHost } from "#model/telemetry/otlp-vendors.ts";
+import { Secret } from "#base/secret.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { OtlpOptions, OtlpProtocol } from "../telemetry-options.ts";
 import { MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encoded-request.ts";
 import { chooseProxy, isLoopback, type Proxy } from "./proxy.ts";

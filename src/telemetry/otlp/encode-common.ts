@@ -1,5 +1,5 @@
 /** Encodes messages that all signals share. Field numbers: opentelemetry/proto/{common,resource}/v1. */
-import type { SpanAttributes, SpanAttributeValue, SpanResource, SpanScope } from "#model/recorded-span.ts";
+import type { SpanAttributes, SpanAttributeValue, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { attributes as registry } from "#gen/telemetry/attributes.ts";
 import type { ProtobufWriter } from "./protobuf-writer.ts";
 

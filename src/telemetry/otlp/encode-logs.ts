@@ -1,5 +1,5 @@
 /** Log records in OTLP export requests. Field numbers: opentelemetry/proto/logs/v1. */
-import type { SpanResource, SpanScope } from "#model/recorded-span.ts";
+import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import type { LogRecord } from "../logging/log-record.ts";
 import type { LogLevel } from "../port.ts";
 import { writeAnyValue, writeAttribute, writeAttributes } from "./encode-common.ts";

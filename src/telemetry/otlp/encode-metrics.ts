@@ -8,7 +8,7 @@
  * OTLP has no `info` and `stateset`: they are sent as non-monotonic sums, as the OpenMetrics compatibility
  * specification requires.
  */
-import type { SpanResource, SpanScope } from "#model/recorded-span.ts";
+import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import type { EndedSeries, Exemplar, HistogramSeries, MetricFamily, Series } from "../metrics/snapshot.ts";
 import type { MetricDescriptor } from "../port.ts";
 import type { HistogramAggregation } from "../telemetry-options.ts";

@@ -1,5 +1,5 @@
 /** Spans in OTLP export requests. Field numbers: opentelemetry/proto/trace/v1. */
-import type { RecordedSpan, RecordedSpanEvent, RecordedSpanLink, SpanKind } from "#model/recorded-span.ts";
+import type { RecordedSpan, RecordedSpanEvent, RecordedSpanLink, SpanKind } from "#model/telemetry/recorded-span.ts";
 import { writeAttributes } from "./encode-common.ts";
 import type { ProtobufWriter } from "./protobuf-writer.ts";
 import { RepeatedAttributes } from "./repeated-attributes.ts";

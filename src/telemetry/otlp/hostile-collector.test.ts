@@ -6,7 +6,7 @@ import { constants, createServer as createHttp2Server, type ServerHttp2Stream } 
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 import { test, type TestContext } from "node:test";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import { loopbackCertificate, loopbackKey } from "#test/support/loopback-certificate.ts";
 import { expiredCertificate, oddKey, strangersCertificate } from "#test/support/odd-certificates.ts";
 import { startOtlpReceiver, type OtlpReceiver, type OtlpReceiverOptions } from "#test/support/otlp-receiver.ts";

@@ -6,7 +6,7 @@
  *   none ─→ connecting ─→ open ─→ replaced or closed
  */
 import { connect, type ClientHttp2Session } from "node:http2";
-import { unlessAborted } from "#model/waiting.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import { openSocket, openTls } from "./connection.ts";
 import type { Destination } from "./destination.ts";
 

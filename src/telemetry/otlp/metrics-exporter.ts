@@ -9,9 +9,9 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { otelSdkMetricReaderCollectionDuration, telemetryTombstonesDropped } from "#gen/telemetry/metrics.ts";
-import type { Clock } from "#model/clock.ts";
-import { telemetryDefaults } from "#model/telemetry-defaults.ts";
-import { pause } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
+import { pause } from "#base/waiting.ts";
 import type { EndedSeries, MetricFamily, MetricsReader, Series } from "../metrics/snapshot.ts";
 import type { Metrics } from "../port.ts";
 import type { MetricTemporality } from "../telemetry-options.ts";

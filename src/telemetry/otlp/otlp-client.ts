@@ -10,9 +10,9 @@
  */
 import { join } from "node:path";
 import { telemetryGap } from "#gen/telemetry/events.ts";
-import type { Clock } from "#model/clock.ts";
-import type { RecordedSpan, SpanResource, SpanScope } from "#model/recorded-span.ts";
-import { telemetryDefaults } from "#model/telemetry-defaults.ts";
+import type { Clock } from "#base/clock.ts";
+import type { RecordedSpan, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { LogRecord } from "../logging/log-record.ts";
 import type { MetricsSource } from "../metrics/snapshot.ts";
 import type { Logger, Metrics } from "../port.ts";

@@ -7,7 +7,7 @@ import { after, test, type TestContext } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { vmRestarts } from "#gen/telemetry/metrics.ts";
 import { vmPlace } from "#gen/telemetry/spans.ts";
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { startOtlpReceiver, type OtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { waitFor } from "#test/support/wait-for.ts";

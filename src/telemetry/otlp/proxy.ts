@@ -9,7 +9,7 @@
  * plain-text OTLP over HTTP is forwarded by an HTTP_PROXY, because many proxies allow tunnels only to port 443.
  */
 import { BlockList, isIP } from "node:net";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 
 export interface Proxy {
   /** For humans: the variable and the proxy's address, without credentials. */

@@ -2,7 +2,7 @@
  * Encodes attributes, and copies the bytes of those that have the same value as before. Most attributes of a call's span
  * do. `bench/api-throughput.ts` measures it.
  */
-import type { SpanAttributes, SpanAttributeValue } from "#model/recorded-span.ts";
+import type { SpanAttributes, SpanAttributeValue } from "#model/telemetry/recorded-span.ts";
 import { writeAttribute } from "./encode-common.ts";
 import type { ProtobufWriter } from "./protobuf-writer.ts";
 

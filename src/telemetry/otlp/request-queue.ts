@@ -5,7 +5,7 @@
  * Consecutive items with the same resource and scope form a group. A request is complete before it would exceed a
  * limit.
  */
-import type { SpanResource, SpanScope } from "#model/recorded-span.ts";
+import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { writeResource, writeScope } from "./encode-common.ts";
 import { type EncodedRequest, MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encoded-request.ts";
 import { ProtobufWriter } from "./protobuf-writer.ts";

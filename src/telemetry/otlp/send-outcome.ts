@@ -3,7 +3,7 @@
  * lists all retryable codes.
  */
 import { status } from "@grpc/grpc-js";
-import { backoffMs, type Backoff } from "#model/waiting.ts";
+import { backoffMs, type Backoff } from "#base/waiting.ts";
 import {
   describeProblem,
   problemOfConnection,

@@ -11,8 +11,8 @@
  *
  * At most one new and one stored request are sent at the same time.
  */
-import type { Clock } from "#model/clock.ts";
-import { pause, type Backoff } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import { pause, type Backoff } from "#base/waiting.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
 import type { EncodedRequest } from "./encoded-request.ts";
 import type { ExporterSignals } from "./exporter-signals.ts";

@@ -9,7 +9,7 @@ import type {
   SpanAttributes,
   SpanAttributeValue,
   SpanResource,
-} from "#model/recorded-span.ts";
+} from "#model/telemetry/recorded-span.ts";
 
 export interface IngestSource {
   /** `service.name` of the sender, for example `blixard-cli`. */

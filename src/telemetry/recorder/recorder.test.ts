@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
-import type { RecordedSpan } from "#model/recorded-span.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { ingestLimits } from "./ingest.ts";
 import { createRecorder, type RecorderOptions, type RecordingPipeline } from "./recorder.ts";

@@ -11,8 +11,8 @@
  * recorder is called by tracing (start and end of each span), by the API (`trace`, `ingest`) and by the code that
  * follows trace rules (`setRules`). It never blocks and has no I/O.
  */
-import type { RecordedSpan, SpanResource } from "#model/recorded-span.ts";
-import { telemetryDefaults } from "#model/telemetry-defaults.ts";
+import type { RecordedSpan, SpanResource } from "#model/telemetry/recorded-span.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { isSampledByRatio } from "../tracing/trace-id-ratio.ts";
 import { checkIngestedSpans, type IngestResult, type IngestSource } from "./ingest.ts";
 import { createTraceStore, type StoredTrace, type TraceStoreLimits } from "./trace-store.ts";

@@ -1,4 +1,4 @@
-import type { RecordedSpan, SpanAttributes, SpanAttributeValue } from "#model/recorded-span.ts";
+import type { RecordedSpan, SpanAttributes, SpanAttributeValue } from "#model/telemetry/recorded-span.ts";
 
 const SPAN_OVERHEAD_BYTES = 400;
 const ENTRY_OVERHEAD_BYTES = 48;

@@ -5,7 +5,7 @@
  * short traces (reads, probes) exceed their share, they only displace each other, so that polling `vm list` cannot
  * remove yesterday's `vm create`.
  */
-import type { RecordedSpan } from "#model/recorded-span.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { estimateSpanBytes } from "./span-size.ts";
 
 export interface TraceStoreLimits {

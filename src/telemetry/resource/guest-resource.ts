@@ -4,7 +4,7 @@
  * It copies from the node's resource what also applies to the guest: cluster, environment, architecture and telemetry
  * SDK.
  */
-import type { SpanAttributeValue, SpanResource } from "#model/recorded-span.ts";
+import type { SpanAttributeValue, SpanResource } from "#model/telemetry/recorded-span.ts";
 import type { SpanGuest } from "../port.ts";
 import { INSTANCE_ID_NAMESPACE } from "./resource.ts";
 import { uuidV5 } from "./uuid-v5.ts";

@@ -2,7 +2,7 @@
  * The labels `job` and `instance` that OTLP receivers derive from the resource. Scraped series get the same ones
  * through discovery. Source: Prometheus and OpenMetrics compatibility, resource attributes.
  */
-import type { SpanAttributeValue } from "#model/recorded-span.ts";
+import type { SpanAttributeValue } from "#model/telemetry/recorded-span.ts";
 
 export interface PrometheusIdentity {
   readonly job: string;

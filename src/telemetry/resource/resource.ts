@@ -4,7 +4,7 @@
  * Names and values follow semantic conventions 1.45. `telemetry.sdk.*` names Blixard, because it has its own exporters
  * and metrics engine. Facts are detected from files and the environment, without network requests.
  */
-import type { SpanAttributeValue, SpanResource } from "#model/recorded-span.ts";
+import type { SpanAttributeValue, SpanResource } from "#model/telemetry/recorded-span.ts";
 import type { ResourceOptions } from "../telemetry-options.ts";
 import { detectCloud, detectKubernetes } from "./cloud.ts";
 import { detectContainer } from "./container.ts";

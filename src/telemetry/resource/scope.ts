@@ -1,5 +1,5 @@
 /** Instrumentation scope of all of Blixard's own signals. */
-import type { SpanScope } from "#model/recorded-span.ts";
+import type { SpanScope } from "#model/telemetry/recorded-span.ts";
 import { SCHEMA_URL } from "./resource.ts";
 
 export function createScope(serviceVersion: string): Required<SpanScope> {

@@ -6,8 +6,8 @@
  * If a request fails repeatedly while new ones are accepted, the request itself is the problem: it is dropped and
  * counted.
  */
-import type { Clock } from "#model/clock.ts";
-import type { Backoff } from "#model/waiting.ts";
+import type { Clock } from "#base/clock.ts";
+import type { Backoff } from "#base/waiting.ts";
 import { retryDelayMs } from "../otlp/send-outcome.ts";
 import type { SignalSender } from "../otlp/signal-sender.ts";
 import type { SpoolFolder, SpooledRequest } from "./spool-folder.ts";

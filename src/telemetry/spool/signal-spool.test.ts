@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { telemetrySpoolDropped } from "#gen/telemetry/metrics.ts";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { resolveDestination, type Destination } from "../otlp/destination.ts";
 import type { OtlpOptions } from "../telemetry-options.ts";

@@ -7,7 +7,7 @@
 import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { telemetrySpoolDropped } from "#gen/telemetry/metrics.ts";
-import { Secret } from "#model/secret.ts";
+import { Secret } from "#base/secret.ts";
 import type { Destination, OtlpSignal } from "../otlp/destination.ts";
 import type { SpoolUsage } from "../otlp/destination-status.ts";
 import type { Logger, Metrics } from "../port.ts";

@@ -1,6 +1,6 @@
 /** Disk operations of a spool. This is a port, so that tests can make each of them fail. */
 import { mkdir, readdir, readFile, rm, rmdir, writeFile } from "node:fs/promises";
-import { systemCodeOf } from "#model/system-error.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 export interface SpoolDisk {
   /** Also creates parent directories. Only the node's user has access. */

@@ -11,8 +11,8 @@
  *   expired          older than the age limit
  */
 import { join } from "node:path";
-import { isDiskFull, systemCodeOf } from "#model/system-error.ts";
-import { unlessAborted } from "#model/waiting.ts";
+import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import type { EncodedRequest } from "../otlp/encoded-request.ts";
 import type { SpoolUsage } from "../otlp/destination-status.ts";
 import { createDiskQueue } from "./disk-queue.ts";

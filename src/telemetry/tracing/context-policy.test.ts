@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { telemetryBaggageDropped } from "#gen/telemetry/metrics.ts";
-import type { RecordedSpan } from "#model/recorded-span.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createRecorder, type RecordingPipeline } from "../recorder/recorder.ts";
 import type { ContextOptions } from "../telemetry-options.ts";

@@ -11,7 +11,7 @@ import { telemetryBaggageDropped } from "#gen/telemetry/metrics.ts";
 import { createKeyFilter, formatBaggage, parseBaggage } from "#trace/baggage.ts";
 import type { HeaderReader, Headers } from "#trace/headers.ts";
 import { createPropagation, type Propagation } from "#trace/propagators.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import type { CounterCell, IncomingContext, Metrics } from "../port.ts";
 import type { ContextOptions } from "../telemetry-options.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { dbClient, rpcServer, vmStart } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { LogRecord } from "../logging/log-record.ts";
 import type { SpanDescriptor } from "../port.ts";
 import type { ExceptionSignal } from "../telemetry-options.ts";

@@ -10,8 +10,8 @@
  */
 import { dbClientOperationException, exception, rpcServerCallException } from "#gen/telemetry/events.ts";
 import { dbClient, rpcServer } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import type { LoggedError, LogRecord } from "../logging/log-record.ts";
 import type { LoggerRuntime } from "../logging/logger.ts";
 import type { EventDescriptor, SpanDescriptor } from "../port.ts";

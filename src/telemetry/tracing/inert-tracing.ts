@@ -3,7 +3,7 @@
  * connected.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import type { ManualSpan, SpanDescriptor, SpanOptions } from "../port.ts";
 import { type ContextPolicy, extractContext, injectContext } from "./context-policy.ts";
 import { createRandomIds } from "./random-ids.ts";

@@ -1,5 +1,5 @@
 /** A span that has not ended yet. It collects what belongs to the finished span, within the limits. */
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type {
   RecordedSpan,
   RecordedSpanEvent,
@@ -9,8 +9,8 @@ import type {
   SpanResource,
   SpanScope,
   SpanStatus,
-} from "#model/recorded-span.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+} from "#model/telemetry/recorded-span.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { plainValue } from "../plain-value.ts";
 import type { Attributes, ManualSpan, SpanDescriptor, SpanLink } from "../port.ts";
 import type { SpanLimits } from "../telemetry-options.ts";

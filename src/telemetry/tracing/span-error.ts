@@ -2,8 +2,8 @@
  * Describes an error for spans and log records: a type with few distinct values (`error.type`) and a message for
  * humans. Source: semantic conventions, "Recording errors".
  */
-import { BlixardError, causeChain } from "#model/errors.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError, causeChain } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 
 const MAXIMUM_TYPE_LENGTH = 64;
 

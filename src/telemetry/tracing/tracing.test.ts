@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { otelSdkSpanLive, otelSdkSpanStarted } from "#gen/telemetry/metrics.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { RecordedSpan } from "#model/recorded-span.ts";
-import { Secret } from "#model/secret.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
+import { Secret } from "#base/secret.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { UNDECIDED_TRACE_STATE } from "#trace/w3c-trace-context.ts";
 import { createInertMetrics } from "../metrics/inert-metrics.ts";

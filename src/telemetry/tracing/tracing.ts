@@ -15,9 +15,9 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { otelSdkSpanLive, otelSdkSpanStarted } from "#gen/telemetry/metrics.ts";
-import type { RecordedSpan, SpanResource, SpanScope } from "#model/recorded-span.ts";
-import { telemetryDefaults } from "#model/telemetry-defaults.ts";
-import type { TraceContext } from "#model/trace-context.ts";
+import type { RecordedSpan, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { decidedTraceState } from "#trace/w3c-trace-context.ts";
 import type {
   Attributes,

@@ -1,7 +1,7 @@
 /** Data that stays up to date while the page is visible. A hidden page has no connections: browsers allow only six. */
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { BlixardError } from "#model/errors.ts";
+import type { BlixardError } from "#base/errors.ts";
 import { type NodeCalls, toFailure } from "./node-calls.ts";
 
 /** Changes that arrive within this time are shown together. */

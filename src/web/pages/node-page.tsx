@@ -1,7 +1,7 @@
 /** One node: its state and why, its VMs, and what happened to it. */
 import { useState } from "preact/hooks";
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
-import type { BlixardError } from "#model/errors.ts";
+import type { BlixardError } from "#base/errors.ts";
 import { clockText, heldByStopped, isUp, labelsText, roundTripText, whyInState } from "#view/node-texts.ts";
 import { vmPath } from "#view/problems.ts";
 import { formatSelection, parseSelection, selectVms } from "#view/vm-selection.ts";

@@ -2,7 +2,7 @@
 import { type ComponentChildren, createContext } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
-import { type BlixardError, causeChain } from "#model/errors.ts";
+import { type BlixardError, causeChain } from "#base/errors.ts";
 import { timeAgo, timeFor } from "#view/relative-time.ts";
 import { timestampMs, timestampText } from "#view/time.ts";
 

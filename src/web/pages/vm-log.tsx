@@ -1,6 +1,6 @@
 /** The end of a VM's serial log, which follows new output. */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { BlixardError } from "#model/errors.ts";
+import type { BlixardError } from "#base/errors.ts";
 import { createTerminalFilter } from "#view/terminal-filter.ts";
 import type { NodeCalls } from "./node-calls.ts";
 import { followStream, useVisibility } from "./live-data.ts";

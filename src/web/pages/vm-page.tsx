@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { BlixardError } from "#model/errors.ts";
+import type { BlixardError } from "#base/errors.ts";
 import { nodePath } from "#view/problems.ts";
 import { timestampText } from "#view/time.ts";
 import { type VmAction, vmActions } from "#view/vm-actions.ts";

@@ -1,6 +1,6 @@
 /** A table of VMs with the reason for each state. Long lists have pages, so that thousands of VMs stay fast. */
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { nodePath, vmPath } from "#view/problems.ts";
 import type { SortKey, VmSelection } from "#view/vm-selection.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";

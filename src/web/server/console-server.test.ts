@@ -7,7 +7,7 @@ import { Code, ConnectError, createClient } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 import { ListNodesResponseSchema, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { VmService, WatchVmsResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { DATA_TIME_HEADER, readDataTime } from "#wire/data-time.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { type ConsoleServer, startConsoleServer } from "./console-server.ts";

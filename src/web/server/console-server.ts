@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { BlixardError } from "#model/errors.ts";
-import { systemCodeOf } from "#model/system-error.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
 import { type CalledNode, createForwarder } from "./forwarded-calls.ts";
 import { API_PATH, bearerKey, refuseRequest, SESSION_PATH } from "./request-check.ts";
 import { Sessions, type SessionSources } from "./sessions.ts";

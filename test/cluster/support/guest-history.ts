@@ -1,6 +1,6 @@
 /** Reads from the nodes' logs when and where simulated guests ran, and finds VMs that ran twice. */
-import { mayHaveMachine } from "#model/vm-transitions.ts";
-import type { VmState } from "#model/vm.ts";
+import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
+import type { VmState } from "#model/vm/vm.ts";
 
 /** A guest on a node: the longest time in which it may have run. */
 export interface GuestRun {

@@ -3,10 +3,10 @@
  * faults end, and the VMs must reach the state that users requested.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { Vm } from "#model/vm.ts";
-import { createImageRepository } from "#store/image-repository.ts";
-import type { KeyValueStore } from "#store/key-value-store.ts";
-import { STORE_PREFIX } from "#store/keys.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { createImageRepository } from "#store/repositories/image-repository.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";

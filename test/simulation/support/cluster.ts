@@ -3,10 +3,10 @@
  * VM ever has machines on two hosts. In the end all faults end, and every acknowledged VM must run or report why not.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import { unlessAborted } from "#model/waiting.ts";
-import { createImageRepository } from "#store/image-repository.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { unlessAborted } from "#base/waiting.ts";
+import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";

@@ -4,9 +4,9 @@
  * had two guests.
  */
 import { PassThrough } from "node:stream";
-import { mayStartElsewhere } from "#model/disk-copy.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { VmDescription, VmExit, VmExitCause } from "#model/vm.ts";
+import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { VmDescription, VmExit, VmExitCause } from "#model/vm/vm.ts";
 import type { LaunchRequest, RecoveredMachine, Runtime } from "#runtime/runtime.ts";
 import { HostGuest, type World } from "./host-guest.ts";
 import { machineOf } from "./host-machine.ts";

@@ -1,7 +1,7 @@
 /** The store as one daemon uses it over a bad network: calls are slow, fail, or lose their response. */
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { KeyValueStore, Lease, WatchBatch } from "#store/key-value-store.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { KeyValueStore, Lease, WatchBatch } from "#store/kv/key-value-store.ts";
 import type { Life } from "./life.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
 

@@ -1,8 +1,8 @@
 /** The guest of a simulated host, which outlives the daemon that launched it. */
-import type { Clock } from "#model/clock.ts";
-import { mayStartElsewhere } from "#model/disk-copy.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { VmExit, VmExitCause } from "#model/vm.ts";
+import type { Clock } from "#base/clock.ts";
+import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { VmExit, VmExitCause } from "#model/vm/vm.ts";
 import type { LaunchRequest, MachineEvent } from "#runtime/runtime.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
 

@@ -1,7 +1,7 @@
 /** How one daemon sees and controls the guest of a simulated host. */
 import { PassThrough } from "node:stream";
-import { BlixardError } from "#model/errors.ts";
-import { succeeds } from "#model/waiting.ts";
+import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
 import type { ConnectArrival, Machine, MachineDiskCopy, MachineMigration, MachineUsage } from "#runtime/runtime.ts";
 import { aSavedMachine } from "#test/support/store-fixtures.ts";

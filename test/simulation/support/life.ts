@@ -2,7 +2,7 @@
  * A daemon that can end at any moment, as by SIGKILL. Everything that it waits for never resolves, so none of its code
  * continues. Calls that it has already sent may still have an effect.
  */
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 
 export interface Life {
   readonly alive: boolean;

@@ -1,8 +1,8 @@
 /** Users who create, change and delete VMs at random, and repeat their requests until there is a response. */
-import type { ChangeKind } from "#control/operation-legality.ts";
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { Vm } from "#model/vm.ts";
+import type { ChangeKind } from "#control/vm/operation-legality.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
 import type { SimulatedDaemon } from "./simulated-daemon.ts";
 import type { SimulatedNode } from "./simulated-node.ts";

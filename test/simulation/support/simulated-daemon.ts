@@ -1,4 +1,4 @@
-import type { Clock } from "#model/clock.ts";
+import type { Clock } from "#base/clock.ts";
 import { createLife, type Life } from "./life.ts";
 import type { SimulatedNode } from "./simulated-node.ts";
 

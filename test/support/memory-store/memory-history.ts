@@ -1,6 +1,6 @@
 /** Changes of the in-memory store, for watchers. Each watcher remembers its next revision and reads them from here. */
-import { BlixardError } from "#model/errors.ts";
-import type { WatchBatch, WatchEvent } from "#store/key-value-store.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { WatchBatch, WatchEvent } from "#store/kv/key-value-store.ts";
 
 export interface MemoryHistory {
   readonly revision: bigint;

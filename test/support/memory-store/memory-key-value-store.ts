@@ -4,9 +4,9 @@
  *
  * All operations are synchronous, so transactions are atomic. The history is limited; older revisions are compacted.
  */
-import { BlixardError } from "#model/errors.ts";
-import type { Clock } from "#model/clock.ts";
-import { checkKey, checkTransaction } from "#store/key-value-limits.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Clock } from "#base/clock.ts";
+import { checkKey, checkTransaction } from "#store/kv/key-value-limits.ts";
 import type {
   CallOptions,
   Compare,
@@ -18,8 +18,8 @@ import type {
   Transaction,
   TransactionResult,
   WatchEvent,
-} from "#store/key-value-store.ts";
-import { compareStrings, createSortedSet } from "#store/sorted-set.ts";
+} from "#store/kv/key-value-store.ts";
+import { compareStrings, createSortedSet } from "#store/cache/sorted-set.ts";
 import { createMemoryHistory } from "./memory-history.ts";
 import { createMemoryLeases } from "./memory-leases.ts";
 

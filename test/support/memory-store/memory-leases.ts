@@ -1,7 +1,7 @@
 /** Leases of the in-memory store: the keys below each, and when it expires. */
-import type { Clock } from "#model/clock.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { Lease, LeaseRenewal } from "#store/key-value-store.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Lease, LeaseRenewal } from "#store/kv/key-value-store.ts";
 
 export interface MemoryLeases {
   grant(ttlMs: number): Pick<Lease, "id" | "ttlMs">;

@@ -1,7 +1,7 @@
 /** `blixard access create` */
 import { create } from "@bufbuild/protobuf";
 import { AccessService, CreateUserRequestSchema, CreateUserResponseSchema } from "#gen/api/blixard/v1/access_pb.ts";
-import { userRoles } from "#model/principal.ts";
+import { userRoles } from "#model/access/principal.ts";
 import { choiceOption, defineCommand } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";

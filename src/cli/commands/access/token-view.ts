@@ -2,7 +2,7 @@
 import { durationFromMs, type Timestamp } from "@bufbuild/protobuf/wkt";
 import type { Token } from "#gen/api/blixard/v1/access_pb.ts";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import type { TokenRole } from "#model/access.ts";
+import type { TokenRole } from "#model/access/access.ts";
 import { tokenRoleCodec } from "#wire/enum-codec.ts";
 import { option } from "../../command.ts";
 import type { CliIo } from "../../io.ts";

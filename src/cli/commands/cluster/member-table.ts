@@ -1,6 +1,6 @@
 /** The consensus members as a table. */
 import type { ClusterMember } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";
 import { ageText } from "#view/time.ts";
 

@@ -1,6 +1,6 @@
 /** `blixard cluster members` */
 import { ClusterService, GetClusterStatusResponseSchema } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { memberTable } from "./member-table.ts";

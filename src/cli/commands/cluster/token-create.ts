@@ -1,7 +1,7 @@
 /** `blixard cluster token create` */
 import { create } from "@bufbuild/protobuf";
 import { AccessService, CreateTokenRequestSchema, CreateTokenResponseSchema } from "#gen/api/blixard/v1/access_pb.ts";
-import { tokenRoles } from "#model/access.ts";
+import { tokenRoles } from "#model/access/access.ts";
 import { anyText, choiceOption, defineCommand, option } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { explainToken, lifetimeOption, roleToWire } from "../access/token-view.ts";

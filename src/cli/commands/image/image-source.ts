@@ -2,8 +2,8 @@
 import { stat } from "node:fs/promises";
 import { basename, join, posix } from "node:path";
 import { DiskFirmware as DiskFirmwareEnum, ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
-import { BlixardError } from "#model/errors.ts";
-import type { DiskFirmware } from "#model/image.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { DiskFirmware } from "#model/image/image.ts";
 import { usageError } from "../../usage-error.ts";
 import { findChecksum } from "../../download/checksum-list.ts";
 import { download } from "../../download/download.ts";

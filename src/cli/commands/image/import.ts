@@ -1,6 +1,6 @@
 /** `blixard image import` */
 import { ImportImageResponseSchema } from "#gen/api/blixard/v1/image_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { anyText, choiceOption, defineCommand, flag, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";

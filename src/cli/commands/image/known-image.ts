@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { create } from "@bufbuild/protobuf";
 import { packagePath } from "#config/paths.ts";
 import { ImageService, ListCatalogImagesRequestSchema } from "#gen/api/blixard/v1/image_pb.ts";
-import { BlixardError } from "#model/errors.ts";
-import { CONTAINER_WORKLOAD } from "#model/image.ts";
+import { BlixardError } from "#base/errors.ts";
+import { CONTAINER_WORKLOAD } from "#model/image/image.ts";
 import type { CommandContext } from "../../context.ts";
 import type { ImageToSend } from "./image-source.ts";
 

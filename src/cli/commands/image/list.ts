@@ -2,7 +2,7 @@
 import { pagesOf } from "../../client/node-connection.ts";
 import { create } from "@bufbuild/protobuf";
 import { ImageFileRole, ImageService, ListImagesResponseSchema, type Image } from "#gen/api/blixard/v1/image_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { enumText } from "#view/enum-text.ts";

@@ -6,7 +6,7 @@ import {
   ImportImageRequestSchema,
   type ImportImageResponse,
 } from "#gen/api/blixard/v1/image_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import type { CommandContext } from "../../context.ts";
 import { createProgress, type Progress } from "../../output/progress.ts";
 import type { RegistryOptions } from "../../registry/registry-client.ts";

@@ -7,7 +7,7 @@ import {
   NodeService,
   type RemainingVm,
 } from "#gen/api/blixard/v1/node_pb.ts";
-import { formatDuration } from "#model/quantity.ts";
+import { formatDuration } from "#base/quantity.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { defineCommand, flag, option } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
@@ -15,7 +15,7 @@ import { WaitTimeoutError } from "../../failure.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { durationMs } from "../../values.ts";
-import { isPassing } from "../../wait-for-vm.ts";
+import { isPassing } from "../../vm/wait-for-vm.ts";
 import { nodeArgument } from "./node-argument.ts";
 
 const LOOK_INTERVAL_MS = 1_000;

@@ -1,6 +1,6 @@
 /** `blixard orphan list` */
 import { ListOrphansResponseSchema, type Orphan, OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";

@@ -8,7 +8,7 @@ import {
   TelemetryService,
   type DiagnoseTelemetryResponse,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { anyText, defineCommand, option } from "../../command.ts";
 import { type ConfigFlags, loadNodeConfig } from "../../config-sources.ts";
 import type { CommandContext } from "../../context.ts";
@@ -85,7 +85,7 @@ async function diagnoseHere(
 ): Promise<AsyncIterable<DiagnoseTelemetryResponse>> {
   const { config, warnings } = await loadNodeConfig({ config: file, dataDir }, io);
   for (const warning of warnings) await io.stderr.write(`warning: ${printable(warning)}\n`);
-  const { diagnoseConfig } = await import("#daemon/telemetry-inspection.ts");
+  const { diagnoseConfig } = await import("#daemon/telemetry/telemetry-inspection.ts");
   return diagnoseConfig(config, { version, timeoutMs, signal });
 }
 

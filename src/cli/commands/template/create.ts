@@ -5,13 +5,13 @@ import {
   CreateTemplateResponseSchema,
   TemplateService,
 } from "#gen/api/blixard/v1/template_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { anyText, defineCommand, option, type Options } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs } from "../../values.ts";
-import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm-options.ts";
+import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
 import { bootText } from "./template-view.ts";
 
 /** Of `vm create`: what matters for a VM that only exists until it is saved. */

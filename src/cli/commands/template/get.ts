@@ -1,6 +1,6 @@
 /** `blixard template get` */
 import { GetTemplateResponseSchema, type Template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderProperties, type TableLayout } from "../../output/table.ts";

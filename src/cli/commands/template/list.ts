@@ -2,7 +2,7 @@
 import { pagesOf } from "../../client/node-connection.ts";
 import { create } from "@bufbuild/protobuf";
 import { ListTemplatesResponseSchema, type Template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";

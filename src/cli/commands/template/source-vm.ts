@@ -2,14 +2,14 @@
 import { createHash } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { CreateVmRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError, toBlixardError } from "#model/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import type { CommandContext } from "../../context.ts";
 import { WaitTimeoutError } from "../../failure.ts";
 import { printable } from "../../output/text.ts";
-import { mergeVmDrafts, type VmDraft, withoutAbsent } from "../../vm-draft.ts";
-import { waitForVm } from "../../wait-for-vm.ts";
+import { mergeVmDrafts, type VmDraft, withoutAbsent } from "../../vm/vm-draft.ts";
+import { waitForVm } from "../../vm/wait-for-vm.ts";
 import { hasImage } from "../image/has-image.ts";
 import { withKnownImage } from "../vm/create.ts";
 

@@ -3,7 +3,7 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
 import { connectionOptions } from "../../node-options.ts";
-import { channelRequests } from "../../vm-channel.ts";
+import { channelRequests } from "../../vm/vm-channel.ts";
 import { vmArgument } from "./vm-operation.ts";
 
 /** Ctrl-] */

@@ -1,12 +1,12 @@
 /** `blixard vm cp` */
 import { statSync } from "node:fs";
-import { BlixardError } from "#model/errors.ts";
-import { quoteWordsForShell } from "#model/shell-words.ts";
+import { BlixardError } from "#base/errors.ts";
+import { quoteWordsForShell } from "#base/shell-words.ts";
 import { defineCommand, flag } from "../../command.ts";
-import { receiveFolder, sendFolder } from "../../copy-folder.ts";
+import { receiveFolder, sendFolder } from "../../vm/copy-folder.ts";
 import type { Successor } from "../../io.ts";
 import { usageError } from "../../usage-error.ts";
-import { connectSshTo, type CopyPath, parseCopyPath, sshOptions } from "../../vm-ssh.ts";
+import { connectSshTo, type CopyPath, parseCopyPath, sshOptions } from "../../vm/vm-ssh.ts";
 
 export const vmCp = defineCommand({
   description:

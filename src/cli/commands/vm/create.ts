@@ -8,14 +8,14 @@ import {
   VmService,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { parseVmName } from "#model/names.ts";
 import { anyText, defineCommand, flag, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import type { CommandContext } from "../../context.ts";
-import { mergeVmDrafts } from "../../vm-draft.ts";
-import { readVmFileInput } from "../../vm-input.ts";
-import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm-options.ts";
+import { mergeVmDrafts } from "../../vm/vm-draft.ts";
+import { readVmFileInput } from "../../vm/vm-input.ts";
+import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
 import { hasImage } from "../image/has-image.ts";
 import { createMany, parseCount } from "./create-many.ts";
 import { DEFAULT_WAIT_TIMEOUT_MS, operationOptions, runVmOperation } from "./vm-operation.ts";
@@ -142,7 +142,7 @@ async function importDemoImage(context: CommandContext): Promise<void> {
 
 async function loadFile(path: string | undefined, { io, signal }: CommandContext) {
   if (path === undefined) return undefined;
-  const { loadVmFile, parseVmFile } = await import("../../vm-file.ts");
+  const { loadVmFile, parseVmFile } = await import("../../vm/vm-file.ts");
   const { vm, warnings } =
     path === "-"
       ? parseVmFile("standard input", await readVmFileInput(io.stdin, signal), io.environment)

@@ -1,8 +1,8 @@
 /** `blixard vm exec` */
-import { quoteForShell } from "#model/shell-words.ts";
+import { quoteForShell } from "#base/shell-words.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
-import { connectSshTo, sshOptions } from "../../vm-ssh.ts";
+import { connectSshTo, sshOptions } from "../../vm/vm-ssh.ts";
 import { vmArgument } from "./vm-operation.ts";
 
 export const vmExec = defineCommand({

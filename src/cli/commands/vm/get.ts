@@ -1,7 +1,7 @@
 /** `blixard vm get` */
 import { create } from "@bufbuild/protobuf";
 import { GetVmRequestSchema, GetVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { vmArgument } from "./vm-operation.ts";

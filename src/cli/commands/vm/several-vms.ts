@@ -1,13 +1,13 @@
 /** One command for several VMs. A VM for which it fails does not stop the others. */
 import { create } from "@bufbuild/protobuf";
 import { ListVmsResponseSchema, type Vm } from "#gen/api/blixard/v1/vm_pb.ts";
-import { forEachConcurrently } from "#model/concurrency.ts";
-import { BlixardError } from "#model/errors.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { BlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { InterruptedError, WaitTimeoutError } from "../../failure.ts";
 import { printable } from "../../output/text.ts";
-import { waitForVm, type WaitGoal } from "../../wait-for-vm.ts";
+import { waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
 
 const CONCURRENT_CALLS = 16;
 

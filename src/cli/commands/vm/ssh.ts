@@ -1,6 +1,6 @@
 /** `blixard vm ssh` */
 import { defineCommand } from "../../command.ts";
-import { connectSshTo, sshOptions } from "../../vm-ssh.ts";
+import { connectSshTo, sshOptions } from "../../vm/vm-ssh.ts";
 import { vmArgument } from "./vm-operation.ts";
 
 export const vmSsh = defineCommand({

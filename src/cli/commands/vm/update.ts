@@ -6,8 +6,8 @@ import { anyText, defineCommand, repeated } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
-import { mergeNetworks, type NetworkDraft } from "../../vm-draft.ts";
-import { changeableSpecOptions, containerCommand, vmDraftFromOptions } from "../../vm-options.ts";
+import { mergeNetworks, type NetworkDraft } from "../../vm/vm-draft.ts";
+import { changeableSpecOptions, containerCommand, vmDraftFromOptions } from "../../vm/vm-options.ts";
 import { vmArgument } from "./vm-operation.ts";
 
 export const vmUpdate = defineCommand({

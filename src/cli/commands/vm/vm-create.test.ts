@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { test } from "node:test";
 import { type CreateVmRequest, NodeLossPolicy, RestartPolicy } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { toConnectError } from "#api/call/errors.ts";
 import { runCli } from "../../run-cli.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";

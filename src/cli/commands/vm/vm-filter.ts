@@ -1,7 +1,7 @@
 /** Options that select VMs, and the filter for the API. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type VmFilter, VmFilterSchema, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { vmStates } from "#model/vm.ts";
+import { vmStates } from "#model/vm/vm.ts";
 import { anyText, option, repeated } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { keyValue, type KeyValue } from "../../values.ts";

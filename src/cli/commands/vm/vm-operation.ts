@@ -2,14 +2,14 @@
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
 import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#model/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { parseOperationId } from "#model/names.ts";
 import { flag, option } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { durationMs } from "../../values.ts";
-import { judgeVm, waitForVm, type WaitGoal } from "../../wait-for-vm.ts";
+import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
 import { vmSentence } from "#view/vm-texts.ts";
 
 export const vmArgument = { description: "Name or ID of the VM.", complete: "vm" } as const;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { VmSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { parseVmSpec } from "#model/vm-spec.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { vmDetails } from "./vm-view.ts";
 

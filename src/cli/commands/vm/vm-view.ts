@@ -1,6 +1,6 @@
 /** Formats VMs for humans: table rows, details, one-line states. */
 import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { approximateSize } from "#model/quantity.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { enumText } from "#view/enum-text.ts";
 import { ageText, timestampText } from "#view/time.ts";
 import {

@@ -64,7 +64,7 @@ export const TraceContextSchema: GenMessage<TraceContext> = /*@__PURE__*/
  */
 export type ErrorDetail = Message<"blixard.v1.ErrorDetail"> & {
   /**
-   * Code from src/model/errors.ts, for example VM_NAME_TAKEN.
+   * Code from src/base/errors.ts, for example VM_NAME_TAKEN.
    *
    * @generated from field: string code = 1;
    */

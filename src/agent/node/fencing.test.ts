@@ -1,0 +1,135 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { BlixardError } from "#base/errors.ts";
+import { createAgentBench } from "#test/support/agent-bench.ts";
+import { anAssignment } from "#test/support/agent-fixtures.ts";
+
+describe("an agent of a cluster with other nodes", () => {
+  test("ends guests that may start elsewhere before its lease does, and keeps the others", async (t) => {
+    const bench = createAgentBench(t);
+    bench.controlPlane.growCluster();
+    const held = anAssignment({ vmId: "vm-2", vmName: "db" }, { onNodeLoss: "hold" });
+    await bench.start(anAssignment(), held);
+    await bench.clock.advance(60_000);
+    assert.equal(bench.launches.length, 2, "heartbeats move the deadline on");
+    const outage = new BlixardError("STORE_UNAVAILABLE", "no store");
+    for (const call of ["heartbeat", "register"] as const) bench.controlPlane.fail(call, outage);
+    await bench.clock.advance(15_000);
+    const running = bench.agent.vms.filter(({ machine }) => machine !== undefined).map(({ vmName }) => vmName);
+    assert.deepEqual(running, ["db"]);
+    await bench.clock.advance(600_000);
+    assert.deepEqual(
+      bench.agent.vms.filter(({ machine }) => machine !== undefined).map(({ vmName }) => vmName),
+      ["db"],
+      "ten minutes without the cluster",
+    );
+    for (const call of ["heartbeat", "register"] as const) bench.controlPlane.fail(call, undefined);
+    await bench.clock.advance(15_000);
+    const web = bench.agent.vms.find(({ vmName }) => vmName === "web");
+    assert.deepEqual([web?.status.state, web?.status.restarts], ["running", 1], "nobody else had taken it");
+  });
+
+  test("keeps its guests for longer with a longer lease, and ends them in time if the answer to a shorter one is lost", async (t) => {
+    const bench = createAgentBench(t);
+    const { clock, controlPlane } = bench;
+    controlPlane.growCluster();
+    await bench.start(anAssignment());
+    const isRunning = (): boolean => bench.agent.vms.some(({ machine }) => machine !== undefined);
+    const outage = new BlixardError("STORE_UNAVAILABLE", "no store");
+    const setOutage = (error: BlixardError | undefined): void => {
+      for (const call of ["heartbeat", "register"] as const) controlPlane.fail(call, error);
+    };
+    controlPlane.changeLease(60_000);
+    await clock.advance(4_000);
+    setOutage(outage);
+    await clock.advance(40_000);
+    assert.equal(isRunning(), true);
+    setOutage(undefined);
+    await clock.advance(12_000);
+
+    controlPlane.changeLease(15_000);
+    controlPlane.fail("register", outage);
+    await clock.advance(12_000);
+    setOutage(outage);
+    await clock.advance(13_000);
+    assert.equal(isRunning(), false);
+    setOutage(undefined);
+  });
+
+  test("learns within seconds that the usual lease is enough again", async (t) => {
+    const { agent, clock, controlPlane, start } = createAgentBench(t);
+    controlPlane.growCluster();
+    await start(anAssignment());
+    controlPlane.changeLease(60_000);
+    await clock.advance(10_000);
+    controlPlane.changeLease(15_000);
+    await clock.advance(4_000);
+    const outage = new BlixardError("STORE_UNAVAILABLE", "no store");
+    for (const call of ["heartbeat", "register"] as const) controlPlane.fail(call, outage);
+    await clock.advance(13_000);
+    assert.equal(agent.vms[0]?.machine, undefined, "its guest may start elsewhere");
+    for (const call of ["heartbeat", "register"] as const) controlPlane.fail(call, undefined);
+  });
+
+  test("gets its assignments again after several attempts to return", async (t) => {
+    const bench = createAgentBench(t);
+    bench.controlPlane.growCluster();
+    await bench.start();
+    bench.controlPlane.fail("heartbeat", new BlixardError("LEASE_LOST", "gone"));
+    bench.runtime.setDeadline = () => Promise.reject(new BlixardError("GUARDIAN_UNAVAILABLE", "no guardian"));
+    await bench.clock.advance(10_000);
+    bench.controlPlane.fail("heartbeat", undefined);
+    bench.runtime.setDeadline = () => Promise.resolve();
+    await bench.clock.advance(10_000);
+    bench.controlPlane.send({ kind: "snapshot", assignments: [anAssignment()], statuses: [] });
+    await bench.clock.advance(10_000);
+    assert.equal(bench.launches.length, 1);
+  });
+
+  test("starts nothing after its return until it knows which VMs were moved", async (t) => {
+    const bench = createAgentBench(t);
+    bench.controlPlane.growCluster();
+    await bench.start(anAssignment());
+    bench.controlPlane.fail("heartbeat", new BlixardError("LEASE_LOST", "gone"));
+    await bench.clock.advance(6_000);
+    assert.ok(bench.controlPlane.registrations > 2);
+    bench.runtime.endGuest("vm-1", "fenced");
+    await bench.clock.advance(60_000);
+    assert.equal(bench.launches.length, 1, "the node has registered, but nobody said that the VM is still its own");
+    bench.controlPlane.fail("heartbeat", undefined);
+    const moved = anAssignment({ desiredState: "deleted", generation: 2 });
+    bench.controlPlane.send({ kind: "snapshot", assignments: [moved], statuses: [] });
+    await bench.clock.advance(60_000);
+    assert.equal(bench.launches.length, 1);
+    assert.deepEqual(bench.removed, ["vm-1"]);
+  });
+
+  test("keeps its guests while the daemon restarts, even if that takes most of a minute", async (t) => {
+    const bench = createAgentBench(t);
+    bench.controlPlane.growCluster();
+    await bench.start(anAssignment());
+    const stopping = bench.agent.stop({ timeoutMs: 100 });
+    await bench.clock.advance(1000);
+    await stopping;
+    assert.equal(bench.controlPlane.absenceMs, 60_000);
+  });
+
+  test("waits for the lease that it had before its machine crashed, but not for another machine with its identity", async (t) => {
+    const taken = new BlixardError("NODE_ID_TAKEN", "the node runs elsewhere");
+    const bench = createAgentBench(t);
+    bench.controlPlane.fail("register", taken);
+    const started = bench.start(anAssignment());
+    await bench.clock.advance(15_000);
+    bench.controlPlane.fail("register", undefined);
+    await bench.clock.advance(2_000);
+    await started;
+    assert.equal(bench.launches.length, 1);
+
+    const copy = createAgentBench(t);
+    copy.controlPlane.fail("register", taken);
+    const refused = assert.rejects(copy.start(anAssignment()), { code: "NODE_ID_TAKEN" });
+    await copy.clock.advance(60_000);
+    await refused;
+    assert.equal(copy.launches.length, 0);
+  });
+});

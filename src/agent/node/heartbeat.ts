@@ -1,0 +1,175 @@
+/**
+ * Renews the node's lease at least five times per TTL, and registers the node again if the lease is lost. A heartbeat
+ * that fails is counted and repeated soon. Guests are not affected as long as the lease is valid.
+ *
+ *   register ─► beat … beat ─► LEASE_LOST ─► guests may not start ─► register ─► new snapshot ─► they may
+ */
+import { nodeHeartbeatMissed } from "#gen/telemetry/metrics.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { atMost, pause, untilNextIntervalMs } from "#base/waiting.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import type { AgentRegistration, ControlPlane, Heartbeat } from "../control-plane.ts";
+import type { Fencing } from "./fencing.ts";
+
+export interface HeartbeatOptions {
+  readonly controlPlane: Pick<ControlPlane, "register" | "heartbeat">;
+  readonly registration: AgentRegistration;
+  readonly fencing: Fencing;
+  /** The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. */
+  readonly onLeaseLost: () => Promise<void>;
+  readonly onGrant: (grant: LeaseGrant) => void;
+  /** A heartbeat was confirmed, and the deadline of guests was extended. */
+  readonly onConfirmed: () => void;
+  /** Registered again after the lease was lost. */
+  readonly onReturned: () => void;
+  readonly clock: Clock;
+  /** Uptime of the host, including time in suspension. */
+  readonly readUptimeMs: () => number;
+  readonly telemetry: Telemetry;
+}
+
+export interface Heartbeats {
+  /**
+   * Registers, then sends heartbeats. Waits if the control plane is unavailable.
+   * @throws BlixardError if the node is refused; the reason of `signal`
+   */
+  start(signal?: AbortSignal): Promise<void>;
+  /** Last confirmed heartbeat. */
+  readonly last: Heartbeat | undefined;
+  /** Requests a longer lease, so that guests survive a restart of the daemon. */
+  stop(): Promise<void>;
+}
+
+/** With this interval, guests survive if the store is unavailable for half the TTL. */
+const BEATS_PER_TTL = 5;
+const RETRIES_PER_TTL = 10;
+/**
+ * Also with a long lease. When the usual one is enough again, the node must learn it soon: if it is lost before that, its
+ * VMs start elsewhere much later.
+ */
+const MAXIMUM_INTERVAL_MS = 3_000;
+const START_RETRY_MS = 1_000;
+/** After a crash of the machine, the node counts as alive until its lease ends. */
+const LEASE_ENDS_WITHIN_RETRIES = 30;
+const FAREWELL_TIMEOUT_MS = 2_000;
+
+export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
+  const { controlPlane, registration, fencing, clock, readUptimeMs, telemetry } = options;
+  const stopped = new AbortController();
+  let last: Heartbeat | undefined;
+  let leaseId: string | undefined;
+  /** The registration says that this node writes heartbeats. */
+  let isWritten = false;
+  /** The lease was lost, and the steps after a registration are not complete yet. */
+  let isAway = false;
+  /**
+   * As the cluster knows it. VMs of a fenced node move automatically, so the deadline is set before the cluster knows,
+   * and removed after.
+   */
+  let isKnownAsFenced = false;
+  let loop: Promise<void> | undefined;
+  let misses = 0;
+
+  async function confirm(call: () => Promise<LeaseGrant>): Promise<LeaseGrant> {
+    const sent = { sentUptimeMs: readUptimeMs(), sentTimeMs: clock.now() };
+    const grant = await call();
+    leaseId = grant.leaseId;
+    last = { ...sent, ttlMs: grant.ttlMs };
+    options.onGrant(grant);
+    await fencing.follow(grant.mustFence || isKnownAsFenced, last);
+    options.onConfirmed();
+    return grant;
+  }
+
+  async function renew(held: string): Promise<LeaseGrant> {
+    const grant = await controlPlane.heartbeat(held);
+    if (grant.written || !isWritten) return grant;
+    // A server of an older version only renews the lease, so the other servers would consider this node lost.
+    throw new BlixardError("LEASE_LOST", "the heartbeat was not written: this node has to register again");
+  }
+
+  async function register(fenced: boolean, absenceMs?: number): Promise<LeaseGrant> {
+    // After a planned stop, the machine may reboot or get another data directory.
+    const { location } = absenceMs === undefined ? registration : { location: undefined };
+    const grant = await confirm(() => controlPlane.register({ ...registration, location }, fenced, absenceMs));
+    isWritten = grant.written;
+    isKnownAsFenced = fenced;
+    return grant;
+  }
+
+  /** The guests already have the deadline of a shorter lease, because the answer to the registration can be lost. */
+  async function agree({ mustFence, registerAgain }: LeaseGrant): Promise<void> {
+    if (registerAgain || mustFence !== isKnownAsFenced) await register(mustFence);
+  }
+
+  async function beat(): Promise<void> {
+    const held = leaseId;
+    await agree(held === undefined ? await register(isKnownAsFenced) : await confirm(() => renew(held)));
+    if (!isAway) return;
+    isAway = false;
+    options.onReturned();
+  }
+
+  async function run(): Promise<void> {
+    const startMs = clock.monotonicMs();
+    let delayMs = intervalMs(BEATS_PER_TTL);
+    while (await pause(clock, delayMs, stopped.signal)) {
+      try {
+        await beat();
+        if (misses > 0) telemetry.logger.info(`heartbeats are confirmed again; ${misses} were missed`);
+        misses = 0;
+        delayMs = untilNextIntervalMs(clock, startMs, intervalMs(BEATS_PER_TTL));
+      } catch (error) {
+        if (stopped.signal.aborted) return;
+        const failure = toBlixardError(error);
+        telemetry.metrics.bind(nodeHeartbeatMissed, { "error.type": failure.code }).add(1);
+        if (misses++ === 0) telemetry.logger.warn("a heartbeat was not confirmed", {}, failure);
+        const isLost = failure.code === "LEASE_LOST" && leaseId !== undefined;
+        if (isLost) {
+          leaseId = undefined;
+          isAway = true;
+          await options.onLeaseLost();
+        }
+        delayMs = isLost ? 0 : intervalMs(RETRIES_PER_TTL);
+      }
+    }
+  }
+
+  async function tryToRegister(failures: number): Promise<boolean> {
+    try {
+      await agree(await register(false));
+      return true;
+    } catch (error) {
+      const failure = toBlixardError(error);
+      const mayPass = failure.code === "NODE_ID_TAKEN" && failures < LEASE_ENDS_WITHIN_RETRIES;
+      if (failure.fault === "user" && !mayPass) throw failure;
+      if (failures === 0) telemetry.logger.warn("the node cannot register yet; retrying", {}, failure);
+      return false;
+    }
+  }
+
+  function intervalMs(parts: number): number {
+    return Math.min((last?.ttlMs ?? 0) / parts, MAXIMUM_INTERVAL_MS);
+  }
+
+  return {
+    async start(signal) {
+      for (let failures = 0; !(await tryToRegister(failures)); failures++) await clock.delay(START_RETRY_MS, signal);
+      loop = telemetry.tracing.run(undefined, run);
+    },
+    get last() {
+      return last;
+    },
+    async stop() {
+      stopped.abort();
+      await loop;
+      if (!isKnownAsFenced || leaseId === undefined) return;
+      const farewell = register(true, PLANNED_ABSENCE_MS);
+      // Without this request, the lease ends as if the node had crashed.
+      await atMost(clock, FAREWELL_TIMEOUT_MS, farewell).catch(() => undefined);
+    },
+  };
+}

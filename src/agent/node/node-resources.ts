@@ -1,0 +1,122 @@
+/**
+ * Resources of this machine that guests may use: processors, memory and disk space of the host, within the limits of
+ * its container, minus what is reserved for the node. Sources: /proc/meminfo, `cpu.max` and `memory.max` of cgroup v2
+ * and their v1 forms, statfs(2). Measured once at startup, so that a node's capacity does not change.
+ */
+import { readFile, statfs } from "node:fs/promises";
+import { availableParallelism } from "node:os";
+import type { NodeResources } from "#model/cluster/node.ts";
+
+export interface NodeResourcesOptions {
+  /** Directory of the VMs' disks. */
+  readonly vmsDirectory: string;
+  /** Space that files of VMs use on this file system. */
+  readonly vmBytes: number;
+  /** vCPUs per processor. */
+  readonly vcpusPerProcessor: number;
+  /** Reserved for the node. vCPUs: processors of the machine. */
+  readonly reserved: NodeResources;
+  /** Resources of the machine, instead of measured ones. vCPUs: processors. */
+  readonly configured?: { readonly [Name in keyof NodeResources]?: number | undefined };
+  /** For tests: roots of proc and the control groups. */
+  readonly procDirectory?: string;
+  readonly cgroupDirectory?: string;
+}
+
+export interface MeasuredResources {
+  /** Available to guests. */
+  readonly capacity: NodeResources;
+  /** Reserved for the node. vCPUs: processors of the machine. */
+  readonly reserved: NodeResources;
+}
+
+const MEBIBYTE = 1024 ** 2;
+
+export async function measureNodeResources(options: NodeResourcesOptions): Promise<MeasuredResources> {
+  const { configured = {}, reserved, vcpusPerProcessor } = options;
+  const cgroup = options.cgroupDirectory ?? "/sys/fs/cgroup";
+  const [meminfo, cpuMax, memoryMax, cpuQuotaV1, cpuPeriodV1, memoryLimitV1, disk] = await Promise.all([
+    readFile(`${options.procDirectory ?? "/proc"}/meminfo`, "utf8"),
+    readOptional(`${cgroup}/cpu.max`),
+    readOptional(`${cgroup}/memory.max`),
+    readOptional(`${cgroup}/cpu/cpu.cfs_quota_us`),
+    readOptional(`${cgroup}/cpu/cpu.cfs_period_us`),
+    readOptional(`${cgroup}/memory/memory.limit_in_bytes`),
+    statfs(options.vmsDirectory),
+  ]);
+  const processors = Math.min(
+    configured.vcpus ?? availableParallelism(),
+    parseCpuLimit(cpuMax) ?? parseCpuLimit(`${cpuQuotaV1 ?? ""} ${cpuPeriodV1 ?? ""}`) ?? Number.POSITIVE_INFINITY,
+  );
+  const memoryBytes = Math.min(
+    parseMemoryTotal(meminfo),
+    parseMemoryLimit(memoryMax) ?? parseMemoryLimit(memoryLimitV1) ?? Number.POSITIVE_INFINITY,
+  );
+  return planNodeResources({
+    processors,
+    memoryBytes: configured.memoryBytes ?? memoryBytes,
+    // VMs are counted with the full size of their disks, so the space that these already use must be added.
+    diskBytes: configured.diskBytes ?? disk.bavail * disk.bsize + options.vmBytes,
+    vcpusPerProcessor,
+    reserved,
+  });
+}
+
+export interface HostResources {
+  readonly processors: number;
+  readonly memoryBytes: number;
+  /** Space that is free or used by VMs. */
+  readonly diskBytes: number;
+  readonly vcpusPerProcessor: number;
+  readonly reserved: NodeResources;
+}
+
+/** Pure. */
+export function planNodeResources({ reserved, vcpusPerProcessor, ...host }: HostResources): MeasuredResources {
+  return {
+    capacity: {
+      vcpus: Math.max(1, Math.floor((host.processors - reserved.vcpus) * vcpusPerProcessor)),
+      memoryBytes: wholeMebibytes(host.memoryBytes - reserved.memoryBytes),
+      diskBytes: wholeMebibytes(host.diskBytes - reserved.diskBytes),
+    },
+    reserved: {
+      vcpus: Math.min(host.processors, reserved.vcpus),
+      memoryBytes: Math.min(host.memoryBytes, reserved.memoryBytes),
+      diskBytes: Math.min(host.diskBytes, reserved.diskBytes),
+    },
+  };
+}
+
+/** Bytes of `MemTotal` in /proc/meminfo. 0 if it is missing. */
+export function parseMemoryTotal(meminfo: string): number {
+  const match = /^MemTotal:\s+(\d+) kB$/m.exec(meminfo);
+  return match === null ? 0 : Number(match[1]) * 1024;
+}
+
+/** Number of processors from "quota period" in µs. Undefined if there is no limit ("max", -1 or nothing). */
+export function parseCpuLimit(text: string | undefined): number | undefined {
+  const match = /^(\d+)\s+(\d+)$/.exec(text?.trim() ?? "");
+  if (match === null) return undefined;
+  const processors = Number(match[1]) / Number(match[2]);
+  return Number.isFinite(processors) && processors > 0 ? processors : undefined;
+}
+
+/** Bytes. Undefined if there is no limit: "max", or a very large number in v1. */
+export function parseMemoryLimit(text: string | undefined): number | undefined {
+  const trimmed = text?.trim() ?? "";
+  if (!/^\d+$/.test(trimmed)) return undefined;
+  const bytes = Number(trimmed);
+  return bytes > 0 && bytes < 2 ** 53 ? bytes : undefined;
+}
+
+function wholeMebibytes(bytes: number): number {
+  return Math.max(0, Math.floor(bytes / MEBIBYTE) * MEBIBYTE);
+}
+
+async function readOptional(path: string): Promise<string | undefined> {
+  try {
+    return await readFile(path, "utf8");
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { ReadinessSource } from "#model/vm/vm.ts";
+import { anAssignment } from "#test/support/agent-fixtures.ts";
+import { guestEnded } from "./guest-end.ts";
+import { guestBecameReady, launchBegan, machineLaunched } from "./machine-observation.ts";
+import { newObservation } from "./vm-observation.ts";
+
+/** State and reason after five reboots, each 90 s after the guest's start. */
+function rebootSlowly(source: ReadinessSource): readonly [string, string] {
+  const assignment = anAssignment();
+  const exit = { cause: "reboot", exitCode: 0, signal: undefined, detail: "" } as const;
+  let observed = newObservation(0);
+  for (let reboot = 0; reboot < 5; reboot++) {
+    const startMs = reboot * 100_000;
+    const at = (afterMs: number) => ({ timeMs: startMs + afterMs, monotonicMs: startMs + afterMs });
+    const machine = { instanceId: `run-${reboot}`, startTimeMs: startMs, publishedPorts: [] };
+    observed = machineLaunched(launchBegan(observed, assignment, reboot > 0, startMs), machine, 120_000, at(0));
+    observed = guestEnded(guestBecameReady(observed, source, at(0)), assignment, { ...exit, timeMs: 0 }, at(90_000));
+  }
+  return [observed.state, observed.reason];
+}
+
+test("a guest without reports counts as healthy only after its boot time, so early reboots are a loop", () => {
+  assert.deepEqual(rebootSlowly("hypervisor"), ["failed", "reboot_loop"]);
+  assert.deepEqual(rebootSlowly("guest"), ["preparing", "guest_rebooted"]);
+});

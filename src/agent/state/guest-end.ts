@@ -1,0 +1,100 @@
+/** How the state of a VM changes when its guest ends, and the restart policy decides what follows. Pure. */
+import type { Moment } from "#base/clock.ts";
+import { cannotBoot, judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
+import { exitMeanings } from "#model/vm/vm-exit.ts";
+import type { VmAssignment, VmExit, VmState } from "#model/vm/vm.ts";
+import { enterState, type MachineObservation, type VmObservation } from "./vm-observation.ts";
+
+/** Number of characters that a message quotes from the last output of a guest or its hypervisor. */
+const MAXIMUM_QUOTE_LENGTH = 300;
+
+/**
+ * The guest ended by itself, was killed because it was not ready in time, or did not start. The restart policy decides
+ * what follows.
+ */
+export function guestEnded(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  reported: VmExit,
+  now: Moment,
+  errorCode?: string,
+): VmObservation {
+  const healthyFromMs = whenReady(observed.machine);
+  const history = {
+    consecutiveEnds: observed.consecutiveEnds,
+    consecutiveReboots: observed.consecutiveReboots,
+    readyForMs: healthyFromMs === undefined ? undefined : now.monotonicMs - healthyFromMs,
+  };
+  const { exit, consecutiveReboots } = judgeReboot(reported, history);
+  const plan = planRestart({ policy: assignment.spec.restartPolicy, exit, history });
+  const generation = observed.observedGeneration;
+  const ended: VmObservation = {
+    ...observed,
+    machine: undefined,
+    lastExit: exit,
+    consecutiveReboots,
+    errorCode: errorCode ?? exitMeanings[exit.cause].errorCode,
+    settledGeneration: Math.max(observed.settledGeneration, generation),
+  };
+  switch (plan.kind) {
+    case "restart": {
+      const message = describeExit(exit, "the node starts it again");
+      return {
+        ...enterState(ended, stateBeforeRestart(exit), plan.reason, message, now.timeMs),
+        consecutiveEnds: plan.consecutiveEnds,
+        rest: {
+          kind: "waiting",
+          untilMs: now.monotonicMs + plan.delayMs,
+          startTimeMs: now.timeMs + plan.delayMs,
+          endedAtMs: endedAt(exit, now),
+          exit,
+          generation,
+        },
+      };
+    }
+    case "stopped":
+    case "failed":
+      return {
+        ...enterState(ended, plan.kind, plan.reason, describeExit(exit, "it stays stopped"), now.timeMs),
+        rest: { kind: "ended", generation },
+      };
+  }
+}
+
+/**
+ * A guest that reports nothing may still boot while its hypervisor runs. So it has as long to boot as any other before
+ * it counts as healthy. Otherwise a slow guest that never gets through its boot would be restarted forever without a delay.
+ */
+function whenReady(machine: MachineObservation | undefined): number | undefined {
+  if (machine?.readyAtMs === undefined || machine.readiness !== "hypervisor") return machine?.readyAtMs;
+  return machine.readyAtMs + machine.bootTimeoutMs;
+}
+
+/** Exit that a launch recovers from. */
+export interface GuestEnd {
+  readonly exit: VmExit;
+  /** Time between the exit and the launch. */
+  readonly downForMs: number;
+}
+
+/** What a launch by the restart policy recovers from. */
+export function endBeforeLaunch({ rest }: VmObservation, monotonicMs: number): GuestEnd | undefined {
+  return rest?.kind === "waiting" ? { exit: rest.exit, downForMs: monotonicMs - rest.endedAtMs } : undefined;
+}
+
+/** The guest may have ended while no daemon ran. Only the wall clock shows when. */
+export function endedAt(exit: VmExit, now: Moment): number {
+  return now.monotonicMs - Math.max(0, now.timeMs - exit.timeMs);
+}
+
+function stateBeforeRestart(exit: VmExit): VmState {
+  if (exit.cause === "reboot") return "preparing";
+  return exit.cause === "shutdown" ? "stopped" : "failed";
+}
+
+function describeExit(exit: VmExit, after: string): string {
+  const [firstLine = ""] = exit.detail.split("\n", 1);
+  const saysMore = cannotBoot(exit) || ["panic", "start_failed", "boot_timeout"].includes(exit.cause);
+  const detail = saysMore && firstLine !== "" ? ` (${firstLine.slice(0, MAXIMUM_QUOTE_LENGTH)})` : "";
+  return `${exitMeanings[exit.cause].message}${detail}; ${after}`;
+}

@@ -1,0 +1,179 @@
+/** How the state of a VM changes with its machine: from its launch to its stop, by steps and by events. Pure. */
+import type { Moment } from "#base/clock.ts";
+import { exitMeanings } from "#model/vm/vm-exit.ts";
+import type { ReadinessSource, VmAssignment, VmExit } from "#model/vm/vm.ts";
+import type { DiskFault, MachineEvent } from "#runtime/runtime.ts";
+import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
+
+export function launchBegan(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  byItself: boolean,
+  nowMs: number,
+): VmObservation {
+  const isReboot = byItself && observed.lastExit?.cause === "reboot";
+  const [reason, message] = whyLaunched(byItself, observed.lastExit);
+  return {
+    ...enterState(acknowledge(observed, assignment), "preparing", reason, message, nowMs),
+    observedRestartGeneration: assignment.restartGeneration,
+    restarts: byItself && !isReboot ? observed.restarts + 1 : observed.restarts,
+    reboots: isReboot ? observed.reboots + 1 : observed.reboots,
+    consecutiveEnds: byItself ? observed.consecutiveEnds : 0,
+    consecutiveReboots: byItself ? observed.consecutiveReboots : 0,
+    rest: undefined,
+    errorCode: undefined,
+    retryAtMs: undefined,
+    failedSteps: 0,
+    keepsCopy: false,
+  };
+}
+
+/** For programs and for people. */
+function whyLaunched(byItself: boolean, lastExit: VmExit | undefined): readonly [reason: string, message: string] {
+  if (!byItself) return ["start_requested", "preparing the image, the disks and the network"];
+  const message = lastExit?.cause === "reboot" ? "the guest is rebooting" : "starting again after the guest ended";
+  return [lastExit === undefined ? "recovering" : exitMeanings[lastExit.cause].reason, message];
+}
+
+export function machineLaunched(
+  observed: VmObservation,
+  { instanceId, startTimeMs, publishedPorts }: NewMachine,
+  bootTimeoutMs: number,
+  now: Moment,
+): VmObservation {
+  return {
+    ...enterState(observed, "starting", "guest_booting", "the guest is booting", now.timeMs),
+    hasDisks: true,
+    machine: {
+      instanceId,
+      phase: "booting",
+      startTimeMs,
+      readyAtMs: undefined,
+      bootTimeoutMs,
+      bootUntilMs: now.monotonicMs + bootTimeoutMs,
+      readiness: undefined,
+      publishedPorts,
+    },
+  };
+}
+
+/** Events of a machine, except its exit. */
+export function machineReported(
+  observed: VmObservation,
+  event: Exclude<MachineEvent, { kind: "exited" }>,
+  now: Moment,
+): VmObservation {
+  switch (event.kind) {
+    case "ready":
+      return guestBecameReady(observed, event.source, now);
+    case "paused":
+      return event.fault === undefined
+        ? machinePaused(observed, now.timeMs)
+        : machineBlocked(observed, event.fault, now.timeMs);
+    case "resumed":
+      return machineResumed(observed, now);
+  }
+}
+
+const READY = {
+  guest: { reason: "guest_ready", message: "the guest reported that it is ready" },
+  ssh: { reason: "ssh_ready", message: "the guest's ssh server can be reached" },
+  qemu_agent: { reason: "qemu_agent_ready", message: "the QEMU guest agent answers" },
+  port: { reason: "port_ready", message: "the guest accepts connections on its ready port" },
+  hypervisor: {
+    reason: "hypervisor_running",
+    message: "the hypervisor runs the guest, which does not report whether it is ready",
+  },
+} as const satisfies Readonly<Record<ReadinessSource, { readonly reason: string; readonly message: string }>>;
+
+export function guestBecameReady(observed: VmObservation, source: ReadinessSource, now: Moment): VmObservation {
+  if (observed.machine === undefined) return observed;
+  const { reason, message } = READY[source];
+  const { phase, readiness } = observed.machine;
+  // It may report before the node knows that it runs.
+  if (phase === "arriving") return { ...observed, machine: { ...observed.machine, readiness: source } };
+  if (phase !== "booting") {
+    // The guest reported after its boot timeout.
+    const isLate = phase === "ready" && observed.state === "running" && readiness !== source;
+    return isLate ? { ...observed, reason, message, machine: { ...observed.machine, readiness: source } } : observed;
+  }
+  const ready: VmObservation = {
+    ...observed,
+    hasSavedMemory: false,
+    machine: { ...observed.machine, phase: "ready", readiness: source, readyAtMs: now.monotonicMs },
+  };
+  // If it is being stopped or was paused, its state does not change.
+  if (observed.state !== "starting") return ready;
+  const running = enterState(ready, "running", reason, message, now.timeMs);
+  return { ...running, settledGeneration: Math.max(running.settledGeneration, running.observedGeneration) };
+}
+
+export function machinePaused(observed: VmObservation, timeMs: number): VmObservation {
+  const { machine } = observed;
+  if (machine === undefined || (machine.phase !== "ready" && machine.phase !== "blocked")) return observed;
+  const paused: VmObservation = {
+    ...observed,
+    machine: { ...machine, phase: "paused" },
+    retryAtMs: undefined,
+    failedSteps: 0,
+  };
+  return observed.state === "running" || observed.state === "paused"
+    ? enterState(paused, "paused", "pause_requested", "paused on request", timeMs)
+    : paused;
+}
+
+/** The host cannot write to one of the disks. The hypervisor halts the guest, so that no data is lost. */
+export function machineBlocked(observed: VmObservation, fault: DiskFault, timeMs: number): VmObservation {
+  const { machine } = observed;
+  if (machine === undefined) return observed;
+  const blocked: VmObservation = { ...observed, machine: { ...machine, phase: "blocked" } };
+  if (observed.state === "stopping") return blocked;
+  const what =
+    fault.reason === "disk_full"
+      ? `the host has no space left for disk ${fault.disk}; the guest continues by itself when there is room`
+      : `the host cannot write disk ${fault.disk} (${fault.message}); the guest continues by itself when it can`;
+  return enterState(blocked, "paused", fault.reason, what, timeMs);
+}
+
+export function machineResumed(observed: VmObservation, now: Moment): VmObservation {
+  const { machine } = observed;
+  if (machine === undefined || (machine.phase !== "paused" && machine.phase !== "blocked")) return observed;
+  const isBooting = machine.readyAtMs === undefined;
+  const resumed: VmObservation = {
+    ...observed,
+    machine: {
+      ...machine,
+      phase: isBooting ? "booting" : "ready",
+      bootUntilMs: now.monotonicMs + machine.bootTimeoutMs,
+    },
+    retryAtMs: undefined,
+    failedSteps: 0,
+  };
+  if (observed.state !== "paused") return resumed;
+  return isBooting
+    ? enterState(resumed, "starting", "guest_booting", "the guest is booting", now.timeMs)
+    : enterState(resumed, "running", "resumed", "resumed", now.timeMs);
+}
+
+export type StopPurpose = "stop" | "restart" | "suspend" | "delete";
+
+export function stopBegan(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  purpose: StopPurpose,
+  nowMs: number,
+): VmObservation {
+  const message = {
+    stop: "asking the guest to shut down",
+    restart: "asking the guest to shut down, to start it again",
+    suspend: "its memory is saved, and its hypervisor ends",
+    delete: "asking the guest to shut down, to remove the VM",
+  }[purpose];
+  const stopping = enterState(acknowledge(observed, assignment), "stopping", `${purpose}_requested`, message, nowMs);
+  return { ...stopping, hasSavedMemory: purpose === "suspend" };
+}
+
+/** The node ended the machine on purpose. */
+export function machineStopped(observed: VmObservation, exit: VmExit): VmObservation {
+  return { ...observed, machine: undefined, rest: undefined, lastExit: exit, retryAtMs: undefined, failedSteps: 0 };
+}

@@ -1,0 +1,81 @@
+/** How the state of a VM changes while its guest leaves this node, or comes to it. Pure. */
+import type { Moment } from "#base/clock.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
+
+export function migrationBegan(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
+  const message = `moving to ${assignment.migration?.toNodeId} while it runs`;
+  return enterState(acknowledge(observed, assignment), "migrating", "migration_requested", message, nowMs);
+}
+
+const GUEST_SENT = "guest_sent";
+
+/** The guest is halted until the store has decided where it runs. */
+export function guestSent(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
+  if (observed.state !== "migrating") return observed;
+  const message = `its guest is complete on ${assignment.migration?.toNodeId}, and is about to continue there`;
+  return enterState(observed, "paused", GUEST_SENT, message, nowMs);
+}
+
+/** The VM stays, and its guest runs here. */
+export function migrationCalledOff(
+  before: VmObservation,
+  { migration }: VmAssignment,
+  failure: string,
+  nowMs: number,
+): VmObservation {
+  const observed = { ...before, failedMigration: migration?.epoch ?? 0 };
+  if (observed.state !== "migrating" && observed.reason !== GUEST_SENT) return observed;
+  const running = enterState(observed, "running", "migration_failed", `it could not move: ${failure}`, nowMs);
+  const { machine } = observed;
+  return machine === undefined ? running : { ...running, machine: { ...machine, phase: "ready" } };
+}
+
+export function guestOffered(observed: VmObservation): VmObservation {
+  return { ...observed, isOffered: true };
+}
+
+export function machineArriving(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  machine: NewMachine,
+  bootTimeoutMs: number,
+  nowMs: number,
+): VmObservation {
+  const message = `arriving from ${assignment.migration?.fromNodeId}`;
+  return {
+    ...enterState(acknowledge(observed, assignment), "migrating", "guest_arriving", message, nowMs),
+    observedRestartGeneration: assignment.restartGeneration,
+    // The operations are complete: the guest runs on its old node.
+    settledGeneration: assignment.generation,
+    isOffered: false,
+    machine: {
+      ...machine,
+      phase: "arriving",
+      readyAtMs: undefined,
+      bootTimeoutMs,
+      bootUntilMs: Infinity,
+      readiness: undefined,
+    },
+  };
+}
+
+/** The guest has not arrived, and another node still has it. */
+export function arrivalFailed(observed: VmObservation): VmObservation {
+  return { ...observed, machine: undefined, isOffered: false };
+}
+
+/** The guest runs on this node from now on. */
+export function guestArrived(observed: VmObservation, assignment: VmAssignment, now: Moment): VmObservation {
+  const { machine } = observed;
+  if (machine === undefined) return observed;
+  const running = enterState(observed, "running", "guest_arrived", "the guest continues on this node", now.timeMs);
+  const { generation } = assignment;
+  return {
+    ...running,
+    observedGeneration: generation,
+    settledGeneration: generation,
+    hasDisks: true,
+    machine: { ...machine, phase: "ready", readyAtMs: now.monotonicMs, readiness: machine.readiness ?? "hypervisor" },
+  };
+}

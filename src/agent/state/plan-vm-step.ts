@@ -1,0 +1,155 @@
+/**
+ * Decides the next step for one VM, with a reason, from its goal and its observed state. Pure. After each step, the
+ * supervisor calls it again. All times are monotonic.
+ *
+ *   no machine ──launch──► booting ──(ready)──► ready ⇄ pause/resume ⇄ paused
+ *       ▲                     │ too late: give up │                      │
+ *       └───────(machine gone)┴──────stop─────────┴──────────────────────┘
+ *   no machine ──remove──► removed        (the VM is deleted, or moved to another node)
+ *
+ *   ready ──migrate──► on another node
+ *   no machine ──receive──► arriving ──continue──► ready      (there)
+ *   no machine ──keep_copy──► its disks follow those on another node ──launch──► …      (that node is lost)
+ *
+ * A VM is removed only if its assignment says so. A VM without a record in the control plane is an orphan: the store
+ * may be new, restored or damaged. The node keeps it unchanged until an operator adopts or deletes it.
+ */
+import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
+import type { StopPurpose } from "./machine-observation.ts";
+import { isKept, type VmObservation } from "./vm-observation.ts";
+
+export type VmGoal =
+  | { readonly kind: "assigned"; readonly assignment: VmAssignment }
+  /** The control plane has no record of this VM here. Its last assignment is no longer valid. */
+  | { readonly kind: "orphaned"; readonly assignment?: VmAssignment | undefined };
+
+export type VmStep =
+  | { readonly kind: "none"; readonly reason: string }
+  | { readonly kind: "wait"; readonly untilMs: number; readonly reason: string }
+  | VmAction;
+
+/** A step that has effects. */
+export type VmAction =
+  /** `operation`: a user requested it. `recovery`: the restart policy did. */
+  | { readonly kind: "launch"; readonly cause: "operation" | "recovery" }
+  | { readonly kind: "stop"; readonly purpose: StopPurpose; readonly force: boolean }
+  /** Kills a guest that was not ready in time. */
+  | { readonly kind: "give_up" }
+  | { readonly kind: "pause" }
+  /** Saves the guest's memory, from which it continues at its next start, and ends the machine. */
+  | { readonly kind: "suspend" }
+  | { readonly kind: "resume" }
+  /** Prepares for a copy of the VM's disks, which another node writes. */
+  | { readonly kind: "keep_copy" }
+  /** Sends the guest to another node. */
+  | { readonly kind: "migrate" }
+  /** Creates a machine for the guest that another node sends. It must not run. */
+  | { readonly kind: "receive" }
+  /** The guest has arrived and belongs to this node now. */
+  | { readonly kind: "continue" }
+  /** The VM is in the assigned state. The node only has to report that, and the state if it is given. */
+  | { readonly kind: "settle"; readonly state: "stopped" | undefined }
+  | { readonly kind: "remove" }
+  /** Finds out what data the node has of an orphan, and reports it. */
+  | { readonly kind: "keep" };
+
+export function planVmStep(goal: VmGoal, observed: VmObservation, nowMs: number): VmStep {
+  const step = goal.kind === "orphaned" ? planOrphan(observed) : planAssignment(goal.assignment, observed, nowMs);
+  if (step.kind === "none" || step.kind === "wait") return step;
+  const repeated = goal.kind === "orphaned" || goal.assignment.generation === observed.observedGeneration;
+  if (repeated && observed.retryAtMs !== undefined && nowMs < observed.retryAtMs) {
+    return { kind: "wait", untilMs: observed.retryAtMs, reason: "the last try failed" };
+  }
+  return step;
+}
+
+/**
+ * Whether a new goal interrupts the current step. A launch is cancelled if the VM should no longer run. A graceful stop
+ * is forced if a user requests it. All other steps are completed first.
+ */
+export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
+  const wantsMachine =
+    goal.kind === "assigned" &&
+    (goal.assignment.desiredState === "running" || goal.assignment.desiredState === "paused");
+  if (underWay.kind === "launch") return !wantsMachine;
+  if (underWay.kind === "migrate") return goal.kind === "orphaned" || !isSender(goal.assignment);
+  if (underWay.kind === "receive") return goal.kind === "orphaned" || !isReceiver(goal.assignment);
+  if (underWay.kind === "keep_copy") return goal.kind === "orphaned" || diskCopyOfKeeper(goal.assignment) === undefined;
+  return underWay.kind === "stop" && goal.kind === "assigned" && goal.assignment.force && !wantsMachine;
+}
+
+function planOrphan(observed: VmObservation): VmStep {
+  if (observed.removed) return { kind: "none", reason: "gone" };
+  return isKept(observed) ? { kind: "none", reason: "kept until a user adopts or deletes it" } : { kind: "keep" };
+}
+
+function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
+  if (assignment.desiredState === "deleted") return planDeletion(assignment, observed);
+  if (isReceiver(assignment)) return planReceiver(observed);
+  if (diskCopyOfKeeper(assignment) !== undefined) {
+    return observed.keepsCopy ? { kind: "none", reason: "another node writes to the copy" } : { kind: "keep_copy" };
+  }
+  if (observed.machine !== undefined) return planMachine(assignment, observed, observed.machine, nowMs);
+  if (assignment.desiredState === "stopped") {
+    return observed.state === "stopped" && observed.rest?.kind !== "waiting" && isSettled(assignment, observed)
+      ? { kind: "none", reason: "stopped" }
+      : { kind: "settle", state: "stopped" };
+  }
+  return planStart(assignment, observed, nowMs);
+}
+
+/** The other node still has the VM. */
+function planReceiver({ machine, isOffered }: VmObservation): VmStep {
+  if (machine === undefined && isOffered) return { kind: "receive" };
+  return { kind: "none", reason: machine === undefined ? "the other node has not begun" : "the guest is arriving" };
+}
+
+function planDeletion(assignment: VmAssignment, observed: VmObservation): VmStep {
+  if (observed.machine !== undefined) return { kind: "stop", purpose: "delete", force: assignment.force };
+  if (observed.removed) return { kind: "none", reason: "removed, waits for the control plane to forget it" };
+  return { kind: "remove" };
+}
+
+function planMachine(
+  assignment: VmAssignment,
+  observed: VmObservation,
+  machine: NonNullable<VmObservation["machine"]>,
+  nowMs: number,
+): VmStep {
+  if (machine.phase === "arriving") return { kind: "continue" };
+  // Also if the guest is halted: only the control plane knows whether it has left already.
+  if (isSender(assignment) && assignment.migration?.epoch !== observed.failedMigration) return { kind: "migrate" };
+  if (assignment.desiredState === "stopped") {
+    return assignment.operationKind === "suspend"
+      ? { kind: "suspend" }
+      : { kind: "stop", purpose: "stop", force: assignment.force };
+  }
+  if (assignment.restartGeneration > observed.observedRestartGeneration) {
+    return { kind: "stop", purpose: "restart", force: assignment.force };
+  }
+  if (machine.phase === "booting") {
+    return nowMs >= machine.bootUntilMs
+      ? { kind: "give_up" }
+      : { kind: "wait", untilMs: machine.bootUntilMs, reason: "the guest boots" };
+  }
+  const wanted = assignment.desiredState === "paused" ? "paused" : "ready";
+  // A blocked guest continues by itself when its disks can be written again.
+  const isAsWanted = machine.phase === wanted || (machine.phase === "blocked" && wanted === "ready");
+  if (!isAsWanted) return { kind: wanted === "paused" ? "pause" : "resume" };
+  return isSettled(assignment, observed) ? { kind: "none", reason: "as wanted" } : { kind: "settle", state: undefined };
+}
+
+function planStart(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
+  const { rest } = observed;
+  const cause = isSettled(assignment, observed) ? "recovery" : "operation";
+  if (rest === undefined || rest.generation < assignment.generation) return { kind: "launch", cause };
+  if (rest.kind === "ended") return { kind: "none", reason: "its guest ended and the restart policy leaves it down" };
+  if (nowMs < rest.untilMs) return { kind: "wait", untilMs: rest.untilMs, reason: "pause before the next start" };
+  return { kind: "launch", cause };
+}
+
+function isSettled(assignment: VmAssignment, observed: VmObservation): boolean {
+  return observed.settledGeneration >= assignment.generation;
+}

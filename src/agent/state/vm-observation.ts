@@ -1,0 +1,237 @@
+/**
+ * The state of one VM on a node, as a value, and how its assignment changes it. The changes by its machine are in
+ * `machine-observation.ts`, `guest-end.ts` and `migration-observation.ts`. Pure.
+ *
+ * A VM on a node either has a machine (booting, ready, paused or blocked) or has none: it waits for its next start, or
+ * it stays stopped. `settledGeneration` is the last generation whose operation is complete. Work for a newer generation
+ * belongs to the trace of its operation; other work has its own traces.
+ *
+ * `…TimeMs` are Unix times for display. `…AtMs` and `…UntilMs` are monotonic times, so changes of the wall clock do not
+ * affect delays.
+ */
+import type { PublishedPort } from "#model/vm/vm-network.ts";
+import { transition } from "#model/vm/vm-transitions.ts";
+import { type ReadinessSource, SUSPENDED, type VmAssignment, type VmExit, type VmState } from "#model/vm/vm.ts";
+
+export interface MachineObservation {
+  readonly instanceId: string;
+  /**
+   * `blocked`: the host cannot write to one of its disks. The guest continues when this is possible again.
+   * `arriving`: another node sends its guest, which must not run here yet.
+   */
+  readonly phase: "booting" | "ready" | "paused" | "blocked" | "arriving";
+  readonly startTimeMs: number;
+  readonly readyAtMs: number | undefined;
+  readonly bootTimeoutMs: number;
+  readonly bootUntilMs: number;
+  readonly readiness: ReadinessSource | undefined;
+  readonly publishedPorts: readonly PublishedPort[];
+}
+
+/** What the runtime knows about a machine. */
+export type NewMachine = Pick<MachineObservation, "instanceId" | "startTimeMs" | "publishedPorts">;
+
+/** Why the VM has no machine although it should run. */
+export type Rest =
+  /** The node restarts it automatically. */
+  | {
+      readonly kind: "waiting";
+      readonly untilMs: number;
+      /** The same moment as a Unix time. */
+      readonly startTimeMs: number;
+      readonly endedAtMs: number;
+      readonly exit: VmExit;
+      readonly generation: number;
+    }
+  /** It stays stopped until a user starts it. */
+  | { readonly kind: "ended"; readonly generation: number };
+
+export interface VmObservation {
+  readonly state: VmState;
+  readonly reason: string;
+  readonly message: string;
+  readonly stateTimeMs: number;
+  readonly observedGeneration: number;
+  readonly observedRestartGeneration: number;
+  readonly settledGeneration: number;
+  readonly restarts: number;
+  readonly reboots: number;
+  /** Number of exits without a healthy period in between. */
+  readonly consecutiveEnds: number;
+  /** How many of them were reboots. */
+  readonly consecutiveReboots: number;
+  /** A guest has started here, so the VM's disks must exist. */
+  readonly hasDisks: boolean;
+  /** The guest was suspended here, and has not continued yet. It stays true after a start that failed. */
+  readonly hasSavedMemory: boolean;
+  readonly machine: MachineObservation | undefined;
+  readonly rest: Rest | undefined;
+  readonly lastExit: VmExit | undefined;
+  readonly errorCode: string | undefined;
+  /** Names of the snapshots of its disks, oldest first. */
+  readonly snapshots: readonly string[];
+  /** The last step failed and changed nothing. It is repeated at this time. */
+  readonly retryAtMs: number | undefined;
+  readonly failedSteps: number;
+  /** Another node is ready to send the guest. */
+  readonly isOffered: boolean;
+  /** Epoch of the last migration that failed. The assignment may still contain it for a moment. */
+  readonly failedMigration: number;
+  /** The disks are a copy of those on another node, which runs the guest. */
+  readonly keepsCopy: boolean;
+  readonly removed: boolean;
+}
+
+/** A newly assigned VM. */
+export function newObservation(nowMs: number): VmObservation {
+  return {
+    state: "scheduled",
+    reason: "assigned",
+    message: "waiting for the node to start it",
+    stateTimeMs: nowMs,
+    observedGeneration: 0,
+    observedRestartGeneration: 0,
+    settledGeneration: 0,
+    restarts: 0,
+    reboots: 0,
+    consecutiveEnds: 0,
+    consecutiveReboots: 0,
+    hasDisks: false,
+    hasSavedMemory: false,
+    machine: undefined,
+    rest: undefined,
+    lastExit: undefined,
+    errorCode: undefined,
+    snapshots: [],
+    retryAtMs: undefined,
+    failedSteps: 0,
+    isOffered: false,
+    failedMigration: 0,
+    keepsCopy: false,
+    removed: false,
+  };
+}
+
+/** Changes the state and its reason. @throws BlixardError VM_TRANSITION_ILLEGAL, by the table in the model */
+export function enterState(
+  observed: VmObservation,
+  state: VmState,
+  reason: string,
+  message: string,
+  nowMs: number,
+): VmObservation {
+  if (observed.state === state && observed.reason === reason && observed.message === message) return observed;
+  return { ...observed, state: transition(observed.state, state), reason, message, stateTimeMs: nowMs };
+}
+
+/** The node begins to act on the assignment. */
+export function acknowledge(observed: VmObservation, assignment: VmAssignment): VmObservation {
+  if (observed.observedGeneration === assignment.generation) return observed;
+  return { ...observed, observedGeneration: assignment.generation, retryAtMs: undefined, failedSteps: 0 };
+}
+
+/**
+ * The assignment is older than the known one: the store was recovered without the last requests. New requests get their
+ * generations again.
+ */
+export function requestsLost(observed: VmObservation, assignment: VmAssignment): VmObservation {
+  const { generation, restartGeneration } = assignment;
+  const { rest } = observed;
+  return {
+    ...observed,
+    observedGeneration: Math.min(observed.observedGeneration, generation),
+    observedRestartGeneration: Math.min(observed.observedRestartGeneration, restartGeneration),
+    settledGeneration: Math.min(observed.settledGeneration, generation),
+    rest: rest !== undefined && rest.generation > generation ? undefined : rest,
+  };
+}
+
+/** The node is ready to get a copy of the VM's disks. */
+export function copyKept(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
+  const message = `keeps a copy of its disks, which are on ${assignment.diskCopy?.fromNodeId}`;
+  const acknowledged = acknowledge(observed, assignment);
+  return { ...enterState(acknowledged, "scheduled", "disk_copy", message, nowMs), hasDisks: true, keepsCopy: true };
+}
+
+/** The VM has no machine and needs none. @param isSuspended its memory is saved */
+export function restStopped(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  isSuspended: boolean,
+  nowMs: number,
+): VmObservation {
+  const [reason, message] = isSuspended
+    ? [SUSPENDED, "its memory is saved; it continues from there when it starts"]
+    : ["stop_requested", "stopped on request"];
+  return {
+    ...enterState(acknowledge(observed, assignment), "stopped", reason, message, nowMs),
+    hasSavedMemory: isSuspended,
+    rest: { kind: "ended", generation: assignment.generation },
+    errorCode: undefined,
+  };
+}
+
+/** The VM has reached its assigned state. */
+export function settle(observed: VmObservation, assignment: VmAssignment): VmObservation {
+  const acknowledged = acknowledge(observed, assignment);
+  return {
+    ...acknowledged,
+    settledGeneration: Math.max(acknowledged.settledGeneration, assignment.generation),
+    errorCode: acknowledged.state === "failed" ? acknowledged.errorCode : undefined,
+  };
+}
+
+/** A step failed and changed nothing. */
+export function stepFailed(observed: VmObservation, errorCode: string, retryAtMs: number): VmObservation {
+  return { ...observed, errorCode, retryAtMs, failedSteps: observed.failedSteps + 1 };
+}
+
+const ORPHANED = "orphaned";
+
+/** The control plane has no record of the VM, so earlier requests are no longer valid. */
+export function vmKept(observed: VmObservation, nowMs: number): VmObservation {
+  return {
+    ...observed,
+    state: stateOfMachine(observed.machine),
+    reason: ORPHANED,
+    message: "the cluster has no record of this VM; its node keeps it until a user adopts or deletes it",
+    stateTimeMs: nowMs,
+    observedGeneration: 0,
+    observedRestartGeneration: 0,
+    settledGeneration: 0,
+    rest: undefined,
+    errorCode: undefined,
+    retryAtMs: undefined,
+    failedSteps: 0,
+  };
+}
+
+/** Whether the VM is a known orphan whose machine has not changed since. */
+export function isKept({ reason, state, machine }: VmObservation): boolean {
+  return reason === ORPHANED && state === stateOfMachine(machine);
+}
+
+function stateOfMachine(machine: MachineObservation | undefined): VmState {
+  return machine === undefined ? "stopped" : stateOfPhase[machine.phase];
+}
+
+/** Unless the machine is being stopped. */
+export const stateOfPhase = {
+  booting: "starting",
+  ready: "running",
+  paused: "paused",
+  blocked: "paused",
+  arriving: "migrating",
+} as const satisfies Readonly<Record<MachineObservation["phase"], VmState>>;
+
+export function vmRemoved(observed: VmObservation): VmObservation {
+  return {
+    ...observed,
+    hasDisks: false,
+    hasSavedMemory: false,
+    snapshots: [],
+    machine: undefined,
+    rest: undefined,
+    removed: true,
+  };
+}

@@ -1,0 +1,169 @@
+/** Executes one step of a VM's plan and applies its result to the state of the VM. */
+import { momentOf } from "#base/clock.ts";
+import { causeChain, toBlixardError } from "#base/errors.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import { endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
+import { bootTimeoutOf } from "../state/guest-timeouts.ts";
+import { launchBegan, machineLaunched, machinePaused, machineResumed, stopBegan } from "../state/machine-observation.ts";
+import { continueGuest, keepCopy, migrate, receive } from "./move-steps.ts";
+import type { VmAction } from "../state/plan-vm-step.ts";
+import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
+import { acknowledge, restStopped, settle, vmRemoved } from "../state/vm-observation.ts";
+import {
+  launchMachine,
+  pauseMachine,
+  resumeMachine,
+  type StepOrder,
+  stopMachine,
+  suspendMachine,
+} from "./step-effects.ts";
+
+/** @param superseded aborted when the VM should do something else */
+export async function executeStep(
+  context: StepContext,
+  step: Exclude<VmAction, { kind: "keep" }>,
+  order: StepOrder,
+  superseded: AbortSignal,
+): Promise<void> {
+  const untilSuperseded = (): AbortSignal => AbortSignal.any([superseded, context.vm.stopped]);
+  switch (step.kind) {
+    case "launch":
+      return launch(context, order, step.cause === "recovery", untilSuperseded());
+    case "stop":
+      return stop(context, order, step, superseded);
+    case "give_up":
+      return giveUp(context);
+    case "pause":
+      return pause(context, order);
+    case "suspend":
+      return suspend(context, order);
+    case "resume":
+      return resume(context, order);
+    case "keep_copy":
+      return keepCopy(context, order, untilSuperseded());
+    case "migrate":
+      return migrate(context, order, untilSuperseded());
+    case "receive":
+      return receive(context, order, untilSuperseded());
+    case "continue":
+      return continueGuest(context, order);
+    case "remove":
+      return remove(context, order);
+    case "settle":
+      return settleVm(context, order, step.state);
+  }
+}
+
+async function launch(context: StepContext, order: StepOrder, byItself: boolean, signal: AbortSignal): Promise<void> {
+  const { vm, environment, signals, image } = context;
+  const { clock, runtime, vmTelemetry } = environment;
+  const { assignment } = order;
+  try {
+    await vm.copier.forgetCopies(assignment, "the guest was started again", signal);
+  } catch (error) {
+    if (signal.aborted) return;
+    throw error;
+  }
+  const { hasDisks } = vm.life.observed;
+  // A restart gives up the saved memory. Otherwise, only the host knows whether an earlier start has used it.
+  const mayContinue = hasDisks && assignment.operationKind !== "restart";
+  const hasSavedMemory = mayContinue && (await unlessStopped(vm, runtime.isSuspended(vm.life.vmId)));
+  const startTimeMs = clock.now();
+  const ended = byItself ? endBeforeLaunch(vm.life.observed, clock.monotonicMs()) : undefined;
+  const began = launchBegan(vm.life.observed, assignment, byItself, startTimeMs);
+  const boot = signals.beginBoot({ ...order, ended, restarts: began.restarts, startTimeMs });
+  vm.observe({ ...began, hasSavedMemory });
+  try {
+    const launched = await launchMachine(environment, order, { image, hasDisks }, { boot: boot.context }, signal);
+    boot.launched(launched);
+    const bootTimeoutMs = bootTimeoutOf(assignment, environment.capabilities.accelerator);
+    vm.observe(machineLaunched(vm.life.observed, launched, bootTimeoutMs, momentOf(clock)));
+    vm.attach(launched);
+  } catch (error) {
+    boot.failed(error, clock.now());
+    // A cancelled launch leaves nothing behind. The plan decides what comes next.
+    if (signal.aborted) return;
+    vmTelemetry.telemetry.tracing.run(boot.context, () => launchFailed(context, assignment, error));
+  }
+}
+
+function launchFailed({ vm, environment }: StepContext, assignment: VmAssignment, error: unknown): void {
+  const now = momentOf(environment.clock);
+  const failure = toBlixardError(error, "HYPERVISOR_FAILED");
+  const lines = [causeChain(failure).join(": "), failure.hint ?? ""];
+  const detail = lines.join("\n").trimEnd().slice(0, MAXIMUM_EXIT_DETAIL_LENGTH);
+  const exit = { cause: "start_failed", exitCode: undefined, signal: undefined, timeMs: now.timeMs, detail } as const;
+  environment.vmTelemetry.exited(assignment, undefined, exit);
+  vm.observe(guestEnded(vm.life.observed, assignment, exit, now, failure.code));
+}
+
+async function stop(
+  { vm, environment }: StepContext,
+  order: StepOrder,
+  step: Extract<VmAction, { kind: "stop" }>,
+  superseded: AbortSignal,
+): Promise<void> {
+  const target = machineOf(vm);
+  vm.observe(stopBegan(vm.life.observed, order.assignment, step.purpose, environment.clock.now()));
+  vm.machineEnded(target, await unlessStopped(vm, stopMachine(environment, order, target, step, superseded)));
+}
+
+/** The guest was not ready in time. */
+async function giveUp({ vm, environment }: StepContext): Promise<void> {
+  const target = machineOf(vm);
+  if (target.mustReport) return vm.machineEnded(target, await unlessStopped(vm, target.kill("boot_timeout")));
+  // Its image may have no program that reports.
+  const { readinessSoFar: source } = target;
+  vm.onMachineEvent(target, { kind: "ready", source, boot: undefined, timeMs: environment.clock.now() });
+}
+
+async function pause({ vm, environment }: StepContext, order: StepOrder): Promise<void> {
+  vm.observe(acknowledge(vm.life.observed, order.assignment));
+  await unlessStopped(vm, pauseMachine(environment, order, machineOf(vm)));
+  vm.observe(machinePaused(vm.life.observed, environment.clock.now()));
+}
+
+async function suspend({ vm, environment }: StepContext, order: StepOrder): Promise<void> {
+  const { clock } = environment;
+  const { assignment } = order;
+  const target = machineOf(vm);
+  vm.observe(acknowledge(vm.life.observed, assignment));
+  const saving = vm.copier.without("the VM was suspended", () => suspendMachine(environment, order, target));
+  await unlessStopped(vm, saving);
+  // Only now, because a guest whose memory cannot be saved keeps running.
+  vm.observe(stopBegan(vm.life.observed, assignment, "suspend", clock.now()));
+  const { exit } = await unlessStopped(vm, target.shutdown({ timeoutMs: 0, force: true }));
+  vm.machineEnded(target, exit);
+}
+
+async function resume({ vm, environment }: StepContext, order: StepOrder): Promise<void> {
+  vm.observe(acknowledge(vm.life.observed, order.assignment));
+  await unlessStopped(vm, resumeMachine(environment, order, machineOf(vm)));
+  const { observed } = vm.life;
+  // The guest may have been halted again by a disk fault.
+  if (observed.machine?.phase === "paused") vm.observe(machineResumed(observed, momentOf(environment.clock)));
+}
+
+async function remove({ vm, environment }: StepContext, { assignment, trace }: StepOrder): Promise<void> {
+  const { runtime, vmTelemetry } = environment;
+  const { tracing } = vmTelemetry.telemetry;
+  // It is removed before it is reported. After a crash in between, removing it again has no effect.
+  await unlessStopped(
+    vm,
+    tracing.run(trace.parent ?? undefined, () => runtime.remove(vm.life.vmId)),
+  );
+  vm.observe(settle(vmRemoved(vm.life.observed), assignment));
+}
+
+async function settleVm(
+  { vm, environment }: StepContext,
+  { assignment }: StepOrder,
+  state: "stopped" | undefined,
+): Promise<void> {
+  if (state === undefined) return vm.observe(settle(vm.life.observed, assignment));
+  const { clock, runtime } = environment;
+  // Only the host knows it for certain: an earlier daemon may have ended before it reported that it saved the memory.
+  const isSuspended = await unlessStopped(vm, runtime.isSuspended(vm.life.vmId));
+  vm.observe(settle(restStopped(vm.life.observed, assignment, isSuspended, clock.now()), assignment));
+}

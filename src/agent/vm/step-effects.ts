@@ -1,0 +1,171 @@
+/**
+ * The effects of the plan's steps. Each function does one thing to a VM in its own span and returns the result,
+ * which `execute-step.ts` applies to the state of the VM.
+ */
+import { vmMigrationPause, vmOperationDuration } from "#gen/telemetry/metrics.ts";
+import { vmMigratePause, vmPause, vmReceive, vmRecover, vmResume, vmStop, vmSuspend } from "#gen/telemetry/spans.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { isSender } from "#model/vm/vm-migration.ts";
+import type { VmAssignment, VmExit, VmState } from "#model/vm/vm.ts";
+import { fixedPortsOf, opensPortsAtLaunch } from "#model/vm/vm-network.ts";
+import type { GuestState, Machine } from "#runtime/runtime.ts";
+import { stopTimeoutOf } from "../state/guest-timeouts.ts";
+import type { VmEnvironment } from "./vm-environment.ts";
+import type { VmImage } from "./vm-image.ts";
+import type { StopPurpose } from "../state/machine-observation.ts";
+import type { StepTrace } from "./vm-operation.ts";
+
+/** The assignment behind a step, and the trace of its span. */
+export interface StepOrder {
+  readonly assignment: VmAssignment;
+  readonly trace: StepTrace;
+}
+
+/** @param signal cancels the launch and removes everything that it created */
+export async function launchMachine(
+  environment: VmEnvironment,
+  { assignment, trace }: StepOrder,
+  { image, hasDisks }: { readonly image: VmImage; readonly hasDisks: boolean },
+  { boot, arriving }: { readonly boot: TraceContext; readonly arriving?: GuestState },
+  signal: AbortSignal,
+): Promise<Machine> {
+  const { freePorts, launches, newInstanceId, runtime, vmTelemetry } = environment;
+  const { vmId, vmName, spec } = assignment;
+  const launch = async (both: AbortSignal): Promise<Machine> => {
+    const files = await image.materialize(assignment, trace, both);
+    // The ports of an arriving guest still lead to the other node.
+    const { network } = spec;
+    if (arriving === undefined || opensPortsAtLaunch(network)) await freePorts(fixedPortsOf(network));
+    const instanceId = newInstanceId();
+    const forgetsMemory = assignment.operationKind === "restart";
+    const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
+    return runtime.launch(request, both);
+  };
+  return vmTelemetry.telemetry.tracing.run(boot, () => launches.run(signal, launch));
+}
+
+/** A machine for a guest that another node sends. */
+export async function receiveMachine(
+  environment: VmEnvironment,
+  order: StepOrder,
+  image: VmImage,
+  arriving: GuestState,
+  signal: AbortSignal,
+): Promise<Machine> {
+  const { tracing } = environment.vmTelemetry.telemetry;
+  return tracing.span(vmReceive, migrationSpanOf(environment, order), async (span) =>
+    launchMachine(environment, order, { image, hasDisks: false }, { boot: span.context, arriving }, signal),
+  );
+}
+
+/** The guest has arrived, and belongs to this node. */
+export async function continueMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<void> {
+  const { clock, vmTelemetry } = environment;
+  const { metrics, tracing } = vmTelemetry.telemetry;
+  const { haltTimeMs = clock.now(), timeMs = haltTimeMs } = order.assignment.migration ?? {};
+  const options = { ...migrationSpanOf(environment, order), startTimeMs: haltTimeMs };
+  await tracing.span(vmMigratePause, options, async ({ context }) => {
+    await machine.migration.arrive();
+    // The clocks of the nodes may differ.
+    const secondsSince = (sinceMs: number): number => Math.max(0, clock.now() - sinceMs) / 1000;
+    metrics.bind(vmMigrationPause, {}).record(secondsSince(haltTimeMs), context);
+    metrics.bind(vmOperationDuration, { "blixard.vm.operation": "migrate" }).record(secondsSince(timeMs), context);
+  });
+}
+
+/** Connections to the ports of a guest that has arrived went to its old node until now. */
+export async function publishPorts({ freePorts, vmTelemetry }: VmEnvironment, machine: Machine): Promise<void> {
+  try {
+    await freePorts(machine.publishedPorts);
+    await machine.migration.publishPorts();
+  } catch (error) {
+    const { logger } = vmTelemetry.telemetry;
+    logger.error("the ports of a VM could not be published", { "blixard.vm.id": machine.vmId }, error);
+  }
+}
+
+/** @param hurry kills the guest without waiting for it to shut down */
+export async function stopMachine(
+  environment: VmEnvironment,
+  order: StepOrder,
+  machine: Machine,
+  { purpose, force }: { readonly purpose: StopPurpose; readonly force: boolean },
+  hurry: AbortSignal,
+): Promise<VmExit> {
+  const { logger, tracing } = environment.vmTelemetry.telemetry;
+  const { vmId } = order.assignment;
+  const timeoutMs = force ? 0 : stopTimeoutOf(order.assignment, environment.capabilities.accelerator);
+  const kill = (): void =>
+    void machine.shutdown({ timeoutMs: 0, force: true }).catch((error: unknown) => {
+      logger.warn("could not kill a guest that was asked to shut down", { "blixard.vm.id": vmId }, error);
+    });
+  return tracing.span(vmStop, spanOf(environment, order), async (span) => {
+    span.setAttributes({
+      "blixard.vm.instance_id": machine.instanceId,
+      "blixard.vm.state_reason": `${purpose}_requested`,
+    });
+    if (!force) hurry.addEventListener("abort", kill, { once: true });
+    const { forced, exit } = await machine.shutdown({ timeoutMs, force });
+    span.setAttributes({ "blixard.vm.stop_forced": forced || hurry.aborted, "blixard.vm.exit_cause": exit.cause });
+    return exit;
+  });
+}
+
+export async function pauseMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<void> {
+  const { tracing } = environment.vmTelemetry.telemetry;
+  await tracing.span(vmPause, spanOf(environment, order), () => machine.pause());
+}
+
+/** The guest is halted after that. */
+export async function suspendMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<void> {
+  const { tracing } = environment.vmTelemetry.telemetry;
+  await tracing.span(vmSuspend, spanOf(environment, order), () => environment.runtime.suspend(machine.vmId));
+}
+
+export async function resumeMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<void> {
+  const { tracing } = environment.vmTelemetry.telemetry;
+  await tracing.span(vmResume, spanOf(environment, order), () => machine.resume());
+}
+
+/** Takes over a guest that an earlier daemon started, and resumes it if it should run. */
+export async function adoptMachine(
+  environment: VmEnvironment,
+  order: StepOrder,
+  machine: Machine,
+  state: VmState,
+): Promise<void> {
+  const { vmTelemetry } = environment;
+  await vmTelemetry.telemetry.tracing.span(vmRecover, spanOf(environment, order), async (span) => {
+    span.setAttributes({
+      "blixard.vm.instance_id": machine.instanceId,
+      "blixard.vm.state": state,
+      "blixard.vm.state_reason": "adopted",
+      "process.pid": machine.pid,
+    });
+    vmTelemetry.adopted(order.assignment, machine.instanceId, machine.pid);
+    const { assignment: adopted } = order;
+    // Another node may have the guest of a migration.
+    if (adopted.desiredState !== "running" || isSender(adopted) || state === "paused") return;
+    // The daemon may have crashed between the pause and its report. Resuming a running guest has no effect.
+    await machine.resume().catch((error: unknown) => span.setError(error));
+  });
+}
+
+/** On both nodes, the spans of a migration belong to its request. */
+function migrationSpanOf(environment: VmEnvironment, order: StepOrder) {
+  const { parent, ...span } = spanOf(environment, order);
+  return { ...span, parent: order.assignment.migration?.trace ?? parent };
+}
+
+function spanOf({ vmTelemetry }: VmEnvironment, { assignment, trace }: StepOrder) {
+  const { operationId, parent, links } = trace;
+  return {
+    attributes: {
+      ...vmTelemetry.identify(assignment),
+      ...(operationId === undefined ? {} : { "blixard.operation.id": operationId }),
+      "blixard.vm.generation": assignment.generation,
+    },
+    parent,
+    links,
+  };
+}

@@ -1,0 +1,186 @@
+/**
+ * One attempt to start a guest, as a trace. `vm.start` lasts from the first step until the guest is ready, and contains
+ * the spans of the guest's own boot. When the node starts a guest again by itself, `vm.recover` is around it.
+ */
+import { vmOperationActive, vmOperationDuration } from "#gen/telemetry/metrics.ts";
+import { guestBoot, guestInit, guestKernel, guestReady, vmRecover, vmStart } from "#gen/telemetry/spans.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import type { ReadinessSource, VmAssignment, VmExit } from "#model/vm/vm.ts";
+import type { GuestBoot, Machine, MachineEvent, RuntimeCapabilities } from "#runtime/runtime.ts";
+import type { ManualSpan } from "#telemetry/port.ts";
+import { type BootPart, planBootTimeline } from "./boot-spans.ts";
+import type { VmEnvironment } from "./vm-environment.ts";
+import type { GuestEnd } from "../state/guest-end.ts";
+import type { StepTrace } from "./vm-operation.ts";
+import { errorType } from "./vm-telemetry.ts";
+
+export interface BootAttempt {
+  /** Context of `vm.start`: the parent of all work on this attempt. The guest gets it, too. */
+  readonly context: TraceContext;
+  /** Until the guest is ready or the attempt has failed. After that, neither has an effect. */
+  readonly isOpen: boolean;
+  launched(machine: Machine): void;
+  /** Records the guest's boot. */
+  ready(event: GuestReady): void;
+  failed(error: unknown, timeMs: number): void;
+}
+
+export type GuestReady = Extract<MachineEvent, { kind: "ready" }>;
+
+export interface BootAttemptOptions {
+  readonly environment: Pick<VmEnvironment, "vmTelemetry" | "capabilities" | "clock">;
+  readonly assignment: VmAssignment;
+  readonly trace: StepTrace;
+  /** The end of the guest that this attempt recovers from. Undefined: a user requested the start. */
+  readonly ended: GuestEnd | undefined;
+  readonly restarts: number;
+  readonly startTimeMs: number;
+}
+
+export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
+  const { assignment, ended, startTimeMs } = options;
+  const { vmTelemetry, capabilities, clock } = options.environment;
+  const isReboot = ended?.exit.cause === "reboot";
+  const recoveryOf = isReboot ? undefined : ended;
+  const beganAtMs = clock.monotonicMs();
+  const { metrics, tracing } = vmTelemetry.telemetry;
+  const identity = vmTelemetry.identify(assignment);
+  const recovery = recoveryOf === undefined ? undefined : startRecovery(options, recoveryOf.exit);
+  const start = tracing.startSpan(vmStart, {
+    attributes: {
+      ...identity,
+      ...runtimeAttributes(capabilities),
+      "blixard.operation.id": assignment.operationId,
+      "blixard.vm.operation": isReboot ? "reboot" : recoveryOf === undefined ? assignment.operationKind : "recover",
+      "blixard.vm.generation": assignment.generation,
+      "blixard.image.name": assignment.spec.image,
+      "blixard.image.digest": assignment.imageDigest,
+    },
+    startTimeMs,
+    ...(recovery === undefined ? options.trace : { parent: recovery.context }),
+  });
+  let isOpen = true;
+  const downForMs = (): number => (recoveryOf?.downForMs ?? 0) + clock.monotonicMs() - beganAtMs;
+
+  function end(timeMs: number, error?: unknown): void {
+    isOpen = false;
+    if (error !== undefined) {
+      start.setError(error);
+      recovery?.setError(error);
+    }
+    start.end(timeMs);
+    recovery?.end(timeMs);
+    if (recoveryOf === undefined) return;
+    metrics.bind(vmOperationActive, { "blixard.vm.operation": "recover" }).add(-1);
+    metrics
+      .bind(vmOperationDuration, { "blixard.vm.operation": "recover", ...errorType(error) })
+      .record(downForMs() / 1000, start.context);
+  }
+
+  return {
+    context: start.context,
+    get isOpen() {
+      return isOpen;
+    },
+    launched(machine) {
+      const process = { "blixard.vm.instance_id": machine.instanceId, "process.pid": machine.pid };
+      start.setAttributes(process);
+      recovery?.setAttributes(process);
+    },
+    ready({ source, boot, timeMs }) {
+      if (!isOpen) return;
+      start.setAttributes({ "blixard.vm.readiness": source, "blixard.vm.state": "running" });
+      if (boot !== undefined) recordGuestBoot(options, start.context, source, boot);
+      end(timeMs);
+      if (recoveryOf !== undefined) vmTelemetry.recovered(recoveryOf.exit, source, downForMs(), start.context);
+    },
+    failed(error, timeMs) {
+      if (isOpen) end(timeMs, error);
+    },
+  };
+}
+
+/** Starts when the guest ended, so that the span includes the delay before the next start. */
+function startRecovery(options: BootAttemptOptions, exit: VmExit): ManualSpan {
+  const { assignment, restarts, startTimeMs, trace } = options;
+  const { vmTelemetry, capabilities } = options.environment;
+  vmTelemetry.telemetry.metrics.bind(vmOperationActive, { "blixard.vm.operation": "recover" }).add(1);
+  return vmTelemetry.telemetry.tracing.startSpan(vmRecover, {
+    attributes: {
+      ...vmTelemetry.identify(assignment),
+      ...runtimeAttributes(capabilities),
+      "blixard.vm.generation": assignment.generation,
+      "blixard.vm.exit_cause": exit.cause,
+      "blixard.vm.restart_count": restarts,
+      "blixard.vm.restart_policy": assignment.spec.restartPolicy,
+      "blixard.vm.restart_delay": Math.max(0, startTimeMs - exit.timeMs) / 1000,
+      "blixard.image.digest": assignment.imageDigest,
+    },
+    startTimeMs: Math.min(exit.timeMs, startTimeMs),
+    ...trace,
+  });
+}
+
+function recordGuestBoot(
+  options: BootAttemptOptions,
+  parent: TraceContext,
+  source: ReadinessSource,
+  boot: GuestBoot,
+): void {
+  const { assignment } = options;
+  const { vmTelemetry, capabilities } = options.environment;
+  const { tracing } = vmTelemetry.telemetry;
+  const timeline = planBootTimeline(boot);
+  const guest = { vmId: assignment.vmId, vmName: assignment.vmName };
+  const bootId = { "blixard.guest.boot_id": boot.bootId };
+  const context = tracing.recordSpan(guestBoot, {
+    attributes: {
+      ...vmTelemetry.identify(assignment),
+      ...runtimeAttributes(capabilities),
+      ...bootId,
+      "blixard.vm.readiness": source,
+      "blixard.guest.uptime": boot.uptimeSeconds,
+      "blixard.guest.clock_offset": timeline.clockOffsetSeconds,
+      ...(boot.replacedBootMs === undefined ? {} : { "blixard.guest.replaced_boot": boot.replacedBootMs / 1000 }),
+    },
+    parent,
+    startTimeMs: timeline.startTimeMs,
+    endTimeMs: timeline.endTimeMs,
+    guest,
+  });
+  for (const { part, mark, startTimeMs, endTimeMs } of timeline.parts) {
+    const { descriptor, phase } = signalsOf(part);
+    tracing.recordSpan(descriptor, {
+      attributes: {
+        "blixard.vm.id": assignment.vmId,
+        "blixard.vm.name": assignment.vmName,
+        ...bootId,
+        "blixard.guest.mark": mark,
+      },
+      parent: context,
+      startTimeMs,
+      endTimeMs,
+      guest,
+    });
+    vmTelemetry.phase(phase, endTimeMs - startTimeMs, undefined, context);
+  }
+}
+
+function signalsOf(part: BootPart["part"]) {
+  switch (part) {
+    case "kernel":
+      return { descriptor: guestKernel, phase: "kernel_boot" } as const;
+    case "init":
+      return { descriptor: guestInit, phase: "guest_init" } as const;
+    case "ready":
+      return { descriptor: guestReady, phase: "guest_ready" } as const;
+  }
+}
+
+function runtimeAttributes({ driver, accelerator, machineType }: RuntimeCapabilities) {
+  return {
+    "blixard.runtime.driver": driver,
+    "blixard.runtime.accelerator": accelerator,
+    "blixard.runtime.machine_type": machineType,
+  } as const;
+}

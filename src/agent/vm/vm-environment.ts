@@ -1,0 +1,29 @@
+/** Ports and values that all VMs of a node share. */
+import type { Clock } from "#base/clock.ts";
+import type { Accelerator, RuntimeDriver } from "#model/vm/vm.ts";
+import type { PublishedPort } from "#model/vm/vm-network.ts";
+import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
+import type { ControlPlane, GuestReceivers } from "../control-plane.ts";
+import type { ImageSource } from "../image-source.ts";
+import type { LaunchGate } from "../node/launch-gate.ts";
+import type { StatusReporter } from "../node/status-reporter.ts";
+import type { VmTelemetry } from "./vm-telemetry.ts";
+
+export interface VmEnvironment {
+  readonly identity: { readonly nodeId: string; readonly driver: RuntimeDriver; readonly accelerator: Accelerator };
+  readonly capabilities: RuntimeCapabilities;
+  readonly runtime: Runtime;
+  readonly images: ImageSource;
+  readonly resolveImage: ControlPlane["resolveImage"];
+  readonly endMigration: ControlPlane["endMigration"];
+  readonly changeDiskCopy: ControlPlane["changeDiskCopy"];
+  readonly receivers: GuestReceivers;
+  readonly reporter: StatusReporter;
+  readonly clock: Clock;
+  /** A new ID for each run of a guest. */
+  readonly newInstanceId: () => string;
+  readonly launches: LaunchGate;
+  /** Resolves when this node no longer forwards the ports that a guest will listen on. */
+  readonly freePorts: (ports: readonly PublishedPort[]) => Promise<void>;
+  readonly vmTelemetry: VmTelemetry;
+}

@@ -1,0 +1,53 @@
+/** Provides the files of a VM's image. It remembers the manifest, so a restart works without the control plane. */
+import { vmImage } from "#gen/telemetry/spans.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { ImageManifest, MaterializedImage } from "#model/image/image.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import type { VmEnvironment } from "./vm-environment.ts";
+import type { StepTrace } from "./vm-operation.ts";
+
+export interface VmImage {
+  /** @throws BlixardError IMAGE_NOT_FOUND, IMAGE_CORRUPT, DISK_FULL; the reason of `signal` */
+  materialize(assignment: VmAssignment, trace: StepTrace, signal: AbortSignal): Promise<MaterializedImage>;
+}
+
+export function createVmImage(environment: VmEnvironment): VmImage {
+  const { clock, images, vmTelemetry } = environment;
+  let known: ImageManifest | undefined;
+
+  /** Manifest with which the VM was created. */
+  async function resolve({ imageDigest, spec }: VmAssignment): Promise<ImageManifest> {
+    if (known?.digest === imageDigest) return known;
+    const manifest = await environment.resolveImage(spec.image);
+    if (manifest.digest !== imageDigest) {
+      throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one the VM was created with`, {
+        hint: `Import the image with digest ${imageDigest} again, or create the VM again.`,
+      });
+    }
+    known = manifest;
+    return manifest;
+  }
+
+  return {
+    async materialize(assignment, { operationId }, signal) {
+      const startMs = clock.monotonicMs();
+      const attributes = {
+        ...vmTelemetry.identify(assignment),
+        "blixard.operation.id": operationId,
+        "blixard.image.name": assignment.spec.image,
+        "blixard.image.digest": assignment.imageDigest,
+      };
+      let failure: unknown;
+      try {
+        return await vmTelemetry.telemetry.tracing.span(vmImage, { attributes }, async () =>
+          images.materialize(await resolve(assignment), signal),
+        );
+      } catch (error) {
+        failure = error;
+        throw error;
+      } finally {
+        vmTelemetry.phase("image", clock.monotonicMs() - startMs, failure);
+      }
+    },
+  };
+}

@@ -1,0 +1,136 @@
+/**
+ * Reports the changes of one VM: statuses for the control plane; traces, events and metrics for operators. Everything
+ * is derived from the state before and after a change.
+ */
+import { BlixardError } from "#base/errors.ts";
+import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import type { VmAssignment, VmExit, VmStatus } from "#model/vm/vm.ts";
+import { isReceiver } from "#model/vm/vm-migration.ts";
+import type { DiskFault, Machine } from "#runtime/runtime.ts";
+import { type BootAttempt, type BootAttemptOptions, beginBootAttempt, type GuestReady } from "./vm-boot.ts";
+import type { VmEnvironment } from "./vm-environment.ts";
+import { endBeforeLaunch } from "../state/guest-end.ts";
+import { createOperationTracker } from "./vm-operation.ts";
+import { identityOf, isKnown, isWorthReporting, statusOf, type VmLife } from "./vm-status.ts";
+import type { StepOrder } from "./step-effects.ts";
+
+export interface VmSignals {
+  /** Reports what has changed. */
+  follow(before: VmLife, after: VmLife): void;
+  /** Reports the status again if the control plane has another one. */
+  compareStatus(known: VmStatus | undefined, life: VmLife): void;
+  /** Runs `report` in the current trace of the VM: that of its boot or of the current operation. */
+  inCurrentTrace(report: () => void): void;
+  /** A step for the assignment, in the trace that it belongs to. */
+  orderOf(assignment: VmAssignment): StepOrder;
+  /** Until the guest is ready, everything that happens to the VM belongs to the trace of this attempt. */
+  beginBoot(options: Omit<BootAttemptOptions, "environment">): BootAttempt;
+  ready(event: GuestReady): void;
+  exited(life: VmLife, machine: Machine, exit: VmExit): void;
+  diskFault(life: VmLife, fault: DiskFault): void;
+  /** The supervisor ends. The guest may keep running. */
+  end(life: VmLife): void;
+}
+
+/** @param reported last status that the control plane has */
+export function createVmSignals(environment: VmEnvironment, first: VmLife, reported: VmStatus | undefined): VmSignals {
+  const { clock, reporter, vmTelemetry } = environment;
+  const { tracing } = vmTelemetry.telemetry;
+  const operation = createOperationTracker(vmTelemetry);
+  let lastReport = reported;
+  let boot: BootAttempt | undefined;
+
+  appear(first);
+  report(first);
+
+  function traceNow() {
+    return tracing.active() ?? (boot?.isOpen === true ? boot.context : operation.context);
+  }
+
+  function inCurrentTrace(report: () => void): void {
+    tracing.run(traceNow(), report);
+  }
+
+  /** Only VMs with an assignment have their own series. */
+  function appear(life: VmLife): void {
+    if (!isCounted(life)) return;
+    vmTelemetry.appeared(life.goal.kind === "assigned" ? identityOf(life) : undefined, life.observed);
+    beginOperation(life);
+  }
+
+  function beginOperation({ goal, observed }: VmLife): void {
+    if (goal.kind === "orphaned") operation.abandon(clock.now());
+    else if (isReceiver(goal.assignment)) return;
+    else if (goal.assignment.generation > observed.settledGeneration) operation.begin(goal.assignment, clock.now());
+  }
+
+  function followObservation(before: VmLife, after: VmLife): void {
+    const { goal, observed } = after;
+    const { settledGeneration, restarts, removed } = before.observed;
+    if (!isCounted(after)) return;
+    inCurrentTrace(() => {
+      vmTelemetry.changed(identityOf(after), before.observed, observed);
+      const ended = endBeforeLaunch(before.observed, clock.monotonicMs());
+      if (observed.restarts === restarts || ended === undefined || goal.assignment === undefined) return;
+      vmTelemetry.restarted(goal.assignment, ended, observed.restarts);
+    });
+    if (observed.settledGeneration > settledGeneration || (observed.removed && !removed)) {
+      operation.settle(observed.settledGeneration, clock.now(), {
+        error: outcomeError(after),
+        readiness: observed.machine?.readiness,
+      });
+    }
+  }
+
+  function report(life: VmLife): void {
+    if (!isWorthReporting(life, lastReport)) return;
+    const status = statusOf(environment.identity, life);
+    if (lastReport !== undefined && isKnown(status, lastReport)) return;
+    lastReport = status;
+    reporter.report(status, traceNow());
+  }
+
+  return {
+    inCurrentTrace,
+    follow(before, after) {
+      if (before.goal.kind !== after.goal.kind || isCounted(before) !== isCounted(after)) {
+        if (isCounted(before)) vmTelemetry.disappeared(before.vmId, before.observed);
+        appear({ ...after, observed: before.observed });
+      } else if (before.goal !== after.goal) {
+        beginOperation(after);
+      }
+      if (before.observed !== after.observed) followObservation(before, after);
+      report(after);
+    },
+    compareStatus(known, life) {
+      lastReport = known;
+      report(life);
+    },
+    orderOf: (assignment) => ({ assignment, trace: operation.traceOf(assignment) }),
+    beginBoot(options) {
+      boot = beginBootAttempt({ environment, ...options });
+      return boot;
+    },
+    ready: (event) => boot?.ready(event),
+    exited(life, machine, exit) {
+      inCurrentTrace(() => vmTelemetry.exited(identityOf(life), machine.instanceId, exit));
+      boot?.failed(new BlixardError("VM_FAILED", `the guest ended before it was ready: ${exit.cause}`), exit.timeMs);
+    },
+    diskFault: (life, fault) => inCurrentTrace(() => vmTelemetry.diskFault(identityOf(life), fault)),
+    end(life) {
+      operation.abandon(clock.now());
+      if (isCounted(life)) vmTelemetry.disappeared(life.vmId, life.observed);
+    },
+  };
+}
+
+/** A VM with a copy of its disks here is on another node. */
+function isCounted({ goal }: VmLife): boolean {
+  return goal.kind === "orphaned" || diskCopyOfKeeper(goal.assignment) === undefined;
+}
+
+function outcomeError(life: VmLife): BlixardError | undefined {
+  const { state, removed, message } = life.observed;
+  if (state !== "failed" || removed) return undefined;
+  return new BlixardError("VM_FAILED", `VM ${identityOf(life).vmName} failed: ${message}`);
+}

@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
+import { createAgentBench } from "#test/support/agent-bench.ts";
+import { anAssignment } from "#test/support/agent-fixtures.ts";
+
+const data = { name: "data", sizeBytes: 1 << 20, kind: "persistent" } as const;
+const change = (kind: SnapshotChange["kind"], operationId: string): SnapshotChange => ({
+  kind,
+  name: "one",
+  operationId,
+});
+const stop = { generation: 2, operationKind: "stop", desiredState: "stopped" } as const;
+
+test("a snapshot is created while the VM runs, and restored only while it is stopped", async (t) => {
+  const { agent, assign, start, spans } = createAgentBench(t);
+  await start(anAssignment({}, { disks: [data] }));
+  await agent.changeSnapshots("vm-1", change("create", "a"));
+  await assert.rejects(agent.changeSnapshots("vm-1", change("restore", "b")), { code: "VM_STATE_CONFLICT" });
+  await assign(anAssignment(stop, { disks: [data] }));
+  await agent.changeSnapshots("vm-1", change("restore", "c"));
+  assert.deepEqual(
+    (await agent.listSnapshots("vm-1")).map(({ name, guest }) => [name, guest]),
+    [["one", "running"]],
+  );
+  assert.equal(spans("vm.snapshot").length, 3);
+  await assign(anAssignment({ ...stop, generation: 3, operationKind: "delete", desiredState: "deleted" }));
+  assert.deepEqual(await agent.listSnapshots("vm-1"), [], "they are deleted with the VM");
+});
+
+test("the status of a VM names its snapshots, also those that an earlier daemon did not report", async (t) => {
+  const { agent, assign, controlPlane, runtime, start } = createAgentBench(t);
+  await runtime.changeSnapshots("vm-1", { kind: "create", name: "unreported", operationId: "earlier" });
+  await start(anAssignment({}, { disks: [data] }));
+  const reported = () => controlPlane.lastReport("vm-1")?.snapshots;
+  assert.deepEqual(reported(), ["unreported"]);
+  await agent.changeSnapshots("vm-1", change("create", "a"));
+  await assign(anAssignment(stop, { disks: [data] }));
+  assert.deepEqual(reported(), ["unreported", "one"]);
+  await agent.changeSnapshots("vm-1", change("delete", "b"));
+  await assign(anAssignment({ ...stop, generation: 3 }, { disks: [data] }));
+  assert.deepEqual(reported(), ["unreported"]);
+});
+
+test("a VM that may start elsewhere without its snapshots cannot have any", async (t) => {
+  for (const [spec, hint] of [
+    [{ disks: [{ ...data, kind: "ephemeral" }] }, /--on-node-loss hold/],
+    [{ disks: [data], diskCopies: 2 }, /Back up the data/],
+    [{}, /--disk .*,persistent --on-node-loss hold/],
+  ] as const) {
+    const { agent, start } = createAgentBench(t);
+    await start(anAssignment({}, spec));
+    await assert.rejects(agent.changeSnapshots("vm-1", change("create", "a")), { code: "SNAPSHOT_UNSUPPORTED", hint });
+  }
+});

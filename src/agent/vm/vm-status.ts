@@ -1,0 +1,69 @@
+/** Everything that a node knows about one VM, as a value, and the status report made from it. Pure. */
+import { isDeepStrictEqual } from "node:util";
+import type { Accelerator, KeptVm, RuntimeDriver, VmStatus } from "#model/vm/vm.ts";
+import type { VmGoal } from "../state/plan-vm-step.ts";
+import { isKept, type VmObservation } from "../state/vm-observation.ts";
+import type { VmIdentity } from "./vm-telemetry.ts";
+
+export interface VmLife {
+  readonly vmId: string;
+  readonly goal: VmGoal;
+  readonly observed: VmObservation;
+  /** What the node has of the VM, if the control plane has no record of it. */
+  readonly orphan: KeptVm | undefined;
+}
+
+export interface ReportingNode {
+  readonly nodeId: string;
+  readonly driver: RuntimeDriver;
+  readonly accelerator: Accelerator;
+}
+
+export function identityOf({ vmId, goal, orphan }: VmLife): VmIdentity {
+  return { vmId, vmName: goal.assignment?.vmName ?? orphan?.description?.vmName ?? vmId };
+}
+
+export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan }: VmLife): VmStatus {
+  const { machine, rest } = observed;
+  const isOrphan = goal.kind === "orphaned";
+  return {
+    vmId,
+    ...node,
+    epoch: isOrphan ? 0 : goal.assignment.epoch,
+    state: observed.state,
+    reason: observed.reason,
+    message: observed.message,
+    stateTimeMs: observed.stateTimeMs,
+    observedGeneration: observed.observedGeneration,
+    observedRestartGeneration: observed.observedRestartGeneration,
+    restarts: observed.restarts,
+    reboots: observed.reboots,
+    hasDisks: observed.hasDisks,
+    hasSavedMemory: observed.hasSavedMemory,
+    readiness: machine?.readiness,
+    startTimeMs: machine?.startTimeMs,
+    publishedPorts: machine?.publishedPorts ?? [],
+    lastExit: observed.lastExit,
+    nextRestartTimeMs: rest?.kind === "waiting" ? rest.startTimeMs : undefined,
+    errorCode: observed.errorCode,
+    snapshots: observed.snapshots,
+    removed: observed.removed,
+    ...(isOrphan && orphan !== undefined ? { orphan } : {}),
+  };
+}
+
+/**
+ * A VM is reported when the node starts to act on its assignment. An orphan is reported while it exists, and once when
+ * it is gone.
+ */
+export function isWorthReporting({ goal, observed }: VmLife, reported: VmStatus | undefined): boolean {
+  if (goal.kind === "assigned") return observed.observedGeneration > 0;
+  return observed.removed ? reported?.orphan !== undefined : isKept(observed);
+}
+
+/** Whether a report would change nothing. The stored status has more fields, such as its order. */
+export function isKnown(status: VmStatus, stored: VmStatus): boolean {
+  const fieldsOf = (from: VmStatus): unknown =>
+    JSON.parse(JSON.stringify(Object.keys(status).map((field) => from[field as keyof VmStatus])));
+  return isDeepStrictEqual(fieldsOf(status), fieldsOf(stored));
+}

@@ -1,0 +1,348 @@
+/**
+ * One VM on this node: a loop that brings its machine to the assigned state. This is the only place where the state of
+ * the VM changes. The agent creates a supervisor for each assignment, and for each machine without one.
+ *
+ *   assignment, machine events, time ──► goal + observation ──planVmStep──► one step ──► observation …
+ *
+ * `plan-vm-step.ts` decides what to do; it is pure, and contains the state diagram. `execute-step.ts` does it. Events
+ * during a step only change the state, which the next plan uses. There are two exceptions: a new assignment can cancel a
+ * launch, and can force a graceful stop. The loop never waits for the control plane, because status reports are queued.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { type Moment, momentOf } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { VmAssignment, VmExit, VmStatus } from "#model/vm/vm.ts";
+import { isSameExit } from "#model/vm/vm-history.ts";
+import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
+import type { Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import { createDiskCopier, type DiskCopier } from "./disk-copier.ts";
+import { executeStep } from "./execute-step.ts";
+import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
+import { arrivalFailed } from "../state/migration-observation.ts";
+import { supersedes, planVmStep, type VmAction, type VmGoal } from "../state/plan-vm-step.ts";
+import type { VmEnvironment } from "./vm-environment.ts";
+import { guestEnded } from "../state/guest-end.ts";
+import { machineReported, machineStopped } from "../state/machine-observation.ts";
+import { acknowledge, requestsLost, stepFailed, vmKept, type VmObservation, vmRemoved } from "../state/vm-observation.ts";
+import { ownTrace } from "./vm-operation.ts";
+import type { StepContext, SupervisedVm } from "./step-context.ts";
+import { createVmImage } from "./vm-image.ts";
+import { createVmSignals } from "./vm-signals.ts";
+import { identityOf, statusOf, type VmLife } from "./vm-status.ts";
+import { adoptMachine } from "./step-effects.ts";
+
+export interface VmSupervisor {
+  readonly vmId: string;
+  readonly vmName: string;
+  readonly status: VmStatus;
+  /** The machine that runs now. */
+  readonly machine: Machine | undefined;
+  /** Assignment whose resources the VM uses on this node. Undefined if it uses none. */
+  readonly assignment: VmAssignment | undefined;
+  /**
+   * Ignores older and equal generations.
+   * @returns false if the VM is being deleted here or has been on another node since. It then needs a new supervisor,
+   * after this one has removed what is left
+   */
+  assign(assignment: VmAssignment): boolean;
+  /** As `Agent.receiveGuest`. */
+  readonly receive: GuestOffers["receive"];
+  /**
+   * Follows what the control plane has stored: it may have refused a report, or its store was recovered without the last
+   * requests and reports.
+   */
+  compare(stored: { readonly assignment: VmAssignment | undefined; readonly status: VmStatus | undefined }): void;
+  /** The assignment no longer exists. A requested deletion is completed; any other VM is kept as an orphan. */
+  release(): void;
+  /** The snapshots of its disks, oldest first. From then on, the status contains their names. */
+  readonly readSnapshots: () => Promise<readonly VmSnapshot[]>;
+  /** Does `work`, which is impossible while the disks are copied to another node. */
+  readonly withoutDiskCopy: DiskCopier["without"];
+  /** Cancels a launch. A running guest keeps running. */
+  stop(): Promise<void>;
+}
+
+export interface VmSupervisorOptions {
+  readonly environment: VmEnvironment;
+  readonly vmId: string;
+  readonly goal: VmGoal;
+  readonly observation: VmObservation;
+  /** What an earlier daemon left on the host. */
+  readonly recovered: RecoveredMachine | undefined;
+  /** Last status that the control plane has. */
+  readonly reported: VmStatus | undefined;
+  /** Called once, when the VM has no assignment and nothing is left of it. */
+  readonly onGone: () => void;
+}
+
+const STEP_RETRY = { initialMs: 500, maximumMs: 30_000 };
+
+export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
+  const { environment, vmId, reported } = options;
+  const { clock, reporter, runtime, vmTelemetry } = environment;
+  const { telemetry } = vmTelemetry;
+  const stopped = new AbortController();
+  const wake = createWakeSignal(clock);
+  let life: VmLife = { vmId, goal: options.goal, observed: options.observation, orphan: reported?.orphan };
+  let machine: Machine | undefined;
+  let current: { readonly step: VmAction; readonly superseded: AbortController } | undefined;
+  /** The supervisor ends as soon as nothing is left of the VM, without waiting for that report. */
+  let isRemoving = false;
+  const offers = createGuestOffers(() => life, observe, stopped.signal);
+  const signals = createVmSignals(environment, life, reported);
+  const copier = createDiskCopier(environment, stopped.signal);
+  const vm: SupervisedVm = {
+    stopped: stopped.signal,
+    copier,
+    get life() {
+      return life;
+    },
+    get machine() {
+      return machine;
+    },
+    get offer() {
+      return offers.current;
+    },
+    observe,
+    attach,
+    onMachineEvent,
+    machineEnded,
+  };
+  const context: StepContext = { vm, environment, signals, image: createVmImage(environment) };
+  // The loop outlives the call that started it, so it belongs to no span.
+  const loop = telemetry.tracing.run(undefined, run);
+
+  /** The only function that changes the state. */
+  function update(change: Partial<Omit<VmLife, "vmId">>): void {
+    const before = life;
+    life = { ...before, ...change };
+    wake.wake();
+    followCopy();
+    signals.follow(before, life);
+  }
+
+  function followCopy(): void {
+    copier.follow(life.goal.kind === "assigned" ? life.goal.assignment : undefined, machine);
+  }
+
+  function observe(observed: VmObservation): void {
+    if (observed !== life.observed) update({ observed });
+  }
+
+  function attach(next: Machine): void {
+    machine = next;
+    followCopy();
+    // Listening continues for as long as the machine lives, so it belongs to no span.
+    void telemetry.tracing.run(undefined, () => listen(next, onMachineEvent, telemetry));
+  }
+
+  function onMachineEvent(from: Machine, event: MachineEvent): void {
+    if (event.kind === "exited") return machineEnded(from, event.exit);
+    observe(machineReported(life.observed, event, { ...momentOf(clock), timeMs: event.timeMs }));
+    if (event.kind === "paused" && event.fault !== undefined) signals.diskFault(life, event.fault);
+    if (event.kind === "ready") signals.ready(event);
+  }
+
+  /** Both the machine and the step that ended it report the end. The first report counts. */
+  function machineEnded(gone: Machine, exit: VmExit): void {
+    if (machine !== gone) return;
+    machine = undefined;
+    // Its guest never ran here.
+    if (life.observed.machine?.phase === "arriving") return observe(arrivalFailed(life.observed));
+    try {
+      signals.exited(life, gone, exit);
+    } finally {
+      if (!stopped.signal.aborted) observe(observeEnd(life, exit, momentOf(clock)));
+    }
+  }
+
+  async function readSnapshots(): Promise<readonly VmSnapshot[]> {
+    const found = await runtime.listSnapshots(vmId);
+    const snapshots = found.map(({ name }) => name);
+    const isNews = !isDeepStrictEqual(snapshots, life.observed.snapshots);
+    if (isNews && !stopped.signal.aborted) observe({ ...life.observed, snapshots });
+    return found;
+  }
+
+  async function run(): Promise<void> {
+    // An earlier daemon may have crashed before it reported them.
+    void succeeds(readSnapshots());
+    if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
+    while (!stopped.signal.aborted) {
+      const { goal, observed } = life;
+      if (observed.removed && (isRemoving || goal.kind === "orphaned")) break;
+      const step = planVmStep(goal, observed, clock.monotonicMs());
+      if (step.kind === "none") await wake.wait(stopped.signal);
+      else if (step.kind === "wait") await wake.wait(stopped.signal, step.untilMs);
+      else await take(step);
+    }
+    signals.end(life);
+    if (stopped.signal.aborted) return;
+    // The last report of an orphan, which says that it is gone, must still be stored.
+    if (life.goal.kind === "assigned") reporter.forget(vmId);
+    options.onGone();
+  }
+
+  async function take(step: VmAction): Promise<void> {
+    const superseded = new AbortController();
+    current = { step, superseded };
+    try {
+      if (step.kind === "keep") await keep();
+      else await executeStep(context, step, signals.orderOf(assignmentOf(life.goal)), superseded.signal);
+    } catch (error) {
+      if (!stopped.signal.aborted) retryLater(step, toBlixardError(error));
+    } finally {
+      current = undefined;
+    }
+  }
+
+  function retryLater(step: VmAction, failure: BlixardError): void {
+    const { goal, observed } = life;
+    const message = `cannot ${step.kind.replace("_", " ")} VM ${identityOf(life).vmName} now`;
+    signals.inCurrentTrace(() => telemetry.logger.warn(message, { "blixard.vm.id": vmId }, failure));
+    const retryAtMs = clock.monotonicMs() + backoffMs(observed.failedSteps, STEP_RETRY);
+    const acknowledged = goal.kind === "assigned" ? acknowledge(observed, goal.assignment) : observed;
+    observe(stepFailed(acknowledged, failure.code, retryAtMs));
+  }
+
+  /** Finds out what data the node has of an orphan. If there is none, it is no orphan. */
+  async function keep(): Promise<void> {
+    const kept = await unlessAborted(runtime.describe(vmId), stopped.signal);
+    const { observed, orphan = { description: undefined, diskBytes: 0 } } = life;
+    const hasNothing = kept === undefined && machine === undefined;
+    update({ orphan: kept ?? orphan, observed: hasNothing ? vmRemoved(observed) : vmKept(observed, clock.now()) });
+  }
+
+  function changeGoal(goal: VmGoal): void {
+    update({ goal });
+    if (current === undefined || !supersedes(goal, current.step)) return;
+    current.superseded.abort(new BlixardError("CANCELLED", "the VM has another goal now"));
+  }
+
+  /** Removes everything that the node has of the VM, then ends. */
+  function removeAndEnd({ goal }: VmLife): void {
+    isRemoving = true;
+    wake.wake();
+    if (goal.kind === "orphaned" || goal.assignment.desiredState === "deleted") return;
+    changeGoal({ kind: "assigned", assignment: { ...goal.assignment, desiredState: "deleted", force: true } });
+  }
+
+  return {
+    vmId,
+    get vmName() {
+      return identityOf(life).vmName;
+    },
+    get status() {
+      return statusOf(environment.identity, life);
+    },
+    get machine() {
+      return machine;
+    },
+    get assignment() {
+      return life.observed.removed ? undefined : life.goal.assignment;
+    },
+    assign(assignment) {
+      const { goal, observed } = life;
+      const isOver = observed.removed || isRemoving;
+      if (isOver || (goal.kind === "assigned" && isAnotherLife(assignment, goal.assignment))) {
+        removeAndEnd(life);
+        return false;
+      }
+      if (goal.kind === "orphaned" || isNews(assignment, goal.assignment)) changeGoal({ kind: "assigned", assignment });
+      return true;
+    },
+    receive: offers.receive,
+    readSnapshots,
+    withoutDiskCopy: copier.without,
+    compare({ assignment, status }) {
+      const { goal } = life;
+      if (assignment !== undefined && goal.kind === "assigned" && isOlder(assignment, goal.assignment)) {
+        observe(requestsLost(life.observed, assignment));
+        changeGoal({ kind: "assigned", assignment });
+      }
+      signals.compareStatus(status, life);
+    },
+    release() {
+      const { assignment } = life.goal;
+      if (assignment?.desiredState === "deleted") removeAndEnd(life);
+      else changeGoal({ kind: "orphaned", assignment });
+    },
+    async stop() {
+      stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
+      await loop;
+    },
+  };
+}
+
+/** Takes over the machine of an earlier daemon, or reports how it ended. */
+async function takeOver(
+  { vm, environment, signals }: StepContext,
+  recovered: RecoveredMachine,
+  reported: VmStatus | undefined,
+): Promise<void> {
+  const { vmTelemetry } = environment;
+  const { goal, observed } = vm.life;
+  if (recovered.kind === "exited") {
+    const { instanceId, exit } = recovered;
+    if (!isSameExit(reported?.lastExit, exit)) vmTelemetry.exited(identityOf(vm.life), instanceId, exit);
+    return;
+  }
+  const found = recovered.machine;
+  vm.attach(found);
+  if (goal.kind === "orphaned") return vmTelemetry.adopted(identityOf(vm.life), found.instanceId, found.pid);
+  const { assignment } = goal;
+  if (observed.state === "starting") {
+    // The guest is still booting for the operation that started it.
+    const { restarts } = observed;
+    const { startTimeMs } = found;
+    signals.beginBoot({ ...signals.orderOf(assignment), ended: undefined, restarts, startTimeMs }).launched(found);
+  }
+  await adoptMachine(environment, { assignment, trace: ownTrace(assignment) }, found, observed.state);
+}
+
+function observeEnd({ goal, observed }: VmLife, exit: VmExit, now: Moment): VmObservation {
+  const isAsWanted = observed.state === "stopping" || goal.kind === "orphaned";
+  return isAsWanted ? machineStopped(observed, exit) : guestEnded(observed, goal.assignment, exit, now);
+}
+
+async function listen(
+  machine: Machine,
+  onEvent: (from: Machine, event: MachineEvent) => void,
+  { logger }: Telemetry,
+): Promise<void> {
+  for await (const event of machine.events) {
+    try {
+      onEvent(machine, event);
+    } catch (error) {
+      // The next events must still be heard, above all the end of the guest.
+      logger.error("an event of a VM is ignored", { "blixard.vm.id": machine.vmId }, error);
+    }
+  }
+}
+
+function assignmentOf(goal: VmGoal): VmAssignment {
+  if (goal.kind === "assigned") return goal.assignment;
+  throw new BlixardError("INTERNAL", "an orphan is only kept");
+}
+
+function isAnotherLife(assignment: VmAssignment, before: VmAssignment): boolean {
+  if (assignment.desiredState === "deleted") return false;
+  return before.desiredState === "deleted" || assignment.epoch > before.epoch;
+}
+
+function isOlder(assignment: VmAssignment, known: VmAssignment): boolean {
+  return assignment.generation < known.generation && !isAnotherLife(assignment, known);
+}
+
+/** Another node can get a part in the VM, or lose it, without a new generation. */
+function isNews(assignment: VmAssignment, before: VmAssignment): boolean {
+  if (assignment.generation === before.generation) {
+    if (!isDeepStrictEqual(assignment.migration, before.migration)) return true;
+    if (!isDeepStrictEqual(assignment.diskCopy, before.diskCopy)) return true;
+    return assignment.desiredState === "deleted" && before.desiredState !== "deleted";
+  }
+  return assignment.generation > before.generation;
+}

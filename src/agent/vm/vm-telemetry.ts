@@ -1,0 +1,223 @@
+/** Metrics and events of a node's VMs: states, exits, restarts and phases. */
+import {
+  vmCount,
+  vmDiskFaults,
+  vmDowntime,
+  vmFailed,
+  vmPanics,
+  vmPhaseDuration,
+  vmReboots,
+  vmRecoveries,
+  vmRecoveryDuration,
+  vmRestarts,
+  vmStateTransitions,
+} from "#gen/telemetry/metrics.ts";
+import { vmAdopted, vmDiskFault, vmExited, vmRestarted, vmStateChanged } from "#gen/telemetry/events.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { type VmAssignment, type VmExit, type VmState, vmStates, type ReadinessSource } from "#model/vm/vm.ts";
+import type { DiskFault } from "#runtime/runtime.ts";
+import type { Attributes, CounterCell, GaugeCell, Telemetry } from "#telemetry/port.ts";
+import type { GuestEnd } from "../state/guest-end.ts";
+import type { VmObservation } from "../state/vm-observation.ts";
+
+export interface VmIdentity {
+  readonly vmId: string;
+  readonly vmName: string;
+}
+
+export interface VmTelemetry {
+  readonly telemetry: Telemetry;
+  /** Attributes of all spans of this VM. */
+  identify(vm: VmIdentity): { "blixard.vm.id": string; "blixard.vm.name": string; "blixard.node.id": string };
+  /** The node has a new VM. Without a name, it is an orphan. */
+  appeared(vm: VmIdentity | undefined, observed: VmObservation): void;
+  /** The node no longer has the VM. */
+  disappeared(vmId: string, observed: VmObservation): void;
+  changed(vm: VmIdentity, before: VmObservation, after: VmObservation): void;
+  exited(vm: VmIdentity, instanceId: string | undefined, exit: VmExit): void;
+  /** @param restarts including this one */
+  restarted(assignment: VmAssignment, ended: GuestEnd, restarts: number): void;
+  /** `source`: how it is known that the VM is ready. Without an agent, this may only be the start of its hypervisor. */
+  recovered(exit: VmExit, source: ReadinessSource, downForMs: number, span: TraceContext): void;
+  diskFault(vm: VmIdentity, fault: DiskFault): void;
+  adopted(vm: VmIdentity, instanceId: string, pid: number | undefined): void;
+  phase(
+    phase: "image" | "kernel_boot" | "guest_init" | "guest_ready",
+    durationMs: number,
+    error?: unknown,
+    /** Default: the active trace. */
+    span?: TraceContext,
+  ): void;
+}
+
+export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelemetry {
+  const { metrics, logger } = telemetry;
+  // `pending` VMs have no node, so the leader counts them.
+  for (const state of vmStates) if (state !== "pending") count(state, 0);
+  // Without the initial zero, a rate would miss the first restart.
+  for (const cause of vmRestarts.attributes["blixard.vm.exit_cause"].values) {
+    metrics.bind(vmRestarts, { "blixard.vm.exit_cause": cause }).add(0);
+    metrics.bind(vmDowntime, { "blixard.vm.exit_cause": cause, "blixard.vm.readiness": "guest" }).add(0);
+  }
+  metrics.bind(vmPanics, {}).add(0);
+
+  function count(state: VmState, difference: number): void {
+    metrics.bind(vmCount, { "blixard.vm.state": state }).add(difference);
+  }
+
+  const identify: VmTelemetry["identify"] = ({ vmId, vmName }) => ({
+    "blixard.vm.id": vmId,
+    "blixard.vm.name": vmName,
+    "blixard.node.id": nodeId,
+  });
+
+  /** Series of single VMs, which end with the VM. */
+  const series = new Map<string, VmSeries>();
+
+  function beginSeries({ vmId, vmName }: VmIdentity, observed: VmObservation): void {
+    const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vmName };
+    const cells: VmSeries = {
+      failed: metrics.bind(vmFailed, attributes),
+      recoveries: metrics.bind(vmRecoveries, attributes),
+      reboots: metrics.bind(vmReboots, attributes),
+      diskFault: undefined,
+    };
+    cells.failed.set(isFailed(observed));
+    cells.recoveries.inherit(observed.restarts);
+    cells.reboots.inherit(observed.reboots);
+    series.set(vmId, cells);
+    followDiskFault(cells, { vmId, vmName }, observed);
+  }
+
+  function followSeries(vm: VmIdentity, before: VmObservation, after: VmObservation): void {
+    if (after.removed) return endSeries(vm.vmId);
+    const cells = series.get(vm.vmId);
+    if (cells === undefined) return;
+    cells.failed.set(isFailed(after));
+    cells.recoveries.add(Math.max(0, after.restarts - before.restarts));
+    cells.reboots.add(Math.max(0, after.reboots - before.reboots));
+    followDiskFault(cells, vm, after);
+  }
+
+  function followDiskFault(cells: VmSeries, { vmId, vmName }: VmIdentity, observed: VmObservation): void {
+    const fault = diskFaultOf(observed);
+    if (cells.diskFault?.fault === fault) return;
+    cells.diskFault?.cell.remove();
+    if (fault === undefined) {
+      cells.diskFault = undefined;
+      return;
+    }
+    const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vmName, "blixard.vm.disk_fault": fault };
+    const cell = metrics.bind(vmDiskFaults, attributes);
+    cell.set(1);
+    cells.diskFault = { fault, cell };
+  }
+
+  function endSeries(vmId: string): void {
+    const cells = series.get(vmId);
+    cells?.failed.remove();
+    cells?.recoveries.remove();
+    cells?.reboots.remove();
+    cells?.diskFault?.cell.remove();
+    series.delete(vmId);
+  }
+
+  return {
+    telemetry,
+    identify,
+    appeared(vm, observed) {
+      count(observed.state, 1);
+      if (vm !== undefined && !observed.removed) beginSeries(vm, observed);
+    },
+    disappeared(vmId, observed) {
+      count(observed.state, -1);
+      endSeries(vmId);
+    },
+    changed(vm, before, after) {
+      followSeries(vm, before, after);
+      if (before.state === after.state) return;
+      count(before.state, -1);
+      count(after.state, 1);
+      const change = {
+        "blixard.vm.previous_state": before.state,
+        "blixard.vm.state": after.state,
+        "blixard.vm.state_reason": after.reason,
+      } as const;
+      metrics.bind(vmStateTransitions, change).add(1);
+      logger.event(vmStateChanged, `VM ${vm.vmName} is ${after.state}: ${after.message}`, {
+        ...identify(vm),
+        ...change,
+        "blixard.vm.generation": after.observedGeneration,
+        "error.type": after.errorCode,
+      });
+    },
+    exited(vm, instanceId, exit) {
+      if (exit.cause === "panic" || exit.cause === "boot_panic") metrics.bind(vmPanics, {}).add(1);
+      logger.event(vmExited, `the guest of VM ${vm.vmName} ended: ${exit.cause}`, {
+        ...identify(vm),
+        "blixard.vm.instance_id": instanceId,
+        "blixard.vm.exit_cause": exit.cause,
+        "blixard.vm.exit_code": exit.exitCode,
+        "blixard.vm.exit_signal": exit.signal,
+      });
+    },
+    restarted(assignment, { exit, downForMs }, restarts) {
+      metrics.bind(vmRestarts, { "blixard.vm.exit_cause": exit.cause }).add(1);
+      logger.event(vmRestarted, `starting VM ${assignment.vmName} again; its guest ended: ${exit.cause}`, {
+        ...identify(assignment),
+        "blixard.vm.exit_cause": exit.cause,
+        "blixard.vm.restart_count": restarts,
+        "blixard.vm.restart_policy": assignment.spec.restartPolicy,
+        "blixard.vm.restart_delay": Math.max(0, downForMs) / 1000,
+      });
+    },
+    recovered(exit, source, downForMs, span) {
+      const seconds = downForMs / 1000;
+      const attributes = { "blixard.vm.exit_cause": exit.cause, "blixard.vm.readiness": source } as const;
+      metrics.bind(vmRecoveryDuration, attributes).record(seconds, span);
+      metrics.bind(vmDowntime, attributes).add(seconds, span);
+    },
+    diskFault(vm, { disk, reason, message }) {
+      logger.event(vmDiskFault, `the host cannot write disk ${disk} of VM ${vm.vmName}: ${message}`, {
+        ...identify(vm),
+        "blixard.vm.disk_name": disk,
+        "blixard.vm.disk_fault": reason,
+      });
+    },
+    adopted(vm, instanceId, pid) {
+      logger.event(vmAdopted, `VM ${vm.vmName} was found running, and its guest was kept`, {
+        ...identify(vm),
+        "blixard.vm.instance_id": instanceId,
+        "process.pid": pid,
+      });
+    },
+    phase(phase, durationMs, error, span) {
+      metrics
+        .bind(vmPhaseDuration, { "blixard.vm.phase": phase, ...errorType(error) })
+        .record(Math.max(0, durationMs) / 1000, span);
+    },
+  };
+}
+
+interface VmSeries {
+  readonly failed: GaugeCell;
+  readonly recoveries: CounterCell;
+  readonly reboots: CounterCell;
+  diskFault: { readonly fault: DiskFault["reason"]; readonly cell: GaugeCell } | undefined;
+}
+
+function diskFaultOf({ machine, reason }: VmObservation): DiskFault["reason"] | undefined {
+  if (machine?.phase !== "blocked") return undefined;
+  return reason === "disk_full" ? "disk_full" : "disk_error";
+}
+
+function isFailed({ state }: VmObservation): 0 | 1 {
+  return state === "failed" ? 1 : 0;
+}
+
+/** `error.type` of a failed measurement. */
+export function errorType(error: unknown): Attributes & { "error.type"?: string } {
+  if (error === undefined) return {};
+  return { "error.type": error instanceof BlixardError ? error.code : "INTERNAL" };
+}

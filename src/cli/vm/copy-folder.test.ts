@@ -1,0 +1,109 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import {
+  chmod,
+  mkdir,
+  mkdtempDisposable,
+  readdir,
+  readFile,
+  readlink,
+  stat,
+  symlink,
+  writeFile,
+} from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+import { test, type TestContext } from "node:test";
+import { hasCapability } from "#test/support/capability.ts";
+import { receiveFolder, sendFolder } from "./copy-folder.ts";
+import type { Successor } from "../io.ts";
+
+// Runs the guest's part in another folder of this machine. Records each connection, and what the guest says.
+const SSH = `#!/bin/sh
+while [ $# -gt 1 ]; do shift; done
+cd "$GUEST_HOME"
+[ ! -e ../code ] || exit "$(cat ../code)"
+echo connected >>../connections
+{ sh -c "$1"; echo $? >../result; } | tee -a ../said
+exit "$(cat ../result)"
+`;
+
+async function createScene() {
+  const folder = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const at = (path: string): string => join(folder.path, path);
+  for (const name of ["bin", "guest", "here"]) await mkdir(at(name));
+  await writeFile(at("bin/ssh"), SSH);
+  await writeFile(at("bin/scp"), '#!/bin/sh\necho "scp $*"\n');
+  for (const name of ["ssh", "scp"]) await chmod(at(`bin/${name}`), 0o755);
+  const env = { ...process.env, PATH: [at("bin"), process.env["PATH"]].join(delimiter), GUEST_HOME: at("guest") };
+  const run = ({ program, args }: Successor) => spawnSync(program, args, { cwd: at("here"), env, encoding: "utf8" });
+  return {
+    at,
+    send: (source: string, path: string) => run(sendFolder({ vm: "web", path, source, target: `web:${path}` }, ["-4"])),
+    receive: (path: string, target: string) =>
+      run(receiveFolder({ vm: "web", path, source: `web:${path}`, target }, ["-4"])),
+    [Symbol.asyncDispose]: () => folder.remove(),
+  };
+}
+
+async function writeSite(folder: string): Promise<void> {
+  await mkdir(join(folder, "sub dir"), { recursive: true });
+  for (let index = 0; index < 200; index++) await writeFile(join(folder, `page-${index}`), `${index}`);
+  await writeFile(join(folder, "sub dir", "-run"), "", { mode: 0o755 });
+  await symlink("page-1", join(folder, "index"));
+}
+
+async function checkSite(folder: string): Promise<void> {
+  assert.equal((await readdir(folder)).length, 202);
+  assert.equal(await readFile(join(folder, "page-199"), "utf8"), "199");
+  assert.equal(await readlink(join(folder, "index")), "page-1");
+  assert.equal((await stat(join(folder, "sub dir", "-run"))).mode & 0o100, 0o100);
+}
+
+test("a folder with many files is copied into a guest without waiting for responses", async () => {
+  await using scene = await createScene();
+  await writeSite(scene.at("here/site"));
+  assert.equal(scene.send("./site", "www").status, 0);
+  await checkSite(scene.at("guest/www"));
+  assert.equal(await readFile(scene.at("said"), "utf8"), "", "the guest has nothing to answer");
+  assert.equal(await readFile(scene.at("connections"), "utf8"), "connected\n");
+  // As with cp and scp, an existing folder gets the copy.
+  for (const path of ["www", "~/www/", ""]) assert.equal(scene.send("./site/", path).status, 0);
+  await checkSite(scene.at("guest/www/site"));
+  await checkSite(scene.at("guest/site"));
+  for (const path of ["no/such/folder", "missing/."]) assert.notEqual(scene.send("./site", path).status, 0);
+});
+
+test("a folder with many files is copied from a guest over one connection", async () => {
+  await using scene = await createScene();
+  await writeSite(scene.at("guest/it's a site"));
+  assert.equal(scene.receive("it's a site", "./copy").status, 0);
+  await checkSite(scene.at("here/copy"));
+  assert.equal(await readFile(scene.at("connections"), "utf8"), "connected\n");
+  assert.equal(scene.receive("it's a site", "./copy").status, 0);
+  await checkSite(scene.at("here/copy/it's a site"));
+  assert.notEqual(scene.receive("it's a site", "./missing/.").status, 0);
+});
+
+test("scp copies single files, and its connection errors are shown", async () => {
+  await using scene = await createScene();
+  await writeFile(scene.at("code"), "99");
+  assert.equal(scene.receive("notes", "./notes").stdout, "scp -r -4 -- web:notes ./notes\n");
+  assert.equal(scene.send(".", "notes").stdout, "scp -r -4 -- . web:notes\n");
+  await writeFile(scene.at("code"), "255");
+  assert.equal(scene.receive("notes", "./notes").status, 255);
+  assert.equal(scene.send(".", "notes").status, 255);
+  assert.deepEqual(await readdir(scene.at("here")), []);
+});
+
+test("a guest cannot create devices here", async (context: TestContext) => {
+  if (!hasCapability(context, "root", process.getuid?.() === 0)) return;
+  await using scene = await createScene();
+  await mkdir(scene.at("guest/data"));
+  spawnSync("mknod", [scene.at("guest/data/disk"), "b", "8", "0"]);
+  assert.ok((await stat(scene.at("guest/data/disk"))).isBlockDevice());
+  const { status, stderr } = scene.receive("data", "./data");
+  assert.notEqual(status, 0);
+  assert.match(stderr, /disk.*not permitted/);
+  assert.deepEqual(await readdir(scene.at("here/data")), []);
+});

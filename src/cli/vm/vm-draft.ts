@@ -1,0 +1,71 @@
+/** A VM's spec from options or a file, and how to combine both. Pure. */
+import type { VmSpec } from "#model/vm/vm.ts";
+import { vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
+import { mergeVariables } from "#model/vm/vm-update.ts";
+import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
+import { usageError } from "../usage-error.ts";
+
+export interface NetworkDraft {
+  readonly kind?: VmNetwork["kind"] | undefined;
+  readonly ports?: readonly PublishedPort[] | undefined;
+  readonly egress?: boolean | undefined;
+  readonly bridge?: string | undefined;
+  readonly macAddress?: string | undefined;
+}
+
+/** Undefined: not given. */
+export type VmDraft = {
+  readonly [Name in VmFieldName]?: (Name extends "network" ? NetworkDraft : VmSpec[Name]) | undefined;
+};
+
+/**
+ * Options override the file, and a template its image. Labels and variables are merged; disks and ports are replaced.
+ * @throws BlixardError USAGE if settings contradict each other
+ */
+export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string): Partial<VmSpec> {
+  if (template !== undefined && options.image !== undefined)
+    usageError("a VM has either an image or a template", "Leave out --image: the template has everything.");
+  const merged = Object.fromEntries(vmFieldEntries.map(([name]) => [name, options[name] ?? file[name]]));
+  if (template !== undefined) delete merged["image"];
+  else if (merged["image"] === undefined)
+    usageError("the VM needs an image", "Give one with --image; `blixard image list` shows them.");
+  const network = mergeNetworks(options.network ?? {}, file.network ?? {});
+  return {
+    ...merged,
+    labels: { ...file.labels, ...options.labels },
+    environment: mergeVariables(file.environment, options.environment),
+    ...(network && { network }),
+  };
+}
+
+/**
+ * Another kind of network replaces everything.
+ * @throws BlixardError USAGE if settings contradict each other
+ */
+export function mergeNetworks(options: NetworkDraft, before: NetworkDraft): VmNetwork | undefined {
+  const isOther = options.kind !== undefined && options.kind !== kindOf(before);
+  const merged = { ...(isOther || before.kind === "none" ? {} : before), ...withoutAbsent(options) };
+  const { ports = [], egress = false, bridge, macAddress } = merged;
+  const kind = kindOf(merged) ?? before.kind;
+  if (macAddress !== undefined && kind !== "bridge")
+    usageError("a MAC address needs the network bridge", "Write --network bridge=br0.");
+  if (kind === undefined) return undefined;
+  if (kind !== "user" && (ports.length > 0 || egress))
+    usageError(`published ports and egress need the network user, not ${kind}`);
+  if (kind === "bridge") {
+    if (bridge === undefined)
+      return usageError("the network bridge needs the name of a bridge", "Write --network bridge=br0.");
+    return { kind, bridge, macAddress };
+  }
+  return kind === "none" ? { kind } : { kind, ports, egress };
+}
+
+export function withoutAbsent<T extends object>(values: T): Partial<T> {
+  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as Partial<T>;
+}
+
+function kindOf({ kind, ports = [], egress = false, bridge }: NetworkDraft): VmNetwork["kind"] | undefined {
+  if (kind !== undefined) return kind;
+  if (bridge !== undefined) return "bridge";
+  return ports.length > 0 || egress ? "user" : undefined;
+}

@@ -1,0 +1,202 @@
+/** Options of `vm create` for the VM's spec, derived from the table of its fields. */
+import { plainFieldName, type VmField, vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
+import { formatDuration, formatSize } from "#base/quantity.ts";
+import { describeField } from "#model/vm/vm-field-kinds.ts";
+import { diskSizeLimits } from "#model/vm/vm-disk.ts";
+import { MAXIMUM_PUBLISHED_PORTS, type VmNetwork } from "#model/vm/vm-network.ts";
+import { isChangeable } from "#model/vm/vm-update.ts";
+import { anyText, choiceOption, flag, option, type Options, repeated } from "../command.ts";
+import { usageError } from "../usage-error.ts";
+import { durationMs, type KeyValue, keyValue, sizeBytes, wholeNumber } from "../values.ts";
+import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
+import { parseDisk, parsePublishedPorts, readSshKeys, readUserData } from "./vm-input.ts";
+
+/** The options for one field, and how to convert them. */
+interface FieldOptions {
+  readonly options: Options;
+  /** Undefined: not given. */
+  read(values: Readonly<Record<string, unknown>>): unknown;
+}
+
+const networkOptions: FieldOptions = {
+  options: {
+    network: option(
+      "KIND",
+      "Network of the guest: none, user or bridge=NAME (default: none, or user when ports are published or egress is allowed).",
+      networkOf,
+      { values: ["none", "user", "bridge="] },
+    ),
+    publish: repeated(
+      "HOST:GUEST",
+      "Forward a host port to the guest: [[ADDRESS:]HOST:]GUEST[/udp], also ranges. The node chooses a free port for host port 0.",
+      portsOf,
+      { short: "p" },
+    ),
+    egress: flag("Allow outgoing connections to other machines. The host itself stays unreachable."),
+    macAddress: option("MAC", "MAC address on the bridge (default: derived from the VM's ID).", anyText),
+  },
+  read: ({ network, publish, egress, macAddress }): NetworkDraft => ({
+    ...(network as NetworkDraft | undefined),
+    ports: nonEmpty((publish as readonly unknown[] | undefined)?.flat()) as NetworkDraft["ports"],
+    egress: egress === true || undefined,
+    macAddress: macAddress as string | undefined,
+  }),
+};
+
+/** Argument for the field `command`. */
+export const containerCommand = {
+  description: "Command for a container image, after `--`. It replaces the image's own command.",
+  optional: true,
+  variadic: true,
+  afterDashes: true,
+} as const;
+const commandWords: FieldOptions = { options: {}, read: ({ command }) => nonEmpty(command) };
+
+const fieldOptions: readonly (readonly [VmFieldName, FieldOptions])[] = vmFieldEntries.map(([name, field]) => [
+  name,
+  field.kind === "network" ? networkOptions : name === "command" ? commandWords : optionsOf(name, field),
+]);
+
+export const vmSpecOptions: Options = Object.assign({}, ...fieldOptions.map(([, { options }]) => options));
+
+/** Those that can change after the creation. */
+export const changeableSpecOptions: Options = Object.fromEntries(
+  fieldOptions
+    .filter(([name]) => isChangeable(name))
+    .flatMap(([, { options }]) => Object.entries(options))
+    .map(([name, each]) => [name, { ...each, description: each.description.replace(/ \(default: .*\)\.$/, ".") }]),
+);
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/**
+ * @param values of the options above and `command`, from the command line
+ * @param own variables of the caller
+ */
+export function vmDraftFromOptions(values: Readonly<Record<string, unknown>>, own: Environment): VmDraft {
+  const draft: VmDraft = Object.fromEntries(fieldOptions.map(([name, { read }]) => [name, read(values)]));
+  return { ...draft, environment: draft.environment?.flatMap((variable) => withOwnValue(variable, own)) };
+}
+
+/** As in `docker run`, a name alone stands for the caller's variable, if there is one. */
+function withOwnValue(variable: string, own: Environment): readonly string[] {
+  if (variable.includes("=")) return [variable];
+  const value = own[variable];
+  return value === undefined ? [] : [`${variable}=${value}`];
+}
+
+function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "network" }>): FieldOptions {
+  const property = "option" in field ? field.option : plainFieldName(name);
+  const description = describeField(field);
+  const placeholder = "placeholder" in field ? field.placeholder : undefined;
+  const hints = "short" in field ? { short: field.short } : {};
+  const single = (definition: Options[string]): FieldOptions => ({
+    options: { [property]: definition },
+    read: (values) => values[property],
+  });
+  switch (field.kind) {
+    case "integer":
+      return single(option(placeholder ?? "N", description, within(field, wholeNumber, String)));
+    case "size":
+      return single(option(placeholder ?? "SIZE", description, within(field, sizeBytes, formatSize)));
+    case "duration":
+      return single(option(placeholder ?? "DURATION", description, within(field, durationMs, formatDuration)));
+    case "text":
+      return single(
+        option(placeholder ?? "TEXT", description, anyText, name === "image" ? { complete: "image" as const } : hints),
+      );
+    case "choice":
+      return single(choiceOption(field.choices, description, placeholder === undefined ? {} : { placeholder }));
+    case "flag":
+      return field.default === undefined
+        ? { ...single(choiceOption(["yes", "no"], description)), read: (values) => yesOrNo(values[property]) }
+        : { ...single(flag(description)), read: (values) => values[property] === true || undefined };
+    case "labels":
+      return {
+        ...single(repeated("KEY=VALUE", description, keyValue, { short: "l" })),
+        read: (values) =>
+          Object.fromEntries(((values[property] ?? []) as readonly KeyValue[]).map(({ key, value }) => [key, value])),
+      };
+    case "keys":
+      return {
+        ...single(repeated("FILE|KEY", description, readSshKeys, { complete: "file" })),
+        read: (values) => nonEmpty(((values[property] ?? []) as readonly (readonly string[])[]).flat()),
+      };
+    case "document":
+      return single(option(placeholder ?? "FILE", description, readUserData, { complete: "file" }));
+    case "words":
+    case "terms":
+      return {
+        ...single(repeated(placeholder ?? "LABEL", description, anyText, hints)),
+        read: (values) => nonEmpty(values[property]),
+      };
+    case "disks":
+      return {
+        ...single(repeated("SPEC", `${description} Write name=NAME,size=SIZE[,persistent].`, diskOf)),
+        read: (values) => nonEmpty(values[property]),
+      };
+  }
+}
+
+interface Limits {
+  readonly minimum: number;
+  readonly maximum: number;
+  readonly multipleOf?: number;
+}
+
+function within(limits: Limits, parse: (text: string) => number, format: (value: number) => string) {
+  return (text: string): number => requireWithin(limits, parse(text), text, format);
+}
+
+/** Checked here, too, because the API takes 0 for a value that was not given. */
+function requireWithin(
+  { minimum, maximum, multipleOf = 1 }: Limits,
+  value: number,
+  text: string,
+  format: (value: number) => string,
+): number {
+  if (value < minimum || value > maximum)
+    usageError(`"${text}" is out of range`, `Use ${format(minimum)} to ${format(maximum)}.`);
+  if (value % multipleOf === 0) return value;
+  return usageError(`"${text}" is not a multiple of ${format(multipleOf)}`, "Write GiB or MiB instead of GB or MB.");
+}
+
+function nonEmpty(values: unknown): unknown {
+  return Array.isArray(values) && values.length > 0 ? values : undefined;
+}
+
+function yesOrNo(value: unknown): boolean | undefined {
+  return value === undefined ? undefined : value === "yes";
+}
+
+function networkOf(text: string): { readonly kind: VmNetwork["kind"]; readonly bridge?: string } {
+  if (text === "none" || text === "user") return { kind: text };
+  const bridge = /^bridge=(.+)$/.exec(text)?.[1];
+  return bridge === undefined
+    ? usageError(`"${text}" is not a network`, "Use none, user or bridge=NAME.")
+    : { kind: "bridge", bridge };
+}
+
+function portsOf(text: string) {
+  const ports = parsePublishedPorts(text);
+  // A request with more would be refused as too large.
+  if (ports !== undefined && ports.length > MAXIMUM_PUBLISHED_PORTS)
+    usageError(
+      `"${text}" has ${ports.length} ports, and a VM can publish ${MAXIMUM_PUBLISHED_PORTS}`,
+      "With `--network bridge=NAME`, the VM has its own address with all ports.",
+    );
+  if (ports !== undefined) return ports;
+  if (text.includes("[") || text.includes("::"))
+    usageError(`"${text}" has an IPv6 address`, "Publish the port at an IPv4 address of the host.");
+  return usageError(
+    `"${text}" is not a port to publish`,
+    "Write [[ADDRESS:]HOST:]GUEST[/udp], such as 8080:80 or 8000-8010:8000-8010.",
+  );
+}
+
+function diskOf(text: string) {
+  const disk = parseDisk(text) ?? usageError(`"${text}" is not a disk`, "Write name=NAME,size=SIZE[,persistent].");
+  const size = text.split(",").find((part) => part.startsWith("size=")) ?? text;
+  requireWithin(diskSizeLimits, disk.sizeBytes, size, formatSize);
+  return disk;
+}

@@ -1,0 +1,236 @@
+/**
+ * Implements `--wait`: follows a VM with WatchVms until it reaches the requested state, with progress on stderr.
+ * `judgeVm` decides whether it was reached or failed, and is pure. Broken connections are retried until the timeout.
+ */
+import { setTimeout as delay } from "node:timers/promises";
+import { create } from "@bufbuild/protobuf";
+import { DesiredVmState, type Vm, VmService, VmState, WatchVmsRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import { formatDuration } from "#base/quantity.ts";
+import { SUSPENDED } from "#model/vm/vm.ts";
+import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
+import { roomHint, stateName, waitsForRoom } from "#view/vm-texts.ts";
+import type { CommandContext } from "../context.ts";
+import { InterruptedError, WaitTimeoutError } from "../failure.ts";
+import { createProgress } from "../output/progress.ts";
+import { timestampMs } from "#view/time.ts";
+
+/** `restarted`: running again after the requested restart. */
+export type WaitGoal = "running" | "restarted" | "stopped" | "paused" | "suspended" | "migrated" | "deleted";
+
+export interface WaitOptions {
+  readonly goal: WaitGoal;
+  /** The VM in the response of the call: ID, name, and the generation that must be applied. */
+  readonly vm: Vm;
+  /** As the user set it. */
+  readonly timeoutMs: number;
+  /** Less than `timeoutMs` if the command has waited for other VMs before. */
+  readonly leftMs?: number;
+}
+
+export type Verdict =
+  | { readonly kind: "reached" }
+  | { readonly kind: "waiting"; readonly detail: string }
+  | { readonly kind: "failed"; readonly error: BlixardError };
+
+const RETRY_DELAY_MS = 500;
+const LAST_CHECK_MS = 2_000;
+const PASSING_TROUBLES: ReadonlySet<ErrorCode> = new Set([
+  "NODE_UNREACHABLE",
+  "SHUTTING_DOWN",
+  "NOT_LEADER",
+  "STORE_UNAVAILABLE",
+  "QUORUM_LOST",
+]);
+
+/** Whether the call may succeed soon: a node starts again, or the servers choose another leader. */
+export function isPassing({ code }: BlixardError): boolean {
+  return PASSING_TROUBLES.has(code);
+}
+
+/** Returns the VM's final state, or undefined after a deletion. @throws WaitTimeoutError, BlixardError VM_FAILED */
+export async function waitForVm(context: CommandContext, options: WaitOptions): Promise<Vm | undefined> {
+  const deadline = AbortSignal.timeout(Math.min(options.leftMs ?? options.timeoutMs, MAXIMUM_TIMER_MS));
+  const signal = AbortSignal.any([deadline, context.signal]);
+  const progress = createProgress(context.io, options.vm.name);
+  let latest = options.vm;
+  let hinted = false;
+  try {
+    for (;;) {
+      try {
+        const end = await followOnce(context, options, signal, (vm, detail) => {
+          latest = vm;
+          progress.update(stateName(vm.status?.state), detail);
+          if (hinted || !waitsForRoom(vm)) return;
+          hinted = true;
+          progress.note(`${roomHint(vm)} It starts by itself when there is room.`);
+        });
+        if (end !== undefined) return end.vm;
+      } catch (error) {
+        if (signal.aborted) throw error;
+        const failure = fromRpcError(error);
+        // The VM may be deleted before the watch starts.
+        if (failure.code === "VM_NOT_FOUND") {
+          if (options.goal === "deleted") return undefined;
+          throw deletedMeanwhile(options.vm);
+        }
+        if (!isPassing(failure)) throw error;
+        progress.update("waiting", `${failure.message}, trying again`);
+      }
+      await delay(RETRY_DELAY_MS, undefined, { signal });
+    }
+  } catch (error) {
+    if (context.signal.aborted) {
+      progress.note(`The operation continues: \`blixard vm get ${options.vm.name}\` shows its state.`);
+      throw new InterruptedError();
+    }
+    if (deadline.aborted) return await checkOnce(context, options, latest);
+    throw error;
+  } finally {
+    progress.end();
+  }
+}
+
+/** The time is over, maybe while the command waited for another VM or for the node. So the present state counts. */
+async function checkOnce(context: CommandContext, options: WaitOptions, latest: Vm): Promise<Vm | undefined> {
+  const { goal, vm: asked } = options;
+  const vms = await context.node.client(VmService);
+  const found = await vms.getVm({ vm: asked.id }, { timeoutMs: LAST_CHECK_MS }).catch(fromRpcError);
+  if (found instanceof BlixardError && found.code === "VM_NOT_FOUND" && goal === "deleted") return undefined;
+  const vm = found instanceof BlixardError ? latest : (found.vm ?? latest);
+  const verdict = judgeVm(goal, vm, asked);
+  if (verdict.kind === "reached") return vm;
+  throw verdict.kind === "failed" ? verdict.error : timedOut(options, vm);
+}
+
+/** Follows one watch to its end. Undefined if the node ended it. */
+async function followOnce(
+  context: CommandContext,
+  { vm: { id }, vm: asked, goal }: WaitOptions,
+  signal: AbortSignal,
+  onChange: (vm: Vm, detail: string) => void,
+): Promise<{ readonly vm: Vm | undefined } | undefined> {
+  const vms = await context.node.client(VmService);
+  let seen = false;
+  for await (const { event } of vms.watchVms(create(WatchVmsRequestSchema, { vm: id }), { signal, timeoutMs: 0 })) {
+    if (event.case === "changed" && event.value.id === id) {
+      seen = true;
+      const verdict = judgeVm(goal, event.value, asked);
+      if (verdict.kind === "reached") return { vm: event.value };
+      if (verdict.kind === "failed") throw verdict.error;
+      onChange(event.value, verdict.detail);
+    } else if ((event.case === "deleted" && event.value === id) || (event.case === "synced" && !seen)) {
+      if (goal === "deleted") return { vm: undefined };
+      throw deletedMeanwhile(asked);
+    }
+  }
+  return undefined;
+}
+
+function deletedMeanwhile({ name }: Vm): BlixardError {
+  return new BlixardError("VM_NOT_FOUND", `${name} was deleted since this request`, {
+    hint: "`blixard vm list` shows all VMs. An operation ID that was used does not create a VM again.",
+  });
+}
+
+/** State of a VM during the operation. `asked`: the VM in the response of the call. */
+export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
+  if (goal === "migrated") return judgeMigration(vm, asked);
+  const { generation } = asked;
+  const { status } = vm;
+  const state = status?.state ?? VmState.UNSPECIFIED;
+  const detail = status?.message || status?.reason || "";
+  if (goal === "deleted") return { kind: "waiting", detail };
+  if (vm.generation > generation && vm.desiredState !== DESIRED_STATES[goal]) {
+    return failed(`another request changed ${vm.name}`, "VM_STATE_CONFLICT", vm.name);
+  }
+  if (status === undefined || status.observedGeneration < generation) return { kind: "waiting", detail };
+  // During a restart, a VM is stopped for a moment, which is not a failure.
+  const restartPending =
+    goal === "restarted" && status.observedRestartGeneration <= (asked.status?.observedRestartGeneration ?? 0n);
+  if (restartPending) return { kind: "waiting", detail };
+  if (goal === "suspended" && state === VmState.STOPPED && status.reason !== SUSPENDED) {
+    return failed(`${vm.name} stopped before its memory was saved`, "VM_FAILED", vm.name);
+  }
+  if (state === GOAL_STATES[goal]) return { kind: "reached" };
+  // A failed VM with a scheduled restart has not finally failed.
+  if (state === VmState.FAILED && status.nextRestartTime === undefined) {
+    return failed(`${vm.name} failed${detail === "" ? "" : `: ${detail}`}`, "VM_FAILED", vm.name);
+  }
+  const exitTimeMs = timestampMs(status.lastExit?.time);
+  const askedTimeMs = timestampMs(asked.operations[0]?.time ?? asked.createTime) ?? 0;
+  // The node keeps trying, but what prevents a start, or makes a guest reboot, rarely disappears by itself.
+  const isHopeless = status.lastExit?.cause === "start_failed" || status.lastExit?.cause === "reboot_loop";
+  const neverRan = isHopeless && exitTimeMs !== undefined && exitTimeMs >= askedTimeMs;
+  if (GOAL_STATES[goal] === VmState.RUNNING && neverRan && status.nextRestartTime !== undefined) {
+    return failed(`${vm.name} cannot be started${detail === "" ? "" : `: ${detail}`}`, "VM_FAILED", vm.name);
+  }
+  if (
+    GOAL_STATES[goal] === VmState.RUNNING &&
+    state === VmState.STOPPED &&
+    exitTimeMs !== undefined &&
+    exitTimeMs >= askedTimeMs
+  ) {
+    return failed(`${vm.name} stopped before it was ready${detail === "" ? "" : `: ${detail}`}`, "VM_FAILED", vm.name);
+  }
+  return { kind: "waiting", detail };
+}
+
+function judgeMigration({ name, status, migration }: Vm, asked: Vm): Verdict {
+  const { toNodeId, time } = asked.migration ?? {};
+  if (status?.nodeId === toNodeId && status?.state === VmState.RUNNING) return { kind: "reached" };
+  const isSame = timestampMs(migration?.time) === timestampMs(time);
+  if (isSame && migration?.failure === "") return { kind: "waiting", detail: status?.message ?? "" };
+  // The VM belongs to the new node, which has not reported yet.
+  if (migration === undefined && status?.nodeId === toNodeId) return { kind: "waiting", detail: status?.message ?? "" };
+  const why = isSame ? `: ${migration?.failure}` : ", because another request changed it";
+  return {
+    kind: "failed",
+    error: new BlixardError("VM_FAILED", `${name} has not moved to ${toNodeId}${why}`, {
+      hint: `\`blixard vm get ${name}\` shows where it runs.`,
+    }),
+  };
+}
+
+const GOAL_STATES = {
+  running: VmState.RUNNING,
+  restarted: VmState.RUNNING,
+  stopped: VmState.STOPPED,
+  paused: VmState.PAUSED,
+  suspended: VmState.STOPPED,
+} as const;
+const DESIRED_STATES = {
+  running: DesiredVmState.RUNNING,
+  restarted: DesiredVmState.RUNNING,
+  stopped: DesiredVmState.STOPPED,
+  paused: DesiredVmState.PAUSED,
+  suspended: DesiredVmState.STOPPED,
+} as const;
+
+function failed(message: string, code: "VM_FAILED" | "VM_STATE_CONFLICT", name: string): Verdict {
+  const hint =
+    code === "VM_FAILED"
+      ? `See \`blixard vm get ${name}\` for details, and \`blixard vm logs ${name}\` for the output of the guest.`
+      : `\`blixard vm get ${name}\` shows the latest request.`;
+  return { kind: "failed", error: new BlixardError(code, message, { hint }) };
+}
+
+function timedOut({ goal, vm, timeoutMs }: WaitOptions, latest: Vm): WaitTimeoutError {
+  const { status } = latest;
+  const why = status?.message || status?.reason || "";
+  // If the VM seems to have the requested state, it has it from before the request.
+  const isOld = goal !== "deleted" && goal !== "migrated" && status?.state === GOAL_STATES[goal];
+  const state = isOld
+    ? "its node has not acted on the request yet"
+    : `it is ${stateName(status?.state)}${why === "" ? "" : ` (${why})`}`;
+  // The node repeats what it was asked for. The message belongs to the state that the VM still has.
+  const isTrying = status?.state === VmState.RUNNING || status?.state === VmState.STOPPING;
+  const failure = isTrying && status.errorCode !== "" ? `; the last attempt failed with ${status.errorCode}` : "";
+  return new WaitTimeoutError(
+    `${vm.name} is not ${goal} after ${formatDuration(timeoutMs)}: ${state}${failure}`,
+    waitsForRoom(latest)
+      ? roomHint(vm)
+      : `The operation continues: \`blixard vm get ${vm.name}\` shows its state. To wait longer, use --timeout.`,
+  );
+}

@@ -1,0 +1,270 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { X509Certificate } from "node:crypto";
+import { beforeEach, describe, it } from "node:test";
+import { accessLimits, type TokenRole } from "#model/access/access.ts";
+import type { UserRole } from "#model/access/principal.ts";
+import { createAccessRepository, type AccessRepository } from "#store/repositories/access-repository.ts";
+import { STORE_PREFIX } from "#store/kv/keys.ts";
+import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
+import { createNodeRepository } from "#store/repositories/node-repository.ts";
+import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
+import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { aRegistration } from "#test/support/store-fixtures.ts";
+import { createUnreliableStore, type UnreliableStore } from "#test/support/unreliable-store.ts";
+import { identifyPeer } from "#trust/identify-peer.ts";
+import { createKeyPair } from "#trust/key-pair.ts";
+import { createCertificateRequest } from "#trust/x509.ts";
+import { type Access, createAccess } from "./access.ts";
+import { createCertificateIssuer, issuerFingerprintOf } from "./certificate-issuer.ts";
+import { createMembership, type Membership } from "../cluster/membership.ts";
+
+const clusterId = "2f0f4c3a-7f0a-4d5e-9a53-0b1f6f1c9e11";
+let clock: ManualClock;
+let store: UnreliableStore;
+let repository: AccessRepository;
+let access: Access;
+let membership: Membership;
+let cache: WatchCache;
+
+async function openStore(): Promise<void> {
+  clock = createManualClock();
+  store = createUnreliableStore(createMemoryKeyValueStore({ clock }));
+  repository = createAccessRepository(store);
+  const issuer = createCertificateIssuer({ repository, clusterId, clock });
+  const { logger } = createMemoryTelemetry();
+  cache = createWatchCache({ store, clock, random: () => 0, logger });
+  const signal = new AbortController().signal;
+  await cache.start(signal);
+  membership = createMembership({ view: () => cache.snapshot(), repository, issuer, clock });
+  const own = await membership.certifyOwnNode({ nodeId: "node-1", addresses: [], requestPem: await newRequest() });
+  const authorityFingerprint = (): string => issuerFingerprintOf(own.certificatePem);
+  access = createAccess({ repository, issuer, cache, clock, newOperationId: randomUUID, authorityFingerprint });
+}
+
+const newRequest = (): Promise<string> => createCertificateRequest(createKeyPair().privateKeyPem);
+
+async function newToken(role?: TokenRole, name?: string): Promise<string> {
+  return (await access.createToken({ role, name })).text.reveal();
+}
+
+async function logIn(token: string, requestPem?: string) {
+  return access.login({ token, requestPem: requestPem ?? (await newRequest()), proposedName: "ada-laptop" });
+}
+
+async function join(token: string, nodeId: string, requestPem?: string) {
+  const node = { nodeId, addresses: ["10.0.0.2"], version: "0.1.0" };
+  return membership.join({ ...node, token, requestPem: requestPem ?? (await newRequest()) });
+}
+
+describe("a person with a token", () => {
+  beforeEach(openStore);
+
+  it("becomes a user with the token's role, and gets a certificate with the user's name", async () => {
+    const { user, certificatePem, authoritiesPem } = await logIn(await newToken("operator"));
+    assert.equal(user.role, "operator");
+    const policy = { clusterId, authoritiesPem, nowMs: clock.now() };
+    assert.deepEqual(identifyPeer(new X509Certificate(certificatePem), policy), { kind: "user", name: "ada-laptop" });
+  });
+
+  it("cannot become an existing user", async () => {
+    const first = await logIn(await newToken("admin"));
+    const second = await logIn(await newToken("viewer"));
+    assert.deepEqual([first.user.name, second.user.name], ["ada-laptop", "ada-laptop-2"]);
+    assert.equal((await repository.user("ada-laptop"))?.value.role, "admin");
+  });
+
+  it("is the user that the token names, on each of their devices", async () => {
+    const create = async (role: UserRole) => (await access.createUser({ name: "ada", role })).text.reveal();
+    assert.equal((await logIn(await create("viewer"))).user.name, "ada");
+    const { user } = await logIn(await create("admin"));
+    assert.deepEqual([user.name, user.role, user.keys.length], ["ada", "admin", 2]);
+  });
+
+  it("has the only copy of the secret; a retry gets it again, although the cluster does not store it", async () => {
+    const create = () => access.createToken({ role: "admin" }, { operationId: "once" });
+    const first = (await create()).text.reveal();
+    assert.equal((await create()).text.reveal(), first);
+    const secret = first.split(".").at(-1) ?? "";
+    const { entries } = await store.range(STORE_PREFIX);
+    assert.ok(entries.some(({ key }) => key.endsWith("once")));
+    assert.ok(entries.every(({ value }) => !Buffer.from(value).includes(secret)));
+    assert.equal((await logIn(first)).user.role, "admin");
+  });
+
+  it("can use the token once, even if two try at the same time, and can repeat the request after a lost response", async () => {
+    const token = await newToken("operator");
+    const request = await newRequest();
+    const results = await Promise.allSettled([logIn(token, request), logIn(token), logIn(token)]);
+    assert.equal(results.filter(({ status }) => status === "fulfilled").length, 1);
+    for (const result of results) {
+      if (result.status === "rejected") assert.match(String(result.reason), /the token was used by ada-laptop at/);
+    }
+    if (results[0]?.status === "fulfilled") assert.equal((await logIn(token, request)).user.name, "ada-laptop");
+  });
+
+  it("becomes only one user even if the store's response was lost", async () => {
+    const token = await newToken("operator");
+    store.doom("answer_lost", "request_lost");
+    assert.equal((await logIn(token)).user.name, "ada-laptop");
+    assert.equal(await repository.user("ada-laptop-2"), undefined);
+  });
+
+  it("is refused if the token has expired, was revoked or is for a node; nothing is stored", async () => {
+    const expired = await newToken("operator");
+    await clock.advance(3_600_000);
+    const revoked = await access.createToken({ role: "operator" });
+    await access.revokeToken(revoked.token.id);
+    for (const token of [expired, revoked.text.reveal()]) {
+      await assert.rejects(logIn(token), { code: "TOKEN_INVALID", message: /wrong, has expired or was revoked/ });
+    }
+    await assert.rejects(logIn(await newToken("node")), {
+      code: "TOKEN_INVALID",
+      message: /for a node, not for a user/,
+    });
+    assert.equal(await repository.user("ada-laptop"), undefined);
+    await assert.rejects(access.revokeToken(revoked.token.id), { code: "TOKEN_NOT_FOUND" });
+  });
+
+  it("is refused while the cluster has as many users as it may have, unless it is one of them", async () => {
+    const ofUser = (await access.createUser({ name: "ada", role: "viewer" })).text.reveal();
+    const token = await newToken("viewer");
+    let revision = 0n;
+    for (let number = 1; number < accessLimits.users; number++) {
+      const next = { name: `user-${number}`, role: "viewer", createTimeMs: clock.now(), keys: [] } as const;
+      revision = (await repository.apply({ user: { previous: undefined, next } })) ?? revision;
+    }
+    await cache.waitForRevision(revision);
+    await assert.rejects(logIn(token), { code: "TOO_MANY_REQUESTS" });
+    assert.equal((await logIn(ofUser)).user.name, "ada");
+    await cache.waitForRevision(await access.revokeUser("user-1"));
+    assert.equal((await logIn(token)).user.name, "ada-laptop");
+  });
+
+  it("gets a token by name only if it exists and has the token's role", async () => {
+    await assert.rejects(newToken("viewer", "ada"), {
+      code: "USER_NOT_FOUND",
+      hint: /access create ada --role viewer/,
+    });
+    await access.createUser({ name: "ada", role: "viewer" });
+    await assert.rejects(newToken("admin", "ada"), { code: "INVALID_ARGUMENT", message: /ada is viewer/ });
+    assert.equal((await logIn(await newToken("viewer", "ada"))).user.name, "ada");
+  });
+
+  it("cannot return with an old token after access was revoked", async () => {
+    const { text } = await access.createUser({ name: "ada", role: "admin" });
+    await access.revokeUser("ada");
+    await assert.rejects(logIn(text.reveal()), { code: "TOKEN_INVALID", message: /ada, who was revoked/ });
+    await assert.rejects(access.revokeUser("ada"), { code: "USER_NOT_FOUND" });
+  });
+
+  it("cannot return either when there is another user with that name", async () => {
+    const { text: unused } = await access.createUser({ name: "ada", role: "viewer" });
+    await access.revokeUser("ada");
+    const { text: next } = await access.createUser({ name: "ada", role: "admin" });
+    await assert.rejects(logIn(unused.reveal()), { code: "TOKEN_INVALID" });
+    assert.equal((await logIn(next.reveal())).user.role, "admin");
+
+    const [token, key] = [await newToken("admin"), await newRequest()];
+    assert.equal((await logIn(token, key)).user.name, "ada-laptop");
+    await access.revokeUser("ada-laptop");
+    assert.equal((await logIn(await newToken("admin"))).user.name, "ada-laptop");
+    await assert.rejects(logIn(token, key), { code: "TOKEN_INVALID" });
+  });
+});
+
+describe("a node with a token", () => {
+  beforeEach(openStore);
+
+  it("joins with its own ID, and renews its certificate until it is removed", async () => {
+    const { authoritiesPem, certificatePem } = await join(await newToken("node"), "node-2");
+    const policy = { clusterId, authoritiesPem, nowMs: clock.now() };
+    assert.deepEqual(identifyPeer(new X509Certificate(certificatePem), policy), { kind: "node", nodeId: "node-2" });
+    await membership.renew({ nodeId: "node-2", addresses: [], requestPem: await newRequest() });
+    assert.equal((await repository.nodeKeys("node-2"))?.value.keys.length, 2);
+    const stranger = { nodeId: "node-9", addresses: [], requestPem: await newRequest() };
+    await assert.rejects(membership.renew(stranger), { code: "NODE_NOT_FOUND" });
+  });
+
+  it("is like any other when it joins again after it was removed, also if VMs still wait for its disks", async () => {
+    const nodes = createNodeRepository(store);
+    const { leaseId } = await nodes.register({
+      registration: aRegistration({ id: "node-2" }),
+      instanceId: "a",
+      leaseTtlMs: 15_000,
+    });
+    await store.revokeLease(leaseId);
+    const [token, key] = [await newToken("node"), await newRequest()];
+    await join(token, "node-2", key);
+    await join(token, "node-2", key);
+    const removal = { operationId: "remove", timeMs: 0, caller: "", trace: undefined };
+    await nodes.changePolicy({ ...removal, nodeId: "node-2", change: "remove" });
+    await assert.rejects(join(token, "node-2", key), { code: "NODE_NOT_FOUND" }, "it needs another token");
+    const { revision } = await join(await newToken("node"), "node-2");
+    await cache.waitForRevision(revision);
+    const { removed, cordoned } = cache.snapshot().node("node-2") ?? assert.fail("its VMs keep its record");
+    assert.deepEqual([removed, cordoned], [false, false]);
+  });
+
+  it("cannot replace another node, unless the token is for that node", async () => {
+    await join(await newToken("node"), "node-2");
+    await assert.rejects(join(await newToken("node"), "node-2"), { code: "NODE_ID_TAKEN" });
+    await assert.rejects(join(await newToken("node", "node-3"), "node-2"), { code: "TOKEN_INVALID" });
+    await join(await newToken("node", "node-2"), "node-2");
+  });
+
+  it("is refused if the token is for people, or if the certificate request is invalid", async () => {
+    await assert.rejects(join(await newToken("admin"), "node-2"), {
+      code: "TOKEN_INVALID",
+      message: /for a user, not for a node/,
+      hint: /cluster token create/,
+    });
+    await assert.rejects(join(await newToken("node"), "node-2", "nonsense"), { code: "INVALID_ARGUMENT" });
+    assert.equal(await repository.nodeKeys("node-2"), undefined);
+  });
+});
+
+describe("a token without a role", () => {
+  beforeEach(openStore);
+
+  const used = (by: string) => ({ code: "TOKEN_INVALID", message: new RegExp(`the token was used by ${by} at`) });
+
+  it("admits one node and one person, in any order, and nobody else", async () => {
+    for (const order of ["node first", "person first"] as const) {
+      const token = await newToken();
+      const nodeId = `node-of-${order.slice(0, 4)}`;
+      if (order === "node first") await join(token, nodeId);
+      const { user } = await logIn(token);
+      assert.equal(user.role, "operator");
+      if (order === "person first") await join(token, nodeId);
+      await assert.rejects(join(token, "node-9"), used(nodeId));
+      await assert.rejects(logIn(token), used(user.name));
+    }
+  });
+
+  it("cannot have a name, because it would be unclear whether it is for a node or a person", async () => {
+    await assert.rejects(access.createToken({ name: "ada" }), { code: "INVALID_ARGUMENT", hint: /viewer/ });
+  });
+});
+
+it("servers still trust each other after all of them were off for years, because nobody could certify them then", async () => {
+  await openStore();
+  const issuer = createCertificateIssuer({ repository, clusterId, clock });
+  const request = await issuer.readRequest(await newRequest(), "node");
+  const { certificatePem, authoritiesPem } = await issuer.forPeer(request, { nodeId: "node-2", addresses: [] });
+  const policy = { clusterId, authoritiesPem, nowMs: clock.now() + 5 * 365 * 86_400_000 };
+  assert.deepEqual(identifyPeer(new X509Certificate(certificatePem), policy), { kind: "node", nodeId: "node-2" });
+});
+
+it("servers that start at the same time create only one pair of authorities", async () => {
+  await openStore();
+  const issuers = [1, 2, 3].map(() => createCertificateIssuer({ repository, clusterId, clock }));
+  const issued = await Promise.all(
+    issuers.map(async (issuer, index) => {
+      const request = await issuer.readRequest(await newRequest(), "node");
+      return issuer.forNode(request, { nodeId: `node-${index}`, addresses: [] });
+    }),
+  );
+  assert.equal(new Set(issued.map(({ authoritiesPem }) => authoritiesPem)).size, 1);
+});

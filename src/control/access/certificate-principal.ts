@@ -1,0 +1,44 @@
+/**
+ * Determines identity and permissions from a client certificate. Permissions come from the store, so changed roles and
+ * revoked users apply at the next call.
+ */
+import type { CertifiedKey, TokenRole } from "#model/access/access.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import {
+  type CertificateHolder,
+  type CertificatePolicy,
+  type PresentedKey,
+  principalOf,
+  readPresentedKey,
+} from "#trust/certificate-holder.ts";
+
+type AccessView = Pick<StoreView, "users" | "nodeKeys">;
+
+export interface CertificatePrincipalOptions extends CertificatePolicy {
+  readonly view: () => AccessView;
+}
+
+/** Call the returned function once per connection. It @throws BlixardError CERTIFICATE_INVALID */
+export function createCertificatePrincipal(options: CertificatePrincipalOptions) {
+  return (certificate: Buffer): CertificateHolder => {
+    const currentKey = readPresentedKey(certificate, options);
+    return {
+      principal() {
+        const key = currentKey();
+        return principalOf(key.identity, roleOfKey(options.view(), key));
+      },
+    };
+  };
+}
+
+/** Undefined if the cluster does not accept the key. */
+export function roleOfKey({ users, nodeKeys }: AccessView, key: PresentedKey): TokenRole | undefined {
+  const { identity, fingerprint } = key;
+  if (identity.kind === "node") return hasKey(nodeKeys.get(identity.nodeId)?.keys, fingerprint) ? "node" : undefined;
+  const user = users.get(identity.name);
+  return hasKey(user?.keys, fingerprint) ? user?.role : undefined;
+}
+
+function hasKey(keys: readonly CertifiedKey[] = [], fingerprint: string): boolean {
+  return keys.some((key) => key.fingerprint === fingerprint);
+}

@@ -1,0 +1,111 @@
+/** Exchanges tokens for personal certificates, and renews these. access.ts creates the tokens. */
+import { accessLimits, addKey, DEFAULT_USER_ROLE, type User } from "#model/access/access.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { parseUserName } from "#model/names.ts";
+import type { AccessRepository } from "#store/repositories/access-repository.ts";
+import { settle } from "#store/kv/compare-and-swap.ts";
+import type { CallOptions } from "#store/kv/key-value-store.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
+import { checkToken, parseJoinToken, refuseHolder } from "#trust/join-token.ts";
+import type { CertificateIssuer } from "./certificate-issuer.ts";
+
+export interface LoginInput {
+  readonly token: string;
+  readonly requestPem: string;
+  /** Name, or beginning of the name, for a new user. */
+  readonly proposedName: string;
+}
+
+export interface Login extends IssuedCertificate {
+  readonly user: User;
+  readonly revision: bigint;
+}
+
+export interface Logins {
+  /** @throws BlixardError TOKEN_INVALID, INVALID_ARGUMENT, TOO_MANY_REQUESTS, STORE_* */
+  login(input: LoginInput, options?: CallOptions): Promise<Login>;
+  /** Another certificate for an existing user. @throws BlixardError TOKEN_INVALID if the user was revoked; STORE_* */
+  renew(userName: string, requestPem: string, options?: CallOptions): Promise<Login>;
+}
+
+export interface LoginsOptions {
+  readonly repository: AccessRepository;
+  readonly issuer: CertificateIssuer;
+  readonly cache: Pick<WatchCache, "snapshot">;
+  readonly clock: Clock;
+}
+
+export function createLogins({ repository, issuer, cache, clock }: LoginsOptions): Logins {
+  async function findFreeName(proposed: string, options?: CallOptions): Promise<string> {
+    for (let number = 1; ; number++) {
+      const name = number === 1 ? proposed : `${proposed.slice(0, 56)}-${number}`;
+      if ((await repository.user(name, options)) === undefined) return name;
+    }
+  }
+
+  return {
+    async login(input, options) {
+      const { id, secret } = parseJoinToken(input.token);
+      const request = await issuer.readRequest(input.requestPem, "user");
+      const proposedName = parseUserName(input.proposedName, "proposedName");
+      const { key } = request;
+      const entered = await settle("log in", async () => {
+        const nowMs = clock.now();
+        const claim = { secret, wants: "user", keyFingerprint: key.fingerprint, nowMs } as const;
+        const stored = checkToken(await repository.token(id, options), claim);
+        const token = stored.value;
+        const { role = DEFAULT_USER_ROLE } = token;
+        if (role === "node") throw refuseHolder("user");
+        const ownName = token.uses.user?.name ?? token.name;
+        const name = ownName ?? (await findFreeName(proposedName, options));
+        const previous = await repository.user(name, options);
+        if (ownName !== undefined && previous === undefined) throw wasRevoked(name);
+        // A token without a name must not give access to an existing user or node.
+        if (ownName === undefined && previous !== undefined) return undefined;
+        if (previous === undefined) checkUserCount(cache);
+        const user: User = {
+          createTimeMs: nowMs,
+          role,
+          ...previous?.value,
+          name,
+          keys: addKey(previous?.value.keys ?? [], key, nowMs),
+        };
+        const use = token.uses.user ?? { timeMs: nowMs, name, keyFingerprint: key.fingerprint };
+        const change = {
+          token: { previous: stored, next: { ...token, uses: { ...token.uses, user: use } } },
+          user: { previous, next: user },
+        };
+        const revision = await repository.apply(change, options);
+        return revision === undefined ? undefined : { value: { user, revision } };
+      });
+      return { ...entered, ...(await issuer.forUser(request, entered.user.name, options)) };
+    },
+    async renew(userName, requestPem, options) {
+      const request = await issuer.readRequest(requestPem, "user");
+      const renewed = await settle("renew a login", async () => {
+        const previous = await repository.user(userName, options);
+        if (previous === undefined) throw wasRevoked(userName);
+        const user = { ...previous.value, keys: addKey(previous.value.keys, request.key, clock.now()) };
+        const revision = await repository.apply({ user: { previous, next: user } }, options);
+        return revision === undefined ? undefined : { value: { user, revision } };
+      });
+      return { ...renewed, ...(await issuer.forUser(request, userName, options)) };
+    },
+  };
+}
+
+/** Before a new user is written. @throws BlixardError TOO_MANY_REQUESTS */
+export function checkUserCount(cache: Pick<WatchCache, "snapshot">): void {
+  if (cache.snapshot().users.size < accessLimits.users) return;
+  throw new BlixardError("TOO_MANY_REQUESTS", `there are ${accessLimits.users} users already`, {
+    hint: "Revoke users that are no longer needed; `blixard access list` shows them.",
+  });
+}
+
+function wasRevoked(name: string): BlixardError {
+  return new BlixardError("TOKEN_INVALID", `the token is for user ${name}, who was revoked`, {
+    hint: `An admin can restore the access: \`blixard access create ${name} --role ROLE\`.`,
+  });
+}

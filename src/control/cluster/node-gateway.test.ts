@@ -1,0 +1,188 @@
+import assert from "node:assert/strict";
+import { test, type TestContext } from "node:test";
+import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
+import { createImageRepository } from "#store/repositories/image-repository.ts";
+import type { ControlPlane } from "#agent/control-plane.ts";
+import { assignmentKey, serverPartKey } from "#store/kv/keys.ts";
+import type { KeyValueStore, StoreOperation } from "#store/kv/key-value-store.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { createTurns } from "#base/turns.ts";
+import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
+import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
+import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
+import { createNodeRepository } from "#store/repositories/node-repository.ts";
+import { serverPartCodec } from "#store/records/consensus-codec.ts";
+import { assignmentCodec } from "#store/records/placement-codec.ts";
+import { createStatusRepository } from "#store/repositories/status-repository.ts";
+import { createWatchCache } from "#store/cache/watch-cache.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { intentOf } from "#test/support/cache-scene.ts";
+import { aRegistration } from "#test/support/store-fixtures.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { createNodeGateway } from "./node-gateway.ts";
+import { planAssignment } from "../scheduler/plan-assignment.ts";
+import { createPortRoutes } from "./port-routes.ts";
+
+/** @param arrival changes reach the cache only afterwards */
+async function aStore(context: TestContext, arrival?: Promise<void>) {
+  const clock = createSystemClock();
+  const store = createMemoryKeyValueStore({ clock });
+  const { logger } = createMemoryTelemetry();
+  const slowStore: KeyValueStore = {
+    ...store,
+    async *watch(...request) {
+      for await (const batch of store.watch(...request)) {
+        await arrival;
+        yield batch;
+      }
+    },
+  };
+  const cache = createWatchCache({ store: slowStore, clock, random: Math.random, logger });
+  context.after(async () => {
+    await cache.stop();
+    await store.close();
+  });
+  await cache.start();
+  const gateway = (nodeId: string) =>
+    createNodeGateway({
+      turns: createTurns(clock),
+      nodeId,
+      instanceId: "first",
+      nodes: createNodeRepository(store),
+      assignments: createAssignmentRepository(store),
+      statuses: createStatusRepository(store),
+      images: createImageRepository(store),
+      migrations: createMigrationRepository(store),
+      diskCopies: createDiskCopyRepository(store),
+      clock,
+      portRoutes: createPortRoutes({ cache, clock }),
+      cache,
+    });
+  return { store, cache, gateway };
+}
+
+test("a node with an incompatible release is refused, unless the others are away", async (context) => {
+  const { store, cache, gateway } = await aStore(context);
+  const register = (id: string, version: string) => gateway(id).register(aRegistration({ id, version }), true);
+  const { leaseId } = await register("old", "0.1.0");
+  await register("next", "0.2.0");
+  await waitFor("both to be known", () => cache.snapshot().nodes().length === 2);
+  await assert.rejects(register("newest", "0.3.0"), { code: "VERSION_UNSUPPORTED" });
+  await store.revokeLease(leaseId);
+  await waitFor("the old node to be away", () => cache.snapshot().node("old")?.alive === false);
+  await register("newest", "0.3.0");
+  await waitFor("the newest to be known", () => cache.snapshot().node("newest")?.alive === true);
+  await assert.rejects(register("old", "0.1.0"), { code: "VERSION_UNSUPPORTED" }, "it returns when it is upgraded");
+  await register("old", "0.2.0");
+});
+
+/** The leader gives the node a consensus member. */
+async function inviteTo({ store, cache }: Awaited<ReturnType<typeof aStore>>, nodeId: string): Promise<void> {
+  const invitation = { memberId: nodeId, peerUrl: `https://${nodeId}:7002`, members: [] };
+  const value = serverPartCodec.encode({ nodeId, invitation, changeTimeMs: 0 });
+  const { revision } = await store.transact({
+    compare: [],
+    success: [{ kind: "put", key: serverPartKey(nodeId), value }],
+  });
+  await cache.waitForRevision(revision);
+}
+
+test("guests of servers survive the restart of another one while a third is off, because nobody could start them elsewhere", async (context) => {
+  const scene = await aStore(context);
+  const { store, cache, gateway } = scene;
+  const register = (id: string) => gateway(id).register(aRegistration({ id }), true);
+  const [first, , third] = [await register("one"), await register("two"), await register("three")];
+  for (const id of ["one", "two", "three"]) await inviteTo(scene, id);
+  const ttlOf = ({ ttlMs, registerAgain }: LeaseGrant) => [ttlMs, registerAgain];
+  assert.deepEqual(ttlOf(await gateway("one").heartbeat(first.leaseId)), [15_000, false]);
+
+  await store.revokeLease(third.leaseId);
+  await waitFor("the third to be away", () => cache.snapshot().node("three")?.alive === false);
+  assert.deepEqual(ttlOf(await gateway("one").heartbeat(first.leaseId)), [15_000, true]);
+  const long = await register("one");
+  assert.deepEqual(ttlOf(long), [60_000, false]);
+  assert.deepEqual(ttlOf(await gateway("one").heartbeat(long.leaseId)), [60_000, false]);
+
+  await register("three");
+  await waitFor("the third to be back", () => cache.snapshot().node("three")?.alive === true);
+  assert.deepEqual(ttlOf(await gateway("one").heartbeat(long.leaseId)), [15_000, true]);
+});
+
+test("guests of the only server have no fencing deadline, because no other node could start them", async (context) => {
+  const scene = await aStore(context);
+  const { cache, gateway } = scene;
+  const invite = (nodeId: string): Promise<void> => inviteTo(scene, nodeId);
+  const mustFence = async (nodeId: string): Promise<boolean> =>
+    (await gateway(nodeId).register(aRegistration({ id: nodeId }), false)).mustFence;
+  await mustFence("server");
+  await mustFence("agent");
+  await waitFor("both to be known", () => cache.snapshot().nodes().length === 2);
+  assert.deepEqual([await mustFence("server"), await mustFence("agent")], [true, true], "the servers are unknown");
+  await invite("server");
+  assert.deepEqual([await mustFence("server"), await mustFence("agent")], [false, true]);
+  await invite("agent");
+  assert.deepEqual([await mustFence("server"), await mustFence("agent")], [true, true]);
+});
+
+/** Follows the assignments of node-1 until the test ends. */
+function follow(context: TestContext, { watchAssignments }: ControlPlane): readonly unknown[] {
+  const ending = new AbortController();
+  const seen: unknown[] = [];
+  const watching = (async () => {
+    for await (const event of watchAssignments(ending.signal)) {
+      if (event.kind === "snapshot") seen.push(event.assignments.map(({ vmId }) => vmId));
+      else if (event.kind === "assigned") seen.push(`${event.assignment.vmId}: ${event.assignment.desiredState}`);
+      else seen.push(`${event.vmId}: withdrawn`);
+    }
+  })();
+  context.after(async () => {
+    ending.abort();
+    await watching;
+  });
+  return seen;
+}
+
+function putAssignment(nodeId: string, vmId: string, desiredState: "running" | "deleted" = "running"): StoreOperation {
+  const assignment = { ...planAssignment(intentOf(vmId, 1), undefined, 1), desiredState };
+  return { kind: "put", key: assignmentKey(nodeId, vmId), value: assignmentCodec.encode(assignment) };
+}
+
+test("a node sees its assignments, then every change to them, and a new list after a gap", async (context) => {
+  const { store, gateway } = await aStore(context);
+  const write = (...success: StoreOperation[]) => store.transact({ compare: [], success });
+  await write(putAssignment("node-1", "a"), putAssignment("node-2", "b"));
+  const seen = follow(context, gateway("node-1"));
+  await waitFor("the first list", () => seen.length === 1);
+  await write(putAssignment("node-2", "c"), putAssignment("node-1", "d"));
+  await waitFor("the new VM", () => seen.length === 2);
+  await write(putAssignment("node-1", "a", "deleted"));
+  await waitFor("the deletion", () => seen.length === 3);
+  await write({ kind: "delete", key: assignmentKey("node-1", "a") });
+  await waitFor("the withdrawal", () => seen.length === 4);
+  assert.deepEqual(seen, [["a"], "d: running", "a: deleted", "a: withdrawn"]);
+  // Both in one turn, before the cache can look: what it wants next is compacted away.
+  const gap = write(putAssignment("node-1", "e"));
+  store.compact(store.revision);
+  await gap;
+  await waitFor("a new list", () => seen.length === 5);
+  assert.deepEqual(seen[4], ["d", "e"]);
+});
+
+test("a server whose cache is behind never tells a node to start a VM that has moved", async (context) => {
+  const { promise: arrival, resolve: arrive } = Promise.withResolvers<void>();
+  const { store, cache, gateway } = await aStore(context, arrival);
+  const write = (...success: StoreOperation[]) => store.transact({ compare: [], success });
+  await write(putAssignment("node-1", "moved"));
+  await write({ kind: "delete", key: assignmentKey("node-1", "moved") }, putAssignment("node-2", "moved"));
+  const seen = follow(context, gateway("node-1"));
+  await waitFor("the first list", () => seen.length === 1);
+  const { revision } = await write(putAssignment("node-1", "new"));
+  arrive();
+  await cache.waitForRevision(revision);
+  await waitFor("the new VM", () => seen.includes("new: running"));
+  assert.deepEqual(
+    seen.filter((event) => event !== "moved: withdrawn"),
+    [[], "new: running"],
+  );
+});

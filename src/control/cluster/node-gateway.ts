@@ -1,0 +1,186 @@
+/**
+ * Implements the agents' control plane port with the store: in process for this node's agent, and through the API for
+ * agents on other nodes. It has no state between calls, so an agent can switch servers at any time.
+ *
+ * It stores the agent's reports and returns the leader's assignments unchanged. Reports about VMs that the store no
+ * longer knows are dropped without an error.
+ */
+import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
+import type { Clock } from "#base/clock.ts";
+import { toleratedLosses } from "#model/cluster/consensus.ts";
+import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { BlixardError } from "#base/errors.ts";
+import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import type { Node } from "#model/cluster/node.ts";
+import { imageNotFound } from "#model/not-found.ts";
+import { checkRelease } from "#model/cluster/release.ts";
+import { flatMapInTurns, type Turns } from "#base/turns.ts";
+import { exitsOf } from "#model/vm/vm-history.ts";
+import type { AssignmentRepository } from "#store/repositories/assignment-repository.ts";
+import type { DiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
+import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import type { MigrationRepository } from "#store/repositories/migration-repository.ts";
+import type { NodeLease, NodeRepository } from "#store/repositories/node-repository.ts";
+import type { StatusRepository } from "#store/repositories/status-repository.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { PortRoutes } from "./port-routes.ts";
+
+export interface NodeGatewayOptions {
+  readonly nodeId: string;
+  /** New for every start of the node's daemon. */
+  readonly instanceId: string;
+  readonly nodes: Pick<NodeRepository, "register" | "renew" | "writeHeartbeat">;
+  readonly assignments: Pick<AssignmentRepository, "list">;
+  readonly statuses: StatusRepository;
+  readonly images: Pick<ImageRepository, "get" | "list" | "deletions">;
+  readonly migrations: Pick<MigrationRepository, "end">;
+  readonly diskCopies: Pick<DiskCopyRepository, "change">;
+  readonly portRoutes: Pick<PortRoutes, "watch">;
+  readonly clock: Pick<Clock, "now">;
+  /** Of all nodes together: after a restart of this server, they ask for their VMs at the same time. */
+  readonly turns: Turns;
+  readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
+  /** Default 15 s. The store may grant more. */
+  readonly leaseTtlMs?: number;
+}
+
+export const DEFAULT_LEASE_TTL_MS = 15_000;
+const MAXIMUM_ABSENCE_MS = 300_000;
+
+export function liveNodes(view: Pick<StoreView, "nodes">): readonly Node[] {
+  return view.nodes().filter(({ alive }) => alive);
+}
+
+/**
+ * Without this node, nobody could start its VMs elsewhere. With it, a store that stalls must not end them. An external
+ * store has no such node.
+ */
+function isOnlyServer({ serverParts }: Pick<StoreView, "serverParts">, nodeId: string): boolean {
+  const servers = [...serverParts.values()].filter(({ value }) => value.invitation !== undefined);
+  return servers.length === 1 && servers[0]?.value.nodeId === nodeId;
+}
+
+/**
+ * If the cluster cannot lose another server, nobody could start the VMs of one elsewhere. So its guests need not end
+ * soon after a heartbeat, and survive the restart of another server.
+ */
+function isIndispensable({ serverParts, node }: Pick<StoreView, "serverParts" | "node">, nodeId: string): boolean {
+  const servers = [...serverParts.values()].flatMap(({ value }) =>
+    value.invitation === undefined ? [] : [value.nodeId],
+  );
+  const alive = servers.filter((id) => node(id)?.alive === true).length;
+  // With two, the cluster is still growing or shrinking.
+  return servers.length > 2 && servers.includes(nodeId) && toleratedLosses(servers.length, alive) <= 0;
+}
+
+/** If the second node lost its disks before it has reported them, it would create empty ones. */
+function requireReportedDisks(view: StoreView, vmId: string, epoch: number): void {
+  const copy = currentDiskCopy(view.placements.get(vmId)?.value);
+  if (copy?.epoch !== epoch) return;
+  const status = view.status(copy.toNodeId, vmId)?.value;
+  if (status?.epoch === epoch && status.hasDisks) return;
+  throw new BlixardError("VM_STATE_CONFLICT", `${copy.toNodeId} has not reported its copy of the disks yet`);
+}
+
+export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
+  const { nodeId, instanceId, nodes, assignments, statuses, images, migrations, diskCopies, clock, cache, turns } =
+    options;
+  const usualTtlMs = options.leaseTtlMs ?? DEFAULT_LEASE_TTL_MS;
+
+  function grant({ leaseId, ttlMs, written }: Pick<NodeLease, "leaseId" | "ttlMs" | "written">): LeaseGrant {
+    const view = cache.snapshot();
+    const { registrations, serverParts } = view;
+    return {
+      leaseId,
+      ttlMs,
+      mustFence: registrations.size > 1 && !isOnlyServer(view, nodeId),
+      servers: view.serverAddresses(),
+      serverPart: serverParts.get(nodeId)?.value,
+      written,
+      registerAgain: false,
+      accessRevision: view.accessRevision,
+    };
+  }
+
+  /** Registration data of a lease never changes, so for most nodes the cache shows that nothing must be written. */
+  async function writeHeartbeat(leaseId: string): Promise<boolean> {
+    const known = cache.snapshot().heartbeats.get(nodeId);
+    if (known?.leaseId === leaseId && known.written === undefined) return false;
+    return nodes.writeHeartbeat(nodeId, leaseId);
+  }
+
+  /**
+   * The list is read from the store, because the cache may lack the last decisions, and a node must not start a VM that
+   * has moved. Changes since then come from the cache.
+   */
+  async function* watchAssignments(signal: AbortSignal): AsyncGenerator<AssignmentEvent> {
+    let listed = 0n;
+    // A function, because a waiting generator keeps its variables, and a thousand nodes wait.
+    const readSnapshot = async (): Promise<AssignmentEvent> => {
+      const list = await assignments.list(nodeId, { signal });
+      listed = list.revision;
+      const reports = await statuses.list(nodeId, { signal });
+      return {
+        kind: "snapshot",
+        assignments: await flatMapInTurns(list.assignments, turns, (assignment) => assignment),
+        statuses: await flatMapInTurns(reports, turns, (status) => status),
+      };
+    };
+    for await (const change of cache.subscribe(signal, nodeId)) {
+      if (change.everything) {
+        yield await readSnapshot();
+      } else if (change.revision > listed) {
+        for (const vmId of change.vmIds) yield currentAssignment(vmId);
+      }
+    }
+  }
+
+  function currentAssignment(vmId: string): AssignmentEvent {
+    const assignment = cache.snapshot().assignment(nodeId, vmId)?.value;
+    return assignment === undefined ? { kind: "withdrawn", vmId } : { kind: "assigned", assignment };
+  }
+
+  return {
+    async register(registration, fenced, absenceMs = 0) {
+      const view = cache.snapshot();
+      checkRelease({ id: nodeId, version: registration.version }, liveNodes(view));
+      const leaseTtlMs = isIndispensable(view, nodeId) ? PLANNED_ABSENCE_MS : usualTtlMs;
+      const lease = await nodes.register({
+        registration: { ...registration, id: nodeId, fenced },
+        instanceId,
+        leaseTtlMs: Math.max(leaseTtlMs, Math.min(absenceMs, MAXIMUM_ABSENCE_MS)),
+      });
+      return grant(lease);
+    },
+    async heartbeat(leaseId) {
+      const written = await writeHeartbeat(leaseId);
+      const { ttlMs } = await nodes.renew(leaseId);
+      const [isLong, mustBeLong] = [ttlMs >= PLANNED_ABSENCE_MS, isIndispensable(cache.snapshot(), nodeId)];
+      const granted = grant({ leaseId, ttlMs: isLong && !mustBeLong ? usualTtlMs : ttlMs, written });
+      return { ...granted, registerAgain: isLong !== mustBeLong };
+    },
+    watchAssignments,
+    async reportStatus({ status, sequence }, signal) {
+      await statuses.report({ ...status, nodeId }, { instanceId, sequence }, { signal });
+    },
+    async endMigration(vmId, epoch, end) {
+      const exits = exitsOf(cache.snapshot().status(nodeId, vmId)?.value);
+      const owner = await migrations.end({ vmId, epoch, end, timeMs: clock.now(), exits, senderId: nodeId });
+      return owner?.nodeId === nodeId && owner.epoch < epoch;
+    },
+    async changeDiskCopy(vmId, change) {
+      if (change.kind === "complete") requireReportedDisks(cache.snapshot(), vmId, change.epoch);
+      return diskCopies.change({ vmId, nodeId, change, timeMs: clock.now() });
+    },
+    async resolveImage(name) {
+      const image = await images.get(name);
+      if (image === undefined) throw imageNotFound(name);
+      return image.value;
+    },
+    listImageDeletions: () => images.deletions(),
+    listImages: async () => (await images.list()).map(({ value }) => value),
+    watchPortRoutes: (signal) => options.portRoutes.watch(signal),
+  };
+}

@@ -1,0 +1,57 @@
+/**
+ * Revokes the leases of servers that stopped sending heartbeats. Runs on every server, because the lost one may be the
+ * leader. The leader then handles the loss. See `model/cluster/silence.ts`.
+ */
+import type { Clock } from "#base/clock.ts";
+import { isSilent, silentInMs } from "#model/cluster/silence.ts";
+import { type Repetition, repeatUntilStopped } from "#base/waiting.ts";
+import { CONTROL_ROLE } from "#store/writes/leadership.ts";
+import type { NodeRepository, SilentNode } from "#store/repositories/node-repository.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { Logger } from "#telemetry/port.ts";
+
+export interface SilentServersOptions {
+  readonly nodeId: string;
+  readonly nodes: Pick<NodeRepository, "giveUp">;
+  readonly view: () => Pick<StoreView, "heartbeats" | "leader">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const LOOK_INTERVAL_MS = 500;
+
+export function watchSilentServers({ nodes, view, nodeId, clock, logger }: SilentServersOptions): Repetition {
+  return repeatUntilStopped(clock, async (signal) => {
+    for (const silent of findSilentServers(view(), nodeId, clock.monotonicMs())) {
+      try {
+        const isGivenUp = await nodes.giveUp(silent, { signal });
+        if (isGivenUp) logger.warn(`${silent.nodeId} stopped sending heartbeats; its lease was revoked`);
+      } catch {
+        // The store has a problem, which other parts report. The next check follows soon.
+      }
+    }
+    return untilNextLook(view(), clock.monotonicMs());
+  });
+}
+
+/** At the moment when the next server would count as silent, because users wait for its VMs. */
+function untilNextLook({ heartbeats }: Pick<StoreView, "heartbeats">, nowMs: number): number {
+  const ahead = [...heartbeats.values()].flatMap(({ written }) =>
+    written === undefined ? [] : [silentInMs(written, nowMs)].filter((leftMs) => leftMs > 0),
+  );
+  return Math.ceil(Math.min(LOOK_INTERVAL_MS, ...ahead));
+}
+
+export function findSilentServers(
+  { heartbeats, leader }: Pick<StoreView, "heartbeats" | "leader">,
+  ownNodeId: string,
+  nowMs: number,
+): readonly SilentNode[] {
+  const own = heartbeats.get(ownNodeId)?.written;
+  if (own === undefined) return [];
+  const inOffice = leader(CONTROL_ROLE);
+  return [...heartbeats].flatMap(([nodeId, { revision, written }]) => {
+    if (nodeId === ownNodeId || written === undefined || !isSilent(written, own, nowMs)) return [];
+    return [{ nodeId, heartbeatRevision: revision, term: inOffice?.nodeId === nodeId ? inOffice : undefined }];
+  });
+}

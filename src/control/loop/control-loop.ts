@@ -1,0 +1,188 @@
+/**
+ * The leader's control loops. The composition root passes `act` to the leader election, which runs it once per term.
+ *
+ *   watch cache ──changes──► pending scope of each reconciler ──► pass ──► writes under the term
+ *   period ─────everything──►        (merged while a pass runs)    │
+ *                                     pause ◄── store in trouble ──┘
+ *
+ * Reconcilers run concurrently, each one pass at a time. Changes wake them, and also a timer, in case a change was
+ * missed. A failed pass is followed by a delay and a full scan. If this node is no longer the leader, the term ends.
+ */
+import { schedulerReconcileDuration } from "#gen/telemetry/metrics.ts";
+import { type Clock, type Moment, momentOf } from "#base/clock.ts";
+import { type BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import type { LoopChanges, LoopPass } from "#model/cluster/loop-pass.ts";
+import { createTurns, type Turns } from "#base/turns.ts";
+import { backoffMs, pause } from "#base/waiting.ts";
+import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
+import type { LeaderTerm } from "#store/kv/leader-term.ts";
+import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import { nothingDone, type PassOutcome, type ReconcilePass, type Reconciler } from "./reconciler.ts";
+
+export interface ControlLoopOptions {
+  readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision">;
+  readonly reconcilers: readonly Reconciler[];
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+  /** Interval of full scans. Default 15 s. */
+  readonly periodMs?: number;
+}
+
+export interface ControlLoop {
+  /**
+   * For `Leadership.start`. Resolves soon after `term.signal` is aborted, or when a write shows that the term has
+   * ended.
+   */
+  act(term: LeaderTerm): Promise<void>;
+  /** The last pass of each loop; none while this node does not lead. */
+  passes(): readonly LoopPass[];
+}
+
+const DEFAULT_PERIOD_MS = 15_000;
+/**
+ * After a pass that wrote something, the loop rests for this many times the duration of the pass, within limits. When
+ * many VMs are created at once, the next pass handles the following ones together, in few transactions, and the users'
+ * requests come first.
+ */
+const REST = { factor: 4, minimumMs: 20, maximumMs: 100 };
+const RETRY = { initialMs: 100, maximumMs: 5000 };
+
+export function createControlLoop(options: ControlLoopOptions): ControlLoop {
+  const { cache, clock, telemetry } = options;
+  const periodMs = options.periodMs ?? DEFAULT_PERIOD_MS;
+  const passes = new Map<string, LoopPass>();
+
+  /** Passes changes to all reconcilers until the term ends. */
+  async function listen(runs: readonly Run[], signal: AbortSignal): Promise<void> {
+    for await (const change of cache.subscribe(signal)) for (const run of runs) run.note(change);
+  }
+
+  async function act(term: LeaderTerm): Promise<void> {
+    const over = new AbortController();
+    const signal = AbortSignal.any([term.signal, over.signal]);
+    const turns = createTurns(clock, signal);
+    const runs = options.reconcilers.map((reconciler) => createRun(reconciler, createWakeSignal(clock), turns));
+    const work = [listen(runs, signal), ...runs.map((run) => runUntil(run, { ...term, signal }))];
+    try {
+      // The first one that ends, because of the end of the term or an error, ends the others.
+      await Promise.race(work);
+    } finally {
+      over.abort();
+      await Promise.allSettled(work);
+      for (const { reconciler } of runs) reconciler.termEnded?.();
+      passes.clear();
+    }
+  }
+
+  async function runUntil(run: Run, term: LeaderTerm): Promise<void> {
+    /** Also in a cluster that changes all the time. */
+    let fullScanMs = clock.monotonicMs();
+    for (let failures = 0; !term.signal.aborted;) {
+      try {
+        if (clock.monotonicMs() >= fullScanMs) run.noteEverything();
+        if (run.isFull()) fullScanMs = Number.POSITIVE_INFINITY;
+        const startMs = clock.monotonicMs();
+        const { revision } = await pass(run, term);
+        const restMs = REST.factor * (clock.monotonicMs() - startMs);
+        const lookAgainMs = clock.monotonicMs() + (run.reconciler.lookAgainAfterMs?.() ?? periodMs);
+        fullScanMs = Math.min(fullScanMs, lookAgainMs);
+        failures = 0;
+        if (revision !== undefined) {
+          await cache.waitForRevision(revision, term.signal);
+          await pause(clock, Math.min(Math.max(restMs, REST.minimumMs), REST.maximumMs), term.signal);
+        }
+        await run.wake.wait(term.signal, fullScanMs);
+      } catch (error) {
+        if (term.signal.aborted) return;
+        const failure = toBlixardError(error);
+        if (failure.code === "NOT_LEADER") throw failure;
+        if (failures === 0) telemetry.logger.warn(`the ${run.reconciler.name} loop failed; retrying`, {}, failure);
+        run.noteEverything();
+        await pause(clock, backoffMs(failures++, RETRY), term.signal);
+      }
+    }
+  }
+
+  async function pass(run: Run, term: LeaderTerm): Promise<PassOutcome> {
+    const { reconciler, turns } = run;
+    const scope = run.takeScope(() => cache.snapshot());
+    if (scope.vmIds?.size === 0 && !scope.nodesChanged) return nothingDone;
+    const start = momentOf(clock);
+    try {
+      const outcome = await reconciler.reconcile({ term, view: () => cache.snapshot(), turns, ...scope });
+      report(reconciler.name, start, outcome.changes, undefined);
+      return outcome;
+    } catch (error) {
+      // The end of a term is no failure of the loop.
+      if (!term.signal.aborted) report(reconciler.name, start, {}, toBlixardError(error));
+      throw error;
+    }
+  }
+
+  function report(name: string, start: Moment, changes: LoopChanges, error: BlixardError | undefined): void {
+    const durationMs = clock.monotonicMs() - start.monotonicMs;
+    telemetry.metrics
+      .bind(schedulerReconcileDuration, {
+        "blixard.scheduler.reconciler": name,
+        ...(error === undefined ? {} : { "error.type": error.code }),
+      })
+      .record(durationMs / 1000);
+    const lastError =
+      error === undefined
+        ? passes.get(name)?.lastError
+        : { timeMs: clock.now(), code: error.code, message: causeChain(error).join(": ") };
+    passes.set(name, { name, startTimeMs: start.timeMs, durationMs, changes, lastError });
+  }
+
+  return { act, passes: () => [...passes.values()] };
+}
+
+/** State of one reconciler in one term: the objects for its next pass. */
+interface Run {
+  readonly reconciler: Reconciler;
+  readonly wake: WakeSignal;
+  readonly turns: Turns;
+  note(change: StoreChange): void;
+  noteEverything(): void;
+  /** The next pass looks at everything. */
+  isFull(): boolean;
+  takeScope(view: () => StoreView): Pick<ReconcilePass, "vmIds" | "nodesChanged">;
+}
+
+function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run {
+  let everything = true;
+  const vmIds = new Set<string>();
+  const nodeIds = new Set<string>();
+  return {
+    reconciler,
+    wake,
+    turns,
+    note(change) {
+      if (change.everything) everything = true;
+      for (const vmId of change.vmIds) vmIds.add(vmId);
+      for (const nodeId of change.nodeIds) nodeIds.add(nodeId);
+      if (everything || vmIds.size > 0 || nodeIds.size > 0) wake.wake();
+    },
+    noteEverything() {
+      everything = true;
+    },
+    isFull: () => everything,
+    takeScope(view) {
+      const affected = everything
+        ? undefined
+        : new Set([...vmIds, ...[...nodeIds].flatMap((id) => vmIdsOf(view(), id))]);
+      const scope = { vmIds: affected, nodesChanged: everything || nodeIds.size > 0 };
+      everything = false;
+      vmIds.clear();
+      nodeIds.clear();
+      return scope;
+    },
+  };
+}
+
+/** VMs that a change of the node can affect, also those that should leave it. */
+function vmIdsOf(view: StoreView, nodeId: string): readonly string[] {
+  return [...view.vmIdsOnNode(nodeId), ...view.assignmentsOf(nodeId).keys()];
+}

@@ -1,0 +1,100 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createTurns } from "#base/turns.ts";
+import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
+import { createImageRepository } from "#store/repositories/image-repository.ts";
+import { createOperationRepository, OPERATION_RETENTION_MS, type OperationRepository } from "#store/writes/operations.ts";
+import { createVmRepository } from "#store/repositories/vm-repository.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
+import { takeOffice } from "#test/support/take-office.ts";
+import { createOperationReconciler } from "./operation-reconciler.ts";
+
+const HOUR_MS = 3_600_000;
+const PERIOD_MS = 600_000;
+/** @param operations default: those in the store */
+async function createBench(operations?: OperationRepository) {
+  const clock = createManualClock();
+  const store = createMemoryKeyValueStore({ clock });
+  const term = await takeOffice(store);
+  const telemetry = createMemoryTelemetry();
+  const reconciler = createOperationReconciler({
+    clock,
+    logger: telemetry.logger,
+    maximumBytes: 1_000_000,
+    operations: operations ?? createOperationRepository(store),
+  });
+  const pass = {
+    term,
+    view: () => assert.fail("not looked at"),
+    vmIds: undefined,
+    nodesChanged: true,
+    turns: createTurns(clock),
+  };
+  return {
+    store,
+    term,
+    clock,
+    telemetry,
+    async live(durationMs: number, periodMs: number, act: () => void = () => {}): Promise<void> {
+      for (const end = clock.now() + durationMs; clock.now() < end;) {
+        act();
+        await reconciler.reconcile(pass);
+        await clock.advance(periodMs);
+      }
+    },
+  };
+}
+
+test("an operation is kept for a week, and then deleted", async () => {
+  const { store, term, clock, live } = await createBench();
+  const vms = createVmRepository(store);
+  await createImageRepository(store).create(anImage({ createTimeMs: clock.now() }));
+  const request = aCreateVm({ timeMs: clock.now() });
+  const { vm, answer } = await vms.create(request);
+  await vms.remove(term, vm, []);
+  await live(OPERATION_RETENTION_MS - HOUR_MS, HOUR_MS);
+  assert.deepEqual((await vms.create(request)).answer, answer);
+  await live(3 * HOUR_MS, HOUR_MS);
+  assert.equal((await vms.create(request)).changed, true);
+});
+
+test("operations are kept although the clock is wrong by a month for some minutes", async () => {
+  const limits: number[] = [];
+  const { clock, live } = await createBench({
+    removeBefore: async (_term, timeMs) => {
+      limits.push(timeMs);
+      return { removed: 0, remainingBytes: 0 };
+    },
+  });
+  const startMs = clock.now();
+  clock.setTime(startMs + 30 * 24 * HOUR_MS);
+  await live(PERIOD_MS / 2, 15_000);
+  clock.setTime(startMs);
+  await live(HOUR_MS, 15_000);
+  clock.setTime(startMs + 30 * 24 * HOUR_MS);
+  await live(PERIOD_MS / 2, 15_000);
+  clock.setTime(startMs + HOUR_MS);
+  await live(HOUR_MS, 15_000);
+  assert.ok(limits.length > 5);
+  assert.ok(limits.every((timeMs) => timeMs < startMs));
+});
+
+test("a client with endless operations cannot fill the store; after it stops, all operations are kept again", async () => {
+  let times: number[] = [];
+  const { clock, telemetry, live } = await createBench({
+    async removeBefore(_term, timeMs) {
+      const before = times.length;
+      times = times.filter((time) => time >= timeMs);
+      return { removed: before - times.length, remainingBytes: times.length * 1000 };
+    },
+  });
+  await live(HOUR_MS, 15_000, () => times.push(...Array<number>(20).fill(clock.now())));
+  assert.ok(times.length < 2000, `${times.length} records`);
+  assert.match(telemetry.logs.find(({ level }) => level === "warn")?.message ?? "", /only recognized for [\d.]+ h/);
+  await live(OPERATION_RETENTION_MS, HOUR_MS);
+  times = [clock.now()];
+  await live(OPERATION_RETENTION_MS - HOUR_MS, HOUR_MS);
+  assert.equal(times.length, 1);
+});

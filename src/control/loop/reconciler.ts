@@ -1,0 +1,57 @@
+/** A reconciler makes one aspect of the actual state match the desired one. It is idempotent and only uses the view. */
+import type { LoopChanges } from "#model/cluster/loop-pass.ts";
+import type { Turns } from "#base/turns.ts";
+import type { BatchOutcome } from "#store/writes/control-batch.ts";
+import type { LeaderTerm } from "#store/kv/leader-term.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+
+export interface Reconciler {
+  /** In lower case, for metrics and logs. */
+  readonly name: string;
+  /**
+   * One pass: reads, decides, and writes within the term. Never retries by itself.
+   * @throws BlixardError NOT_LEADER if the term has ended; STORE_*, then the loop retries
+   */
+  reconcile(pass: ReconcilePass): Promise<PassOutcome>;
+  /** Time until the next pass if the store does not change. Default: the loop's interval. */
+  lookAgainAfterMs?(): number | undefined;
+  /** Withdraw metrics that only the leader reports, and forget what belongs to the term. */
+  termEnded?(): void;
+}
+
+export interface PassOutcome {
+  /** Of its last write: the next pass waits for it. Undefined: nothing was written. */
+  readonly revision: bigint | undefined;
+  readonly changes: LoopChanges;
+}
+
+export const nothingDone: PassOutcome = { revision: undefined, changes: {} };
+
+/** `changes` without those that did not happen. */
+export function outcomeOf(revision: bigint | undefined, changes: LoopChanges): PassOutcome {
+  return { revision, changes: Object.fromEntries(Object.entries(changes).filter(([, count]) => count > 0)) };
+}
+
+export function outcomeOfBatch(what: string, { revision, applied }: BatchOutcome): PassOutcome {
+  return outcomeOf(revision, { [what]: applied.length });
+}
+
+/** Steps of one pass, in their order. */
+export function joinOutcomes(steps: readonly PassOutcome[]): PassOutcome {
+  const changes: Record<string, number> = {};
+  for (const step of steps)
+    for (const [what, count] of Object.entries(step.changes)) changes[what] = (changes[what] ?? 0) + count;
+  return { revision: steps.findLast(({ revision }) => revision !== undefined)?.revision, changes };
+}
+
+export interface ReconcilePass {
+  readonly term: LeaderTerm;
+  /** Current view. Get a new one after every `await`. */
+  readonly view: () => StoreView;
+  /** VMs to check: those that changed, and those of nodes that changed. Undefined: all. */
+  readonly vmIds: ReadonlySet<string> | undefined;
+  /** Whether nodes may have changed. */
+  readonly nodesChanged: boolean;
+  /** Of all reconcilers together. End it between two of many objects, for example with `flatMapInTurns`. */
+  readonly turns: Turns;
+}

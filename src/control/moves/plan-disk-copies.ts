@@ -1,0 +1,111 @@
+/** Decides which VMs get a copy of their disks, on which node, and which copies end. Pure. */
+import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import type { Node } from "#model/cluster/node.ts";
+import type { PlacementRefusal, Vm, VmDiskCopy } from "#model/vm/vm.ts";
+import { currentMigration, nextEpoch } from "#model/vm/vm-migration.ts";
+import type { PlannedDiskCopy } from "#store/repositories/disk-copy-repository.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { planAssignment } from "../scheduler/plan-assignment.ts";
+import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
+import { createPlacementPlanner, type PlacementPlanner } from "../scheduler/plan-placements.ts";
+
+export type DiskCopyPlan =
+  | { readonly kind: "none" }
+  | { readonly kind: "begin"; readonly planned: PlannedDiskCopy }
+  /** No node is suitable. */
+  | { readonly kind: "refuse"; readonly reason: string }
+  /** Its node leaves the cluster, or was lost before the copy was complete. */
+  | { readonly kind: "end"; readonly copy: VmDiskCopy; readonly reason: string };
+
+/** For one pass: each decision takes the earlier ones into account. */
+export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) => DiskCopyPlan;
+
+const NONE: DiskCopyPlan = { kind: "none" };
+const MAXIMUM_NAMED_NODES = 3;
+
+export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanner {
+  /** Only the same release certainly keeps copies in the same way. */
+  const planners = new Map<string, PlacementPlanner>();
+
+  function plannerFor(view: StoreView, { version, driver }: Node): PlacementPlanner {
+    return planners.getOrInsertComputed(`${driver} ${version}`, () => {
+      const snapshot = placementSnapshot(view, [], maximumVmsPerNode);
+      const nodes = snapshot.nodes.filter(({ id }) => {
+        const node = view.node(id);
+        return node?.version === version && node.driver === driver && node.apiAddress !== undefined;
+      });
+      return createPlacementPlanner({ ...snapshot, nodes });
+    });
+  }
+
+  return (view, vmId, timeMs) => {
+    const vm = view.vm(vmId);
+    if (vm === undefined || !wantsDiskCopy(vm)) return NONE;
+    const { intent, placement, status } = vm;
+    const current = currentDiskCopy(placement);
+    if (current !== undefined) return planEnd(view, current);
+    const from = view.node(placement?.nodeId ?? "");
+    const stored = view.intents.get(vmId);
+    const placed = view.placements.get(vmId);
+    const sender = view.assignment(from?.id ?? "", vmId);
+    if (from === undefined || stored === undefined || placed === undefined || sender === undefined) return NONE;
+    // Its copy would end again when the guest starts or moves.
+    if (status.state !== "running" || currentMigration(placement) !== undefined) return NONE;
+    const decision = plannerFor(view, from).place(pendingOf(view, intent));
+    const to = view.node(decision.nodeId ?? "");
+    if (to === undefined) return refuse(placed.value.diskCopy, decision.refusals, from.id);
+    const epoch = nextEpoch(placed.value);
+    const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
+    return {
+      kind: "begin",
+      planned: {
+        vm: stored,
+        placement: placed,
+        toNodeId: to.id,
+        sender,
+        // Releases without copies only see a VM that must not run.
+        receiver: { ...planAssignment(intent, undefined, epoch), desiredState: "stopped" },
+        receiverRevision: 0n,
+        diskCopy: { ...route, epoch, state: "copying", timeMs, reason: "" },
+      },
+    };
+  };
+}
+
+export function wantsDiskCopy({ intent }: Pick<Vm, "intent">): boolean {
+  return intent.spec.diskCopies > 1 && intent.desiredState !== "deleted";
+}
+
+function planEnd(view: StoreView, copy: VmDiskCopy): DiskCopyPlan {
+  const why = whyUseless(view, copy);
+  return why === undefined ? NONE : { kind: "end", copy, reason: `${copy.toNodeId} ${why}` };
+}
+
+function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy): string | undefined {
+  const node = view.node(toNodeId);
+  if (node === undefined || node.removed) return "was removed";
+  // While the VM's node is lost, only this copy may have the data.
+  const isLast = state === "complete" && view.node(fromNodeId)?.alive !== true;
+  if (node.draining && !isLast) return "was drained";
+  // A complete copy is still worth something: its node may return when the other one is lost.
+  return state === "copying" && !node.alive ? "does not answer" : undefined;
+}
+
+/** Without figures, which change all the time. */
+function refuse(
+  previous: VmDiskCopy | undefined,
+  refusals: readonly PlacementRefusal[],
+  fromNodeId: string,
+): DiskCopyPlan {
+  const others = refusals.filter(({ nodeId }) => nodeId !== fromNodeId);
+  const named = others.slice(0, MAXIMUM_NAMED_NODES).map(({ nodeId, reason }) => {
+    const words = reason === "leaving" ? "still deletes an earlier copy" : reason.replaceAll("_", " ");
+    return nodeId === "" ? words : `${nodeId} (${words})`;
+  });
+  const more = others.length > named.length ? `, and ${others.length - named.length} more` : "";
+  const reason =
+    others.length === 0
+      ? "there is no other node with the same release and a fixed address"
+      : `no other node is suitable: ${named.join(", ")}${more}`;
+  return previous?.reason === reason ? NONE : { kind: "refuse", reason };
+}

@@ -1,0 +1,131 @@
+/** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
+import { changeDiskCopy } from "#model/vm/disk-copy.ts";
+import { BlixardError } from "#base/errors.ts";
+import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
+import type { Node } from "#model/cluster/node.ts";
+import { nodeNotFound } from "#model/not-found.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { currentMigration, nextEpoch } from "#model/vm/vm-migration.ts";
+import type { PlacementRefusal, Vm, VmIntent, VmMoveReason } from "#model/vm/vm.ts";
+import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { planAssignment } from "../scheduler/plan-assignment.ts";
+import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
+import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
+
+export interface MigrationRequest {
+  /** Undefined: the node on which the VM fits best. */
+  readonly toNodeId: string | undefined;
+  readonly reason: VmMoveReason;
+  readonly trace: TraceContext | undefined;
+  readonly timeMs: number;
+  readonly maximumVmsPerNode: number;
+}
+
+/** @throws BlixardError VM_STATE_CONFLICT, INVALID_ARGUMENT, NODE_NOT_FOUND */
+export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest): PlannedMigration {
+  const { id, name } = vm.intent;
+  const from = requireMovable(view, vm);
+  if (request.toNodeId === from.id) {
+    throw new BlixardError("INVALID_ARGUMENT", `VM ${name} is on ${from.id} already`, {
+      field: "node",
+      hint: "Name another node, or none: then the cluster chooses one.",
+    });
+  }
+  const to = chooseNode(view, vm, from, request);
+  const intent = view.intents.get(id);
+  const placement = view.placements.get(id);
+  const sender = view.assignment(from.id, id);
+  if (intent === undefined || placement === undefined || sender === undefined) throw notReady(vm);
+  const { reason, timeMs, trace } = request;
+  const epoch = nextEpoch(placement.value);
+  const left = { kind: "ended", epoch: placement.value.epoch, reason: `the VM moved to ${to.id}` } as const;
+  const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
+  return {
+    vm: intent,
+    placement,
+    toNodeId: to.id,
+    sender,
+    // It may have a copy of the disks, which it deletes first.
+    receiverRevision: view.assignment(to.id, id)?.modRevision ?? 0n,
+    diskCopy: changeDiskCopy(placement.value, left, timeMs).diskCopy,
+    // Releases without migrations only see a VM that must not run.
+    receiver: { ...planAssignment(intent.value, trace, epoch), desiredState: "stopped" },
+    migration: { ...route, epoch, reason, timeMs, trace, failure: "" },
+  };
+}
+
+/** The node that has the VM. */
+function requireMovable(view: StoreView, vm: Vm): Node {
+  const { intent, placement, status } = vm;
+  const node = view.node(placement?.nodeId ?? "");
+  const current = currentMigration(placement);
+  if (current !== undefined) {
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} is moving to ${current.toNodeId} already`, {
+      field: "vm",
+      hint: `\`blixard vm watch ${intent.name}\` shows when it is there.`,
+    });
+  }
+  const isAsWanted = status.observedGeneration === intent.generation && intent.desiredState === "running";
+  if (node === undefined || status.state !== "running" || !isAsWanted) throw notReady(vm);
+  return node;
+}
+
+function notReady({ intent: { name, desiredState }, status: { state } }: Vm): BlixardError {
+  const isDown = state === "stopped" || state === "failed";
+  return new BlixardError("VM_STATE_CONFLICT", `cannot migrate VM ${name}: it is ${state}`, {
+    field: "vm",
+    hint:
+      state === "paused"
+        ? `Resume it first: \`blixard vm resume ${name}\`.`
+        : isDown && desiredState !== "deleted"
+          ? `Start it first: \`blixard vm start ${name}\`.`
+          : `Only a running VM can be migrated; see its state: \`blixard vm get ${name}\`.`,
+  });
+}
+
+function chooseNode(view: StoreView, vm: Vm, from: Node, { toNodeId, maximumVmsPerNode }: MigrationRequest): Node {
+  if (toNodeId !== undefined && view.node(toNodeId) === undefined) throw nodeNotFound(toNodeId);
+  const { intent } = vm;
+  const others = view.nodes().filter(({ id }) => id !== from.id && (toNodeId === undefined || id === toNodeId));
+  const machineType = machineTypeOf(view, intent, from);
+  const differences = others.flatMap((node) => findDifference(from, node, machineType) ?? []);
+  const different = new Set(differences.map(({ nodeId }) => nodeId));
+  const snapshot = placementSnapshot(view, [intent], maximumVmsPerNode);
+  const nodes = snapshot.nodes.filter(({ id }) => others.some((node) => node.id === id) && !different.has(id));
+  const decision = createPlacementPlanner({ ...snapshot, nodes }).place(pendingOf(view, intent));
+  const chosen = view.node(decision.nodeId ?? "");
+  if (chosen !== undefined) return chosen;
+  const refusals = [...differences, ...(nodes.length === 0 ? [] : decision.refusals)].map(({ message }) => message);
+  const reasons = refusals.length === 0 ? ["the cluster has no other node"] : refusals;
+  throw new BlixardError("VM_STATE_CONFLICT", `no node can take VM ${intent.name}: ${reasons.join("; ")}`, {
+    field: "node",
+    hint: `The VM runs on. \`blixard node list\` shows the nodes and what they have left.`,
+  });
+}
+
+/** Only guests with a kernel can have a microvm. Without KVM, nodes choose it only if they are configured to. */
+function machineTypeOf(view: StoreView, { spec }: VmIntent, { accelerator }: Node): "q35" | "microvm" {
+  const files = view.images.get(spec.image)?.value.files;
+  if (files !== undefined && !files.some(({ role }) => role === "kernel")) return "q35";
+  return spec.machine ?? (accelerator === "tcg" ? "q35" : "microvm");
+}
+
+/** Why a guest cannot continue on the node. The nodes themselves compare processors, when the guest comes. */
+function findDifference(
+  from: Node,
+  to: Node,
+  machineType: "q35" | "microvm",
+): Pick<PlacementRefusal, "nodeId" | "message"> | undefined {
+  const message = differenceBetween(from, to, machineType);
+  return message === undefined ? undefined : { nodeId: to.id, message: `${to.id} ${message}` };
+}
+
+function differenceBetween(from: Node, to: Node, machineType: "q35" | "microvm"): string | undefined {
+  if (to.apiAddress === undefined) return "has no fixed address for its API (node.bind)";
+  if (to.driver !== from.driver) return `runs its guests with ${to.driver}, not ${from.driver}`;
+  if (to.accelerator !== from.accelerator) return `runs its guests with ${to.accelerator}, not ${from.accelerator}`;
+  const { hypervisorVersion } = from;
+  if (isVersionSuitable({ hypervisorVersion, machineType }, to.hypervisorVersion)) return undefined;
+  return `has hypervisor ${minorVersionOf(to.hypervisorVersion)}, not ${minorVersionOf(hypervisorVersion)}`;
+}

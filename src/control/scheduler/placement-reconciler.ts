@@ -1,0 +1,367 @@
+/**
+ * Places pending VMs on nodes, or records why no node is suitable. Also moves VMs of lost or drained nodes, if they may
+ * start elsewhere; these come first. A pass considers all waiting VMs in short turns, however many there are, and writes
+ * its decisions in few transactions. VMs that changed meanwhile are handled in the next pass. The decision is a span in
+ * the operation's trace, and the assignment passes its context to the node.
+ */
+import {
+  schedulerQueueAge,
+  schedulerQueueSize,
+  vmCount,
+  vmPhaseDuration,
+  vmPlacementAttempts,
+  vmPlacementDuration,
+} from "#gen/telemetry/metrics.ts";
+import { nodeLost, vmPlace } from "#gen/telemetry/spans.ts";
+import type { Clock } from "#base/clock.ts";
+import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
+import type { LoopChanges } from "#model/cluster/loop-pass.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { flatMapInTurns } from "#base/turns.ts";
+import type { VmDiskCopy, VmExit, VmIntent, VmPlacement } from "#model/vm/vm.ts";
+import { nextEpoch } from "#model/vm/vm-migration.ts";
+import { addExits, addPlacement, exitsOf } from "#model/vm/vm-history.ts";
+import type { LeaderTerm } from "#store/kv/leader-term.ts";
+import type { PlacementRepository, PlacementWrite } from "#store/repositories/placement-repository.ts";
+import type { Versioned } from "#store/records/record-codec.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { compareAges } from "#store/cache/vm-index.ts";
+import type { ManualSpan, SpanLink, Telemetry } from "#telemetry/port.ts";
+import { createKeptPlanner } from "./kept-planner.ts";
+import { newestOperation, planAssignment } from "./plan-assignment.ts";
+import { type PlannedMove, planMoves } from "./plan-moves.ts";
+import { joinOutcomes, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
+import type { PlacementDecision } from "./plan-placements.ts";
+
+export interface PlacementReconcilerOptions {
+  readonly placements: PlacementRepository;
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+  readonly maximumVmsPerNode: number;
+}
+
+/** The rest are handled in the next pass, which starts immediately and sees VMs that were lost meanwhile. */
+const MAXIMUM_DECISIONS_PER_PASS = 2000;
+/** Written together. Preparing more of them would block the event loop. */
+const DECISIONS_PER_WRITE = 100;
+/** A refusal whose figures have changed, but not its reasons, is written again after this time. */
+const REFUSAL_UPDATE_MS = 30_000;
+/**
+ * After a power failure, some nodes start later than the leader. After a recovery of the store, it does not know the
+ * nodes whose daemons have just stopped, and whose guests run on.
+ */
+const START_GRACE_MS = PLANNED_ABSENCE_MS;
+
+interface Candidate {
+  readonly vm: Versioned<VmIntent>;
+  readonly previous: Versioned<VmPlacement> | undefined;
+  /** Why the VM leaves its node. */
+  readonly move: PlannedMove | undefined;
+  /** How its guest exited on the old node. */
+  readonly exits: readonly VmExit[];
+}
+
+/** State of the cluster when all waiting VMs were last considered. While it is the same, the refused ones still do not fit. */
+interface Examined {
+  readonly roomRevision: number;
+  readonly mayBeStarting: boolean;
+}
+
+export function createPlacementReconciler(options: PlacementReconcilerOptions): Reconciler {
+  const { placements, clock, telemetry } = options;
+  const planner = createKeptPlanner(options.maximumVmsPerNode);
+  const queue = createQueueMetrics(telemetry, clock);
+  let termStartMs: number | undefined;
+  let examined: Examined | undefined;
+
+  /** Writes some decisions. */
+  async function write(term: LeaderTerm, news: readonly Decided[]): Promise<PassOutcome> {
+    const startTimeMs = clock.now();
+    const losses = reportLosses(telemetry, news);
+    const attempts = news.map((decided) => beginAttempt(telemetry, decided, losses, startTimeMs));
+    try {
+      const writes = attempts.map((attempt) => attempt.write);
+      const outcome = await runUnder(telemetry, attempts, () => placements.apply(term, writes));
+      const stale = new Set(outcome.stale);
+      for (const attempt of attempts) {
+        endAttempt(telemetry, attempt, stale.has(attempt.decided.decision.vmId), clock.now());
+      }
+      return outcomeOf(outcome.revision, countDecisions(news.filter(({ decision }) => !stale.has(decision.vmId))));
+    } catch (error) {
+      for (const { span } of attempts) {
+        span.setError(error);
+        span.end();
+      }
+      throw error;
+    }
+  }
+
+  return {
+    name: "placement",
+    termEnded() {
+      termStartMs = undefined;
+      examined = undefined;
+      planner.forget();
+      queue.clear();
+    },
+    async reconcile({ term, view, vmIds, turns }) {
+      termStartMs ??= clock.monotonicMs();
+      const mayBeStarting = clock.monotonicMs() - termStartMs < START_GRACE_MS;
+      const { roomRevision } = view();
+      const isSame = examined?.roomRevision === roomRevision && examined.mayBeStarting === mayBeStarting;
+      const scope = isSame ? vmIds : undefined;
+      const moves = new Map(
+        await flatMapInTurns(view().nodesToLeave(), turns, (node) => planMoves(view(), node, mayBeStarting, scope)),
+      );
+      queue.show(view(), moves.size);
+      const steps: PassOutcome[] = [];
+      let news: Decided[] = [];
+      let decisions = 0;
+      examined = undefined;
+      planner.begin(view(), intentsOf(view(), moves));
+      for (const vmId of vmIdsToPlace(view, moves, scope)) {
+        await turns.end();
+        const candidate = candidateOf(view(), vmId, moves.get(vmId));
+        if (candidate === undefined) continue;
+        const { vm, move } = candidate;
+        const decision =
+          move?.diskCopy === undefined ? planner.place(view(), vm.value) : startAtCopy(move.diskCopy, vmId);
+        if (isKnown(decision, candidate, clock.now())) continue;
+        news.push({ ...candidate, decision });
+        if (news.length < DECISIONS_PER_WRITE) continue;
+        steps.push(await write(term, news));
+        decisions += news.length;
+        news = [];
+        if (decisions >= MAXIMUM_DECISIONS_PER_PASS) return joinOutcomes(steps);
+      }
+      if (news.length > 0) steps.push(await write(term, news));
+      examined = { roomRevision, mayBeStarting };
+      queue.show(view(), 0);
+      return joinOutcomes(steps);
+    },
+  };
+}
+
+// --- From the view ---------------------------------------------------------------
+
+const PORTION = 1000;
+
+/** First the VMs that must leave their nodes, then those without one, oldest first. */
+function* vmIdsToPlace(
+  view: () => StoreView,
+  moves: ReadonlyMap<string, PlannedMove>,
+  scope: ReadonlySet<string> | undefined,
+): Generator<string> {
+  yield* moves.keys();
+  if (scope !== undefined) {
+    const isUnplaced = (vmId: string): boolean => view().placements.get(vmId)?.value.nodeId === undefined;
+    const changed = [...scope].filter(isUnplaced).flatMap((vmId) => view().intents.get(vmId)?.value ?? []);
+    for (const { id } of changed.toSorted(compareAges)) yield id;
+    return;
+  }
+  // In portions, because the view changes while the caller works.
+  let last: VmIntent | undefined;
+  do {
+    const portion: readonly VmIntent[] = view().unplacedVms.from(last).take(PORTION).toArray();
+    for (const { id } of portion) if (id !== last?.id) yield id;
+    last = portion.length < PORTION ? undefined : portion.at(-1);
+  } while (last !== undefined);
+}
+
+function candidateOf(view: StoreView, vmId: string, move: PlannedMove | undefined): Candidate | undefined {
+  const vm = view.intents.get(vmId);
+  if (vm === undefined || vm.value.desiredState === "deleted") return undefined;
+  const exits = move === undefined ? [] : exitsOf(view.status(move.fromNodeId, vmId)?.value);
+  return { vm, previous: view.placements.get(vmId), move, exits };
+}
+
+function intentsOf(view: StoreView, moves: ReadonlyMap<string, PlannedMove>): readonly VmIntent[] {
+  return [...moves.keys()].flatMap((vmId) => view.intents.get(vmId)?.value ?? []);
+}
+
+interface Decided extends Candidate {
+  readonly decision: PlacementDecision;
+}
+
+/** The node has reserved what the VM needs. */
+function startAtCopy({ toNodeId: nodeId }: VmDiskCopy, vmId: string): PlacementDecision {
+  return { vmId, nodeId, refusals: [], candidateCount: 1, choiceCount: 1, passedOver: [] };
+}
+
+function countDecisions(news: readonly Decided[]): LoopChanges {
+  const placed = news.filter(({ decision }) => decision.nodeId !== undefined);
+  const moved = placed.filter(({ move }) => move !== undefined);
+  return { placed: placed.length - moved.length, moved: moved.length, pending: news.length - placed.length };
+}
+
+/** Nothing to write if the reasons have not changed. */
+function isKnown(decision: PlacementDecision, candidate: Candidate, nowMs: number): boolean {
+  const previous = candidate.previous?.value;
+  if (decision.nodeId !== undefined || previous === undefined) return false;
+  const { refusals } = decision;
+  const [newest] = candidate.vm.value.operations;
+  const isUpdated = newest?.kind === "update" && newest.timeMs >= previous.timeMs;
+  const isOld = isUpdated || nowMs - previous.timeMs >= REFUSAL_UPDATE_MS;
+  return (
+    refusals.length === previous.refusals.length &&
+    refusals.every(({ nodeId, reason, message }, index) => {
+      const other = previous.refusals[index];
+      return nodeId === other?.nodeId && reason === other.reason && (!isOld || message === other.message);
+    })
+  );
+}
+
+// --- One VM's attempt ---------------------------------------------------------------
+
+interface Attempt {
+  readonly decided: Decided;
+  readonly span: ManualSpan;
+  readonly write: PlacementWrite;
+}
+
+/** One span for each lost node whose VMs move. The traces of the moves link to it. */
+function reportLosses(telemetry: Telemetry, news: readonly Decided[]): ReadonlyMap<string, TraceContext> {
+  const counts = new Map<string, number>();
+  for (const { move, decision } of news) {
+    if (move?.reason !== "node_lost" || decision.nodeId === undefined) continue;
+    counts.set(move.fromNodeId, (counts.get(move.fromNodeId) ?? 0) + 1);
+  }
+  return new Map(
+    [...counts].map(([nodeId, count]) => {
+      const attributes = { "blixard.node.id": nodeId, "blixard.node.moved_vm_count": count };
+      telemetry.logger.warn(`${nodeId} is lost; ${count} of its VMs start on other nodes`, {
+        "blixard.node.id": nodeId,
+      });
+      const span = telemetry.tracing.startSpan(nodeLost, { attributes, parent: null });
+      span.end();
+      return [nodeId, span.context];
+    }),
+  );
+}
+
+function beginAttempt(
+  telemetry: Telemetry,
+  decided: Decided,
+  losses: ReadonlyMap<string, TraceContext>,
+  startTimeMs: number,
+): Attempt {
+  const { decision, vm, previous, move } = decided;
+  const intent = vm.value;
+  const operation = newestOperation(intent);
+  const attempt = (previous?.value.attempts ?? 0) + 1;
+  const span = telemetry.tracing.startSpan(vmPlace, {
+    attributes: {
+      "blixard.vm.id": intent.id,
+      "blixard.vm.name": intent.name,
+      "blixard.operation.id": operation.operationId,
+      "blixard.node.id": decision.nodeId,
+      "blixard.scheduler.candidate_count": decision.candidateCount,
+      "blixard.scheduler.attempt": attempt,
+      "blixard.scheduler.refusal": decision.refusals[0]?.reason,
+      "blixard.vm.vcpu_count": intent.spec.vcpus,
+      "blixard.vm.memory_size": intent.spec.memoryBytes,
+    },
+    // Nobody requested a move, so it has its own trace, with links to the VM's creation and to the cause.
+    ...(move === undefined
+      ? { parent: operation.trace ?? null }
+      : { parent: null, links: linksOfMove(intent, losses.get(move.fromNodeId)) }),
+    startTimeMs,
+  });
+  const { nodeId, refusals, choiceCount, passedOver } = decision;
+  const nextEpochOf = (): number => move?.diskCopy?.epoch ?? nextEpoch(previous?.value);
+  const epoch = nodeId === undefined ? (previous?.value.epoch ?? 0) : nextEpochOf();
+  const moved =
+    move === undefined || nodeId === undefined
+      ? previous?.value.move
+      : { fromNodeId: move.fromNodeId, reason: move.reason, timeMs: startTimeMs, trace: span.context };
+  return {
+    decided,
+    span,
+    write: {
+      vm,
+      previous,
+      placement: {
+        vmId: intent.id,
+        // Until another node is found, the VM stays assigned to its old node.
+        nodeId: nodeId ?? move?.fromNodeId,
+        refusals,
+        timeMs: startTimeMs,
+        attempts: attempt,
+        epoch,
+        move: moved,
+        history: addPlacement(previous?.value.history ?? [], {
+          timeMs: startTimeMs,
+          nodeId,
+          choiceCount,
+          refusals: nodeId === undefined ? refusals : passedOver,
+          move: nodeId === undefined || move === undefined ? undefined : moved,
+        }),
+        exits: addExits(previous?.value.exits ?? [], nodeId === undefined ? [] : decided.exits),
+        // The assignments still contain them, so they must be ended, not forgotten.
+        ...(nodeId === undefined && { migration: previous?.value.migration, diskCopy: previous?.value.diskCopy }),
+      },
+      lostNodeId: move?.reason === "node_lost" ? move.fromNodeId : undefined,
+      assignment: nodeId === undefined ? undefined : planAssignment(intent, span.context, epoch),
+    },
+  };
+}
+
+function linksOfMove({ origin }: VmIntent, loss: TraceContext | undefined): readonly SpanLink[] {
+  return [
+    ...(origin === undefined ? [] : [{ context: origin, relation: "origin" }]),
+    ...(loss === undefined ? [] : [{ context: loss, relation: "cause" }]),
+  ];
+}
+
+/** If the transaction contains a single decision, it belongs to that decision's span. */
+function runUnder<T>(telemetry: Telemetry, attempts: readonly Attempt[], work: () => Promise<T>): Promise<T> {
+  const only = attempts.length === 1 ? attempts[0]?.span.context : undefined;
+  return telemetry.tracing.run(only, work);
+}
+
+function endAttempt(telemetry: Telemetry, { decided, span }: Attempt, stale: boolean, nowMs: number): void {
+  const { decision, vm, move } = decided;
+  const { metrics } = telemetry;
+  const placed = decision.nodeId !== undefined;
+  span.setAttributes({ "blixard.scheduler.outcome": stale ? "conflict" : placed ? "placed" : "pending" });
+  span.end(nowMs);
+  if (stale) return;
+  const reason = decision.refusals[0]?.reason;
+  metrics
+    .bind(vmPlacementAttempts, placed || reason === undefined ? {} : { "error.type": reason })
+    .add(1, span.context);
+  // For a move, the time since the VM's creation is irrelevant.
+  if (!placed || move !== undefined) return;
+  const seconds = Math.max(0, nowMs - vm.value.createTimeMs) / 1000;
+  metrics.bind(vmPlacementDuration, {}).record(seconds, span.context);
+  metrics.bind(vmPhaseDuration, { "blixard.vm.phase": "placement" }).record(seconds, span.context);
+}
+
+// --- The queue's metrics ---------------------------------------------------------------
+
+/** Only the leader counts VMs without a node. */
+function createQueueMetrics(telemetry: Telemetry, clock: Clock) {
+  const size = telemetry.metrics.bind(schedulerQueueSize, {});
+  const pending = telemetry.metrics.bind(vmCount, { "blixard.vm.state": "pending" });
+  const age = telemetry.metrics.bind(schedulerQueueAge, {});
+  let shownSize = 0;
+  let shownPending = 0;
+
+  function set(nextSize: number, nextPending: number, oldestTimeMs: number): void {
+    size.add(nextSize - shownSize);
+    pending.add(nextPending - shownPending);
+    age.set(Math.max(0, clock.now() - oldestTimeMs) / 1000);
+    shownSize = nextSize;
+    shownPending = nextPending;
+  }
+
+  return {
+    show({ unplacedVms }: StoreView, moving: number): void {
+      const [oldest] = unplacedVms.from().take(1);
+      set(moving + unplacedVms.size, unplacedVms.size, oldest?.createTimeMs ?? clock.now());
+    },
+    clear(): void {
+      set(0, 0, clock.now());
+    },
+  };
+}

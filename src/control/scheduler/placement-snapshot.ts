@@ -1,0 +1,90 @@
+/** Creates the scheduler's input from the store's view. Pure. */
+import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { hasStopped } from "#model/cluster/node.ts";
+import { fixedPortsOf } from "#model/vm/vm-network.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { resourcesOf } from "#model/cluster/vm-resources.ts";
+import type { Neighbour } from "#store/cache/neighbour-index.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
+import type { PlacementSnapshot } from "./plan-placements.ts";
+import type { PortPublisher } from "./port-claims.ts";
+
+/** @param leaving VMs that will leave their nodes */
+export function placementSnapshot(
+  view: StoreView,
+  leaving: readonly VmIntent[],
+  maximumVmsPerNode: number,
+): PlacementSnapshot {
+  return {
+    nodes: nodesOf(view),
+    placed: view.neighbours,
+    leaving: leaving.flatMap((intent) => neighbourOf(view, intent)),
+    publishers: publishersOf(view),
+    maximumVmsPerNode,
+  };
+}
+
+function neighbourOf(view: StoreView, { id, spec }: VmIntent): readonly Neighbour[] {
+  const nodeId = view.placements.get(id)?.value.nodeId;
+  return nodeId === undefined ? [] : [{ nodeId, labels: spec.labels, antiAffinity: spec.antiAffinity }];
+}
+
+function nodesOf(view: StoreView): readonly SchedulableNode[] {
+  return view.nodes().map((node) => {
+    const { id, capacity, cordoned, labels } = node;
+    const { vmCount, stopped, vcpus, memoryBytes, diskBytes } = view.allocation(id);
+    return {
+      id,
+      capacity,
+      alive: node.alive && !hasStopped(node),
+      cordoned,
+      labels,
+      vmCount,
+      allocated: { vcpus, memoryBytes, diskBytes },
+      stopped: {
+        ...stopped,
+        get vmNames() {
+          return stoppedVmNames(view, id);
+        },
+      },
+    };
+  });
+}
+
+/** Only the first few, because a refusal names no more. Few nodes are asked for them. */
+function stoppedVmNames(view: StoreView, nodeId: string): readonly string[] {
+  return Iterator.from(view.vmIdsOnNode(nodeId))
+    .flatMap((vmId) => {
+      const vm = view.vm(vmId);
+      return vm?.status.state === "stopped" ? [vm.intent.name] : [];
+    })
+    .take(MAXIMUM_NAMED_VMS)
+    .toArray();
+}
+
+export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
+  const placement = view.placements.get(intent.id)?.value;
+  // Only a VM that had a node before can have left a copy on one.
+  const isFirst = (placement?.epoch ?? 0) === 0;
+  const reservedNodeId = currentDiskCopy(placement)?.toNodeId;
+  return {
+    ...publisherOf(intent),
+    ...resourcesOf(intent),
+    createTimeMs: intent.createTimeMs,
+    rules: intent.spec,
+    reservedNodeId,
+    leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter((nodeId) => nodeId !== reservedNodeId),
+  };
+}
+
+function publisherOf({ id, name, spec }: VmIntent): PortPublisher {
+  return { vmId: id, vmName: name, ports: fixedPortsOf(spec.network) };
+}
+
+function* publishersOf(view: StoreView): Generator<PortPublisher> {
+  for (const vmId of view.publishingVmIds) {
+    const intent = view.intents.get(vmId)?.value;
+    if (intent !== undefined) yield publisherOf(intent);
+  }
+}

@@ -1,0 +1,51 @@
+/** Decides which VMs must move to another node, and why. Pure. */
+import type { Node } from "#model/cluster/node.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { judgeLostVm } from "#model/cluster/node-loss.ts";
+import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+
+export interface PlannedMove {
+  readonly fromNodeId: string;
+  readonly reason: VmMoveReason;
+  /** The VM must start where this copy of its disks is. Undefined: on any node. */
+  readonly diskCopy: VmDiskCopy | undefined;
+}
+
+/**
+ * Plans for the VMs of one of `nodesToLeave`.
+ * @param mayBeStarting whether nodes that were not seen yet may still be starting, as after a power failure; their VMs
+ * stay for now
+ * @param vmIds VMs to check. Undefined: all
+ * @returns by VM id
+ */
+export function planMoves(
+  view: StoreView,
+  node: Node,
+  mayBeStarting: boolean,
+  vmIds?: ReadonlySet<string>,
+): readonly (readonly [string, PlannedMove])[] {
+  if (node.alive ? !node.draining : mayBeStarting && !node.seenAlive) return [];
+  const onNode = view.vmIdsOnNode(node.id);
+  return [...(vmIds === undefined ? onNode : onNode.intersection(vmIds))].flatMap((vmId) => {
+    const reason = reasonToMove(view, node, vmId);
+    if (reason === undefined) return [];
+    const diskCopy = completeDiskCopy(view.placements.get(vmId)?.value);
+    // Nothing is lost while the second node is away, too.
+    if (diskCopy !== undefined && view.node(diskCopy.toNodeId)?.alive !== true) return [];
+    return [[vmId, { fromNodeId: node.id, reason, diskCopy }] as const];
+  });
+}
+
+function reasonToMove(view: StoreView, node: Node, vmId: string): VmMoveReason | undefined {
+  const vm = view.intents.get(vmId)?.value;
+  if (vm === undefined || vm.desiredState === "deleted") return undefined;
+  if (node.alive) return hasLeft(view, node.id, vmId) ? "drained" : undefined;
+  return judgeLostVm(node, vm.spec, view.placements.get(vmId)?.value).mayMove ? "node_lost" : undefined;
+}
+
+/** The node has deleted the VM, as requested. */
+function hasLeft(view: StoreView, nodeId: string, vmId: string): boolean {
+  const isRecalled = view.assignment(nodeId, vmId)?.value.desiredState === "deleted";
+  return isRecalled && view.hasRemoved(nodeId, vmId);
+}

@@ -1,0 +1,73 @@
+/** Decides whether an operation is possible in the VM's current state, and what to do otherwise. Pure. */
+import { BlixardError } from "#base/errors.ts";
+import { mayBeSuspended } from "#model/vm/vm-intent.ts";
+import { newestOperation } from "../scheduler/plan-assignment.ts";
+import { SUSPENDED, type Vm, type VmOperationKind, type VmState } from "#model/vm/vm.ts";
+
+/** Sets the desired state. */
+export type ChangeKind = Exclude<VmOperationKind, "create" | "update">;
+
+/**
+ * start, stop, restart and delete set the desired state and are always possible. pause, suspend and resume need a guest
+ * in the right state.
+ *
+ * @throws BlixardError VM_STATE_CONFLICT with the state and a hint
+ */
+export function checkOperation(kind: ChangeKind, vm: Vm, fromDisk = false): void {
+  if (vm.intent.desiredState === "deleted" && kind !== "delete") throw stateConflict(kind, vm);
+  if (kind === "pause" && !(isIn(vm, "running") || vm.intent.desiredState === "paused")) throw stateConflict(kind, vm);
+  const needsMemory = kind === "suspend" || kind === "resume";
+  if (needsMemory && vm.intent.desiredState === "stopped" && !isSuspended(vm)) throw stateConflict(kind, vm);
+  const mayBeSaved = isIn(vm, "running") || isIn(vm, "paused") || isSuspended(vm);
+  if (kind === "suspend" && !mayBeSaved) throw stateConflict(kind, vm);
+  const isHalted = !fromDisk && (isIn(vm, "paused") || vm.intent.desiredState === "paused");
+  if (kind === "resume" && !isHalted && !isSuspended(vm)) throw stateConflict(kind, vm);
+}
+
+export function stateConflict(kind: ChangeKind | "update", vm: Vm, cause?: unknown): BlixardError {
+  const { name } = vm.intent;
+  const deleting = vm.intent.desiredState === "deleted";
+  const state = deleting ? "being deleted" : vm.status.state;
+  return new BlixardError("VM_STATE_CONFLICT", `cannot ${kind} VM ${name}: it is ${state}`, {
+    field: "vm",
+    hint: deleting
+      ? `Wait until it is gone, then create a new VM: \`blixard vm watch ${name}\` shows when.`
+      : hintFor(kind, name, vm.status.state),
+    cause,
+  });
+}
+
+function hintFor(kind: ChangeKind | "update", name: string, state: VmState): string {
+  if (kind === "resume") {
+    return state === "running"
+      ? "It runs already, there is nothing to resume."
+      : `Only a paused or suspended VM can be resumed; to make it run: blixard vm start ${name}`;
+  }
+  const done = kind === "suspend" ? "suspended" : "paused";
+  switch (state) {
+    case "stopped":
+    case "failed":
+      return `Only a running VM can be ${done}; start it first: blixard vm start ${name}`;
+    case "pending":
+      return `Only a running VM can be ${done}; see why it waits: blixard vm get ${name}`;
+    case "stopping":
+      return `Only a running VM can be ${done}; wait until it has stopped, then start it: blixard vm start ${name}`;
+    case "scheduled":
+    case "preparing":
+    case "starting":
+    case "migrating":
+    case "lost":
+    case "running":
+    case "paused":
+      return `Only a running VM can be ${done}; wait until it runs: blixard vm watch ${name}`;
+  }
+}
+
+/** Also while the node still saves its memory. */
+export function isSuspended({ intent, status }: Vm): boolean {
+  return mayBeSuspended(intent) && (newestOperation(intent).kind === "suspend" || status.reason === SUSPENDED);
+}
+
+function isIn(vm: Vm, state: VmState): boolean {
+  return vm.status.state === state;
+}

@@ -1,0 +1,164 @@
+/**
+ * Handles orphans: VMs on a node without a record in the store, because the store is new or was restored from an older
+ * backup. Only users decide whether to adopt or delete them. The API calls this; reconciliation does the rest, as for
+ * every VM.
+ */
+import { BlixardError } from "#base/errors.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import { parseVmName, parseVmReference } from "#model/names.ts";
+import type { KeptVm, VmDescription, VmIntent, VmOperation, VmState, VmStatus } from "#model/vm/vm.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
+import type { Operation } from "#store/writes/operations.ts";
+import type { OrphanAdopted, OrphanRepository } from "#store/repositories/orphan-repository.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { newIntent } from "#store/repositories/vm-repository.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import { planAssignment } from "../scheduler/plan-assignment.ts";
+import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
+
+/** The node's report about an orphan. */
+export type Orphan = VmStatus & { readonly nodeId: string; readonly orphan: KeptVm };
+
+export interface AdoptOrphan {
+  /** Name or ID. */
+  readonly vm: string;
+  /** Default: its old name. */
+  readonly newName?: string | undefined;
+  /** Who requested it, as in the audit log. */
+  readonly caller?: string | undefined;
+}
+
+export interface Orphans {
+  list(): readonly Orphan[];
+  /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_NAME_TAKEN, VM_STATE_CONFLICT, IMAGE_NOT_FOUND, STORE_* */
+  adopt(orphan: AdoptOrphan, options?: RequestOptions): Promise<OrphanAdopted>;
+  /** Resolves with the revision. @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_STATE_CONFLICT, STORE_* */
+  delete(vm: string, options?: RequestOptions): Promise<bigint>;
+}
+
+export interface OrphansOptions extends OperationSource {
+  readonly repository: OrphanRepository;
+  readonly cache: Pick<WatchCache, "snapshot">;
+  readonly telemetry: Telemetry;
+}
+
+export function createOrphans(options: OrphansOptions): Orphans {
+  const { repository, cache, telemetry } = options;
+
+  /** Like a new VM, but with its old ID, by which its node finds the disks and the guest. */
+  function intentOf(
+    vmId: string,
+    { operationId, timeMs }: Operation,
+    { kind, caller }: Pick<VmOperation, "kind" | "caller">,
+    { name, spec, image }: Pick<VmIntent, "name" | "spec"> & { readonly image?: ImageManifest },
+  ): VmIntent {
+    const trace = telemetry.tracing.active();
+    const request = {
+      name,
+      spec,
+      desiredState: "stopped",
+      operationId,
+      requestDigest: "",
+      timeMs,
+      trace,
+      caller,
+    } as const;
+    return { ...newIntent(vmId, request, image), operations: [{ operationId, kind, trace, timeMs, caller }] };
+  }
+
+  function planAdoption(operation: Operation, { vm, caller = "" }: AdoptOrphan, newName: string | undefined) {
+    const { vmId, nodeId, state, orphan } = findOrphan(cache.snapshot(), vm);
+    const { description } = orphan;
+    const known = cache.snapshot().vm(vmId);
+    if (known !== undefined) {
+      const { name } = known.intent;
+      throw new BlixardError(
+        "VM_STATE_CONFLICT",
+        `the cluster has VM ${name} on ${known.placement?.nodeId ?? "no node"}, as it was before it moved to ${nodeId}`,
+        {
+          field: "vm",
+          hint: `To continue with the disks on ${nodeId}, delete the other one first: \`blixard vm delete ${name} --wait\`. To delete the disks on ${nodeId}: \`blixard orphan delete ${vmId}\`.`,
+        },
+      );
+    }
+    if (description === undefined) {
+      throw new BlixardError(
+        "VM_STATE_CONFLICT",
+        `the specification of VM ${vmId} is missing, so it cannot be adopted`,
+        {
+          hint: `Its disks are on node ${nodeId}, in vms/${vmId}/guest below the data directory. Copy what you need, then: \`blixard orphan delete ${vmId}\`.`,
+        },
+      );
+    }
+    const image = findImage(cache.snapshot(), description);
+    const [name, spec] = [newName ?? description.vmName, { ...description.spec, image: image.name }];
+    const intent = intentOf(vmId, operation, { kind: "create", caller }, { name, spec, image });
+    return { nodeId, vm: { ...intent, desiredState: desiredStateOf(state) } };
+  }
+
+  function planDeletion(operation: Operation, vm: string) {
+    const { vmId, nodeId, orphan } = findOrphan(cache.snapshot(), vm);
+    const { vmName: name = vmId, spec = parseVmSpec({ image: "unknown" }) } = orphan.description ?? {};
+    const intent = intentOf(vmId, operation, { kind: "delete", caller: "" }, { name, spec });
+    const deletion = planAssignment({ ...intent, desiredState: "deleted", force: true }, intent.origin, 0);
+    return { nodeId, deletion };
+  }
+
+  return {
+    list: () => listOrphans(cache.snapshot()),
+    adopt(orphan, request) {
+      const { vm, newName } = orphan;
+      const name = newName === undefined || newName === "" ? undefined : parseVmName(newName);
+      const operation = beginOperation(options, request?.operationId, "adopt orphan", { vm, name });
+      return repository.adopt(operation, () => planAdoption(operation, orphan, name), request);
+    },
+    delete(vm, request) {
+      const operation = beginOperation(options, request?.operationId, "delete orphan", { vm });
+      return repository.delete(operation, () => planDeletion(operation, vm), request);
+    },
+  };
+}
+
+function findOrphan(view: StoreView, reference: string): Orphan {
+  const wanted = parseVmReference(reference);
+  const found = listOrphans(view).filter(
+    ({ vmId, orphan }) => vmId === wanted || orphan.description?.vmName === wanted,
+  );
+  const [first, second] = found;
+  if (first === undefined) {
+    throw new BlixardError("VM_NOT_FOUND", `there is no orphan ${wanted}`, {
+      field: "vm",
+      hint: "`blixard orphan list` shows all orphans.",
+    });
+  }
+  if (second === undefined) return first;
+  throw new BlixardError("INVALID_ARGUMENT", `vm: ${found.length} orphans are named ${wanted}`, {
+    field: "vm",
+    hint: `Use one of these IDs instead: ${found.map(({ vmId }) => vmId).join(", ")}.`,
+  });
+}
+
+function listOrphans(view: StoreView): readonly Orphan[] {
+  return view
+    .orphans()
+    .filter((status): status is Orphan => status.orphan !== undefined && status.nodeId !== undefined)
+    .toArray();
+}
+
+/** The image from which its disks were created. It may have another name now. */
+function findImage(view: StoreView, { spec, imageDigest: digest }: VmDescription): ImageManifest {
+  const named = view.images.get(spec.image)?.value;
+  const image =
+    named?.digest === digest ? named : view.images.values().find(({ value }) => value.digest === digest)?.value;
+  if (image !== undefined) return image;
+  throw new BlixardError("IMAGE_NOT_FOUND", `the VM needs image ${spec.image} (${digest}), which does not exist`, {
+    hint: "Import the same files again, under any name.",
+  });
+}
+
+/** It keeps its current state, because nobody knows whether a stopped guest should run. */
+function desiredStateOf(state: VmState): "running" | "paused" | "stopped" {
+  if (state === "paused") return "paused";
+  return state === "stopped" || state === "failed" ? "stopped" : "running";
+}

@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { BlixardError } from "#base/errors.ts";
+import { checkUserData } from "./user-data.ts";
+
+function refusalOf(userData: string): string {
+  try {
+    checkUserData(userData);
+    return "";
+  } catch (error) {
+    assert.ok(error instanceof BlixardError && error.code === "INVALID_ARGUMENT");
+    return error.message;
+  }
+}
+
+describe("user data with broken YAML", () => {
+  it("is refused with its line number", () => {
+    assert.match(refusalOf("#cloud-config\nusers:\n  - name: ada\n shell: /bin/sh\n"), /line 4, column 1/);
+    assert.match(refusalOf("#cloud-config\n\tpackages: [nginx]"), /line 2.*[Tt]abs/);
+    assert.match(refusalOf("#cloud-config\npackages"), /no settings/);
+    assert.match(refusalOf("#cloud-config\n- packages: [nginx]"), /no settings/);
+    assert.match(refusalOf("#cloud-config-archive\ntype: text/cloud-config"), /not a list/);
+  });
+
+  it("does not repeat the text, which may be a password", () => {
+    for (const value of ["'hunter2\nb: 1", "@hunter2", "|hunter2", "| hunter2", ">hunter2", '"\\hunter2"']) {
+      const refusal = refusalOf(`#cloud-config\npassword: ${value}`);
+      assert.match(refusal, /line \d+, column \d+ is not valid YAML: \w+/);
+      assert.doesNotMatch(refusal, /hun|unter/);
+    }
+  });
+
+  it("is reported if it is nested too deeply", () => {
+    assert.match(refusalOf(`#cloud-config\na: ${"[".repeat(4000)}`), /nested too deeply/);
+  });
+
+  it("is not checked if that would block the node", () => {
+    assert.match(refusalOf(`#cloud-config\n${"a: b\n".repeat(500)}a: b: c`), /line 502/);
+    assert.equal(refusalOf(`#cloud-config\n${"a: b\n".repeat(5_000)}a: b: c`), "");
+  });
+
+  it("is refused only if cloud-init would refuse it", () => {
+    const accepted = [
+      "",
+      "#cloud-config",
+      "#cloud-config\n{}",
+      "#cloud-config\npackages: [nginx]\npackages: [curl]\n",
+      "#cloud-config-archive\n- { type: text/cloud-config, content: 'packages: [nginx]' }",
+      "#!/bin/sh\necho a: b: c",
+      "## template: jinja\n#cloud-config\nhostname: {{ v1.instance_id }}",
+      'Content-Type: multipart/mixed; boundary="x"\nMIME-Version: 1.0\n\n--x\n',
+    ];
+    for (const userData of accepted) assert.equal(refusalOf(userData), "");
+  });
+});

@@ -1,0 +1,79 @@
+/**
+ * The role of this node in its cluster, as stored in the data directory:
+ *
+ *   server   it has a member of the consensus, and with it everything the cluster knows
+ *   joining  it has a member that has never served: the cluster may not have given it a vote yet
+ *   agent    it runs guests, and asks the servers that it knows for all else
+ *
+ * The first node of a cluster is a server. A node that joins is an agent until the cluster gives it a consensus member,
+ * and again after the cluster has removed the member.
+ */
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { Config } from "#config/config.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import { readMembership, retireMember } from "#store/etcd/member/membership.ts";
+import { parseServerAddress } from "#trust/invitation.ts";
+
+export interface ClusterPlace {
+  readonly kind: "server" | "joining" | "agent";
+  /** Known servers, as `host:port`. At least one, unless this node is a server. */
+  readonly servers: readonly string[];
+}
+
+/** @throws BlixardError DATA_DIRECTORY_CORRUPT, DATA_DIRECTORY_UNUSABLE */
+export async function readClusterPlace({ node, store }: Config, nowMs: number): Promise<ClusterPlace> {
+  const servers = await readServers(node.dataDir);
+  if (store.endpoints !== undefined) return { kind: "server", servers };
+  const membership = await readMembership(node.dataDir);
+  if (membership === "removed" && servers.length > 0) await retireMember(node.dataDir, nowMs);
+  if (servers.length === 0 || membership === "member") return { kind: "server", servers };
+  return { kind: membership === "joining" ? "joining" : "agent", servers };
+}
+
+const fileIn = (dataDir: string): string => join(dataDir, "servers.json");
+
+/** Stores the addresses of the servers for the next start. @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
+export async function writeServers(dataDir: string, servers: readonly string[]): Promise<void> {
+  await replaceDurableFile(fileIn(dataDir), `${JSON.stringify({ schemaVersion: 1, servers }, null, 2)}\n`);
+}
+
+/**
+ * A node that was off while all servers got new addresses finds them again by the address of a new invitation. Nodes
+ * still recognize servers by their certificates. @throws BlixardError like `writeServers` and `readServers`
+ */
+export async function learnServer(dataDir: string, invitation: string): Promise<void> {
+  const servers = await readServers(dataDir);
+  const address = invitation.slice(invitation.lastIndexOf("@") + 1);
+  const isOnlyServer = servers.length === 0 && (await readMembership(dataDir)) !== "removed";
+  if (isOnlyServer || servers.includes(address) || parseServerAddress(address) === undefined) return;
+  await writeServers(dataDir, [address, ...servers]);
+}
+
+/** Empty if the cluster has never had another node. @throws BlixardError DATA_DIRECTORY_CORRUPT */
+export async function readServers(dataDir: string): Promise<readonly string[]> {
+  let text: string;
+  try {
+    text = await readFile(fileIn(dataDir), "utf8");
+  } catch (error) {
+    if (systemCodeOf(error) === "ENOENT") return [];
+    throw error;
+  }
+  const servers = parseServers(text);
+  if (servers !== undefined) return servers;
+  throw new BlixardError("DATA_DIRECTORY_CORRUPT", `${fileIn(dataDir)} does not list servers`, {
+    hint: 'Write {"schemaVersion": 1, "servers": ["HOST:PORT"]} with the address of a server of the cluster.',
+  });
+}
+
+function parseServers(text: string): readonly string[] | undefined {
+  try {
+    const { servers } = JSON.parse(text) as { readonly servers?: unknown };
+    const isList = Array.isArray(servers) && servers.every((each) => parseServerAddress(String(each)) !== undefined);
+    return isList ? servers.map(String) : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,119 @@
+/** Creates and checks the data directory. `node.json` permanently connects it to one node of one cluster. */
+import { randomUUID, X509Certificate } from "node:crypto";
+import { access, chmod, open, readFile, statfs } from "node:fs/promises";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { makeDirectories } from "#config/make-directories.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { succeeds } from "#base/waiting.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import { toStorageError } from "#process/storage-error.ts";
+import { readSpiffeId } from "#trust/spiffe-id.ts";
+import { readTrustMaterial, trustFilesIn } from "#trust/trust-material.ts";
+import { generateNodeId } from "./node-id.ts";
+
+export interface NodeIdentity {
+  readonly nodeId: string;
+  /** UUID of the cluster that the node created or joined. */
+  readonly clusterId: string;
+}
+
+/** A node cannot work reliably with less. etcd alone allocates 64 MB for its log. */
+const MINIMUM_FREE_BYTES = 192 * 1024 * 1024;
+
+/**
+ * Creates the directory with mode 0711: an unprivileged hypervisor can traverse it, but nobody else can list it.
+ * @throws BlixardError DATA_DIRECTORY_UNUSABLE, DISK_FULL
+ */
+export async function ensureDataDirectory(directory: string): Promise<void> {
+  try {
+    makeDirectories(directory);
+    await chmod(directory, 0o711);
+    const probe = await open(join(directory, ".write-probe"), "w", 0o600);
+    await probe.close();
+  } catch (error) {
+    throw toStorageError(error, directory);
+  }
+  const { bavail, bsize } = await statfs(directory);
+  if (bavail * bsize < MINIMUM_FREE_BYTES) {
+    throw new BlixardError(
+      "DISK_FULL",
+      `the file system of ${directory} has ${Math.floor((bavail * bsize) / 1024 ** 2)} MiB left; a node needs at least ${MINIMUM_FREE_BYTES / 1024 ** 2} MiB`,
+      { hint: "Free some space, or set node.data_dir to a directory on another file system." },
+    );
+  }
+}
+
+/**
+ * Returns the directory's owner, and stores it if the directory is new.
+ * @param configuredId undefined: not configured. The node then keeps the name from its first start
+ * @param newClusterId returns the cluster's ID if the directory is new
+ * @throws BlixardError DATA_DIRECTORY_CORRUPT, CONFIG_INVALID if the configured name differs
+ */
+export async function ensureNodeIdentity(
+  directory: string,
+  configuredId: string | undefined,
+  newClusterId: (nodeId: string) => Promise<string> = async () => randomUUID(),
+): Promise<NodeIdentity> {
+  const path = join(directory, "node.json");
+  const text = await readFile(path, "utf8").catch((error: unknown) => {
+    if (systemCodeOf(error) === "ENOENT") return undefined;
+    throw toStorageError(error, directory);
+  });
+  const save = async (identity: NodeIdentity): Promise<NodeIdentity> => {
+    await replaceDurableFile(path, `${JSON.stringify({ schemaVersion: 1, ...identity }, null, 2)}\n`);
+    return identity;
+  };
+  const isNew = text === undefined && !(await belongsToCluster(directory));
+  if (isNew) {
+    const nodeId = configuredId ?? generateNodeId(hostname());
+    return save({ nodeId, clusterId: await newClusterId(nodeId) });
+  }
+  const known = parseIdentity(text ?? "");
+  const identity = known ?? (await readCertifiedIdentity(directory));
+  if (identity === undefined) {
+    throw new BlixardError("DATA_DIRECTORY_CORRUPT", `${path} is ${text === undefined ? "missing" : "damaged"}`, {
+      hint: "Restore only this file from a backup; it contains the IDs of the node and the cluster. Do not change other files.",
+    });
+  }
+  if (configuredId !== undefined && identity.nodeId !== configuredId) {
+    const message = `${directory} belongs to node "${identity.nodeId}", not to "${configuredId}"`;
+    throw new BlixardError("CONFIG_INVALID", message, {
+      hint: `Set node.id = "${identity.nodeId}" or remove the setting, or use another data directory for this node.`,
+    });
+  }
+  return known ?? save(identity);
+}
+
+/** Whether the directory has a store, or the addresses of the cluster's servers. Both are written after `node.json`. */
+async function belongsToCluster(directory: string): Promise<boolean> {
+  const files = [join(directory, "etcd", "member.json"), join(directory, "servers.json")];
+  const found = await Promise.all(files.map((file) => succeeds(access(file))));
+  return found.includes(true);
+}
+
+/** The node's certificate contains the same IDs. */
+async function readCertifiedIdentity(directory: string): Promise<NodeIdentity | undefined> {
+  try {
+    const trust = await readTrustMaterial(trustFilesIn(join(directory, "trust"), "node"));
+    const name = trust === undefined ? undefined : readSpiffeId(new X509Certificate(trust.certificatePem));
+    return name?.identity.kind === "node" ? { nodeId: name.identity.nodeId, clusterId: name.clusterId } : undefined;
+  } catch {
+    // It is damaged too.
+    return undefined;
+  }
+}
+
+function parseIdentity(text: string): NodeIdentity | undefined {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  if (typeof value !== "object" || value === null) return undefined;
+  const { schemaVersion, nodeId, clusterId } = value as Readonly<Record<string, unknown>>;
+  const isUuid = typeof clusterId === "string" && /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(clusterId);
+  return schemaVersion === 1 && typeof nodeId === "string" && isUuid ? { nodeId, clusterId } : undefined;
+}

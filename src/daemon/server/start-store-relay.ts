@@ -1,0 +1,106 @@
+/**
+ * Servers help each other out with their consensus members. If this node's own member hangs, has lost the others or is
+ * stopped, its store client uses the member of another server.
+ */
+import { join } from "node:path";
+import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
+import type { PeerConnections } from "#peer/peer-connections.ts";
+import { createStoreTarget, startStoreRelay } from "#peer/store-tunnel.ts";
+import { createEtcdConnection } from "#store/etcd/client/connection.ts";
+import { endpointAddress, unixEndpoint } from "#store/etcd/client/endpoint.ts";
+import { createEtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
+import { createEtcdMembers } from "#store/etcd/client/etcd-members.ts";
+import { createMemberChoice } from "#store/etcd/client/member-choice.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { StartEnvironment } from "../cluster-side.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { NodeStore } from "../start-store.ts";
+
+const STOP_TIMEOUT_MS = 3_000;
+
+export interface LeadershipTaker extends Pick<NodeStore, "cache" | "maintenance"> {
+  readonly nodeId: string;
+  readonly peers: PeerConnections;
+  /** Directory for the socket of the connection. */
+  readonly directory: string;
+}
+
+/**
+ * Makes this node's member lead the consensus. Only the member that leads can hand over, so this asks that of the other
+ * server. @throws BlixardError STORE_*
+ */
+export async function takeLeadership(
+  { cache, maintenance, nodeId, peers, directory }: LeadershipTaker,
+  fromNodeId: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { memberId } = await maintenance.status(signal);
+  const socketPath = join(directory, "leader");
+  const servers = () => otherServers(cache.snapshot(), nodeId).filter(({ id }) => id === fromNodeId);
+  const relay = await startStoreRelay({ socketPath, peers, servers });
+  const connection = createEtcdConnection({ endpoints: [unixEndpoint(socketPath)] });
+  try {
+    await createEtcdMembers(connection).moveLeader(memberId, { signal });
+  } finally {
+    connection.close();
+    await relay.stop();
+  }
+}
+
+/** Returns what other servers connect to. Nothing for an external store, which has endpoints of its own. */
+export async function shareMembers(
+  { identity, clock, telemetry }: StartEnvironment,
+  { choice, cache, maintenance }: Pick<NodeStore, "choice" | "cache" | "maintenance">,
+  peers: PeerConnections,
+  lifecycle: Lifecycle,
+): Promise<readonly NodeTunnels[]> {
+  if (choice === undefined) return [];
+  const { connection, own, other } = choice;
+  const relay = await startStoreRelay({
+    socketPath: endpointAddress(other),
+    peers,
+    servers: () => otherServers(cache.snapshot(), identity.nodeId),
+  });
+  const probe = createEtcdConnection({ endpoints: [other] });
+  const choosing = createMemberChoice({
+    connection,
+    own: { endpoint: own, maintenance },
+    other: {
+      endpoint: other,
+      maintenance: createEtcdMaintenance(probe),
+      nodeId: () => relay.server?.id,
+      turn: () => relay.turn(),
+    },
+    clock,
+    logger: telemetry.logger,
+  });
+  telemetry.tracing.run(undefined, () => choosing.start());
+  const target = createStoreTarget({
+    memberSocketPath: endpointAddress(own),
+    isServer: (nodeId) => hasMember(cache.snapshot(), nodeId),
+  });
+  const stop = async (): Promise<void> => {
+    await choosing.stop();
+    probe.close();
+    target.stop();
+    await relay.stop();
+  };
+  lifecycle.started({ name: "members of other servers", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
+  return [target];
+}
+
+function otherServers(
+  view: StoreView,
+  ownNodeId: string,
+): readonly { readonly id: string; readonly address: string }[] {
+  return view
+    .nodes()
+    .flatMap(({ id, apiAddress: address }) =>
+      id === ownNodeId || address === undefined || !hasMember(view, id) ? [] : [{ id, address }],
+    );
+}
+
+/** As the leader has decided. What a node says about itself does not count. */
+function hasMember({ serverParts }: Pick<StoreView, "serverParts">, nodeId: string): boolean {
+  return serverParts.get(nodeId)?.value.invitation !== undefined;
+}

@@ -1,0 +1,126 @@
+/**
+ * Stores the files of a container archive by their SHA-256, and finds the image in it. Only regular files are written,
+ * under names of our own, so no path or link in the archive has an effect on the host.
+ *
+ * Archives have the layout of OCI (`index.json`) or the older one of Docker (`manifest.json`).
+ */
+import { createHash, type Hash, randomUUID } from "node:crypto";
+import { open, readFile, rename } from "node:fs/promises";
+import { join, posix } from "node:path";
+import {
+  findOciImage,
+  invalidOciImage,
+  MAXIMUM_OCI_JSON_BYTES,
+  type OciManifest,
+  parseOciJson,
+  sha256OfDigest,
+} from "#model/image/oci-image.ts";
+import { toStorageError } from "#process/storage-error.ts";
+import type { ByteReader } from "../formats/byte-reader.ts";
+import { tooLargeImage } from "./container-layers.ts";
+import { readTar } from "../formats/tar-reader.ts";
+
+/** Checksums of files in the directory. */
+export interface ArchivedImage {
+  readonly config: string;
+  /** From the lowest to the highest. */
+  readonly layers: readonly string[];
+}
+
+interface StoredFile {
+  readonly sha256: string;
+  readonly sizeBytes: number;
+}
+
+const MAXIMUM_FILES = 10_000;
+const MAXIMUM_LINKS = 8;
+
+/**
+ * @param directory gets a file for each checksum
+ * @param maximumBytes for all files, because a small archive may be compressed and contain a lot
+ * @throws BlixardError IMAGE_INVALID, DISK_FULL; what `source` throws
+ */
+export async function storeContainerArchive(
+  source: ByteReader,
+  directory: string,
+  maximumBytes: number,
+): Promise<ArchivedImage> {
+  const files = new Map<string, StoredFile>();
+  const links = new Map<string, string>();
+  let remainingBytes = maximumBytes;
+  for await (const { name, linkName, type, unpackedBytes, content } of readTar(source)) {
+    const path = posix.normalize(name);
+    remainingBytes -= unpackedBytes;
+    if (remainingBytes < 0) throw tooLargeImage();
+    if (type === "0" || type === "7") files.set(path, await storeFile(directory, content));
+    // Docker and podman use links for layers that occur twice.
+    if (type === "1") links.set(path, posix.normalize(linkName));
+    if (type === "2") links.set(path, posix.join(posix.dirname(path), linkName));
+    if (files.size + links.size > MAXIMUM_FILES) throw invalidOciImage(`it has more than ${MAXIMUM_FILES} files`);
+  }
+  return findImage(directory, (name) => {
+    let path = posix.normalize(name);
+    for (let steps = 0; steps < MAXIMUM_LINKS && !files.has(path); steps++) path = links.get(path) ?? path;
+    return files.get(path);
+  });
+}
+
+async function storeFile(directory: string, content: AsyncIterable<Uint8Array>): Promise<StoredFile> {
+  const path = join(directory, randomUUID());
+  const hash = createHash("sha256");
+  const sizeBytes = await writeHashed(path, hash, content);
+  const sha256 = hash.digest("hex");
+  await rename(path, join(directory, sha256));
+  return { sha256, sizeBytes };
+}
+
+async function writeHashed(path: string, hash: Hash, content: AsyncIterable<Uint8Array>): Promise<number> {
+  await using file = await open(path, "wx", 0o600);
+  let bytes = 0;
+  for await (const piece of content) {
+    hash.update(piece);
+    bytes += piece.length;
+    await file.writeFile(piece).catch((error: unknown) => {
+      throw toStorageError(error);
+    });
+  }
+  return bytes;
+}
+
+type FindFile = (name: string) => StoredFile | undefined;
+
+async function findImage(directory: string, find: FindFile): Promise<ArchivedImage> {
+  const readJson = async (name: string): Promise<object> => {
+    const file = find(name);
+    if (file === undefined) throw invalidOciImage("a part of it is missing");
+    if (file.sizeBytes > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its description is too large");
+    return parseOciJson(await readFile(join(directory, file.sha256), "utf8"));
+  };
+  if (find("index.json") === undefined) return findDockerImage(await readJson("manifest.json"), find);
+  const blob = (digest: unknown): string => {
+    const sha256 = sha256OfDigest(digest);
+    if (find(`blobs/sha256/${sha256}`)?.sha256 === sha256) return sha256;
+    throw invalidOciImage("a part of it is missing or damaged");
+  };
+  const root: OciManifest = await readJson("index.json");
+  const image = await findOciImage(root, ({ digest }) => readJson(`blobs/sha256/${blob(digest)}`));
+  return { config: blob(image.config.digest), layers: image.layers.map(({ digest }) => blob(digest)) };
+}
+
+interface DockerImage {
+  readonly Config?: unknown;
+  readonly RepoTags?: unknown;
+  readonly Layers?: unknown;
+}
+
+function findDockerImage(images: object, find: FindFile): ArchivedImage {
+  const [image, ...others] = (Array.isArray(images) ? images : []) as readonly DockerImage[];
+  if (others.length > 0) throw invalidOciImage("it has several images");
+  const stored = (name: unknown): string => {
+    const file = typeof name === "string" ? find(name) : undefined;
+    if (file === undefined) throw invalidOciImage("a part of it is missing");
+    return file.sha256;
+  };
+  if (!Array.isArray(image?.Layers)) throw invalidOciImage("it has no image");
+  return { config: stored(image.Config), layers: image.Layers.map(stored) };
+}

@@ -1,0 +1,116 @@
+/**
+ * Prepares the layers of a container image for umoci: decompresses them, and refuses layers that would become too
+ * large, because umoci has no limits.
+ */
+import { createHash } from "node:crypto";
+import { open, rename, rm, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { BlixardError } from "#base/errors.ts";
+import { invalidOciImage } from "#model/image/oci-image.ts";
+import { toStorageError } from "#process/storage-error.ts";
+import { type ByteReader, createByteReader, remainingOf } from "../formats/byte-reader.ts";
+import type { Confined } from "./confine.ts";
+import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
+import { readTar } from "../formats/tar-reader.ts";
+
+export interface LayerOptions extends Confined {
+  /** Limit for all files of all layers, unpacked. */
+  readonly maximumBytes: number;
+}
+
+export interface PreparedLayer {
+  /** Checksum of the uncompressed archive, which is its name in the directory. */
+  readonly sha256: string;
+  readonly sizeBytes: number;
+}
+
+/** Limit for files and directories of all layers. The largest public images have a few hundred thousand. */
+const MAXIMUM_FILES = 2_000_000;
+/** The time that umoci needs grows with the square of the depth. */
+const MAXIMUM_DEPTH = 200;
+
+/**
+ * @param names of the layers in the directory; a layer may occur several times
+ * @throws BlixardError IMAGE_INVALID, DISK_FULL; errors of `decompress`; the signal's reason
+ */
+export async function prepareLayers(
+  directory: string,
+  names: readonly string[],
+  options: LayerOptions,
+  signal: AbortSignal,
+): Promise<readonly PreparedLayer[]> {
+  const budget = { bytes: options.maximumBytes, files: MAXIMUM_FILES };
+  const prepared = new Map<string, PreparedLayer>();
+  for (const name of new Set(names)) {
+    const path = join(directory, name);
+    await using file = await open(path, "r");
+    const packed = createByteReader(file.createReadStream({ autoClose: false }) as AsyncIterable<Buffer>, signal);
+    const compression = recognizeCompression(await packed.peek(COMPRESSION_START_BYTES));
+    const unpacked = compression === undefined ? remainingOf(packed) : decompress(compression, packed, options);
+    const sha256 = await storeChecked(unpacked, `${path}.tar`, budget, signal);
+    if (sha256 !== name) await rm(path);
+    await rename(`${path}.tar`, join(directory, sha256));
+    prepared.set(name, { sha256, sizeBytes: (await stat(join(directory, sha256))).size });
+  }
+  return names.flatMap((name) => prepared.get(name) ?? []);
+}
+
+interface Budget {
+  bytes: number;
+  files: number;
+}
+
+/** @returns the checksum */
+async function storeChecked(
+  layer: AsyncIterable<Uint8Array>,
+  path: string,
+  budget: Budget,
+  signal: AbortSignal,
+): Promise<string> {
+  await using file = await open(path, "wx", 0o600);
+  const hash = createHash("sha256");
+  let remainingBytes = budget.bytes;
+  async function* copied(): AsyncGenerator<Uint8Array, void> {
+    for await (const piece of layer) {
+      remainingBytes -= piece.length;
+      if (remainingBytes < 0) throw tooLargeImage();
+      hash.update(piece);
+      await file.writeFile(piece).catch((error: unknown) => {
+        throw toStorageError(error);
+      });
+      yield piece;
+    }
+  }
+  const reader = createByteReader(copied(), signal);
+  try {
+    await requireBounded(reader, budget);
+  } finally {
+    reader.close();
+  }
+  return hash.digest("hex");
+}
+
+async function requireBounded(layer: ByteReader, budget: Budget): Promise<void> {
+  let previous: readonly string[] = [];
+  for await (const { name, unpackedBytes } of readTar(layer)) {
+    const path = name.split("/");
+    if (path.length > MAXIMUM_DEPTH) throw invalidOciImage(`a layer has a path with ${path.length} parts`);
+    // A single entry may create many directories.
+    const shared = path.findIndex((part, index) => part !== previous[index]);
+    budget.files -= Math.max(1, path.length - Math.max(0, shared));
+    budget.bytes -= unpackedBytes;
+    if (budget.bytes < 0) throw tooLargeImage();
+    if (budget.files < 0) {
+      throw new BlixardError("IMAGE_INVALID", `the container image has more than ${MAXIMUM_FILES} files`, {
+        hint: "Remove the files that the program does not need.",
+      });
+    }
+    previous = path;
+  }
+}
+
+export function tooLargeImage(): BlixardError {
+  return new BlixardError("IMAGE_INVALID", "the container image has more data than an image may have", {
+    hint: "Use at most 64 GiB, and give the VM a disk of its own for data.",
+  });
+}

@@ -1,0 +1,148 @@
+/**
+ * Converts disks of other hypervisors to qcow2 with qemu-img. It runs without permissions and gets two open files
+ * without names. It can access nothing else, and a crash leaves nothing behind.
+ */
+import { randomUUID } from "node:crypto";
+import { open, rm } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
+import { join } from "node:path";
+import { BlixardError } from "#base/errors.ts";
+import type { OpenFile } from "#process/durable-file.ts";
+import { toStorageError } from "#process/storage-error.ts";
+import { messageOf } from "#process/tool-failure.ts";
+import { type ByteReader, remainingOf } from "../formats/byte-reader.ts";
+import { confine, confinedUser } from "./confine.ts";
+import { hasMagic } from "../formats/file-signatures.ts";
+import { runTool, type ToolOptions } from "./run-tool.ts";
+import { type DiskRefusal, needsParent, refuseVmdk } from "../formats/vmdk-header.ts";
+
+/** `format`: as qemu-img calls it. */
+const FORMATS = [
+  { format: "vmdk", name: "vmdk", offset: 0, magic: "KDMV", refuse: refuseVmdk },
+  { format: "vhdx", name: "vhdx", offset: 0, magic: "vhdxfile", refuse: () => undefined },
+  { format: "vpc", name: "vhd", offset: 0, magic: "conectix", refuse: refuseVhd },
+  { format: "vdi", name: "vdi", offset: 64, magic: "\x7f\x10\xda\xbe", refuse: refuseVdi },
+] as const;
+
+function refuseVhd(start: Buffer): DiskRefusal | undefined {
+  return hasMagic(start, 60, "\0\0\0\x04") ? needsParent("vpc") : undefined;
+}
+
+function refuseVdi(start: Buffer): DiskRefusal | undefined {
+  return hasMagic(start, 76, "\x03") || hasMagic(start, 76, "\x04") ? needsParent("vdi") : undefined;
+}
+
+type ForeignFormat = (typeof FORMATS)[number];
+
+/** Number of bytes that `recognizeForeignDisk` needs. */
+export const FOREIGN_HEADER_BYTES = 65_536;
+
+/** @throws BlixardError IMAGE_INVALID if the disk consists of several files */
+export function recognizeForeignDisk(start: Buffer): ForeignFormat["format"] | undefined {
+  const found = FORMATS.find(({ offset, magic }) => hasMagic(start, offset, magic));
+  const refusal = found?.refuse(start);
+  if (refusal === undefined) return found?.format;
+  throw new BlixardError("IMAGE_INVALID", `the disk is a ${found?.name} disk, but ${refusal.message}`, {
+    hint: refusal.hint,
+  });
+}
+
+export interface ConvertOptions extends ToolOptions {
+  readonly temporaryDirectory: string;
+  /** Maximum size of the source in bytes. */
+  readonly maximumBytes: number;
+  /** For tests: opens files for writing. */
+  readonly open?: OpenFile | undefined;
+}
+
+const TIMEOUT_MS = 3_600_000;
+
+/** @throws BlixardError IMAGE_INVALID; errors of `source` and `runTool`; the signal's reason */
+export async function* convertDisk(
+  format: ForeignFormat["format"],
+  source: ByteReader,
+  options: ConvertOptions,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array, void> {
+  const original = await openNameless(options);
+  try {
+    await spool(source, original, options.maximumBytes);
+    yield* toQcow2(format, original, options, signal);
+  } finally {
+    await original.close();
+  }
+}
+
+/** @throws BlixardError IMAGE_INVALID; errors of `runTool`; the signal's reason */
+export async function* toQcow2(
+  format: ForeignFormat["format"] | "raw",
+  original: FileHandle,
+  options: ConvertOptions,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array, void> {
+  const user = confinedUser(options);
+  if (user !== undefined) await original.chown(user.uid, user.gid);
+  const converted = await openNameless(options);
+  try {
+    await runQemuImg(format, [original.fd, converted.fd], options, signal);
+    yield* converted.createReadStream({ start: 0, autoClose: false }) as AsyncIterable<Buffer>;
+  } finally {
+    await converted.close();
+  }
+}
+
+async function openNameless(options: ConvertOptions): Promise<FileHandle> {
+  const path = join(options.temporaryDirectory, randomUUID());
+  let file: FileHandle | undefined;
+  try {
+    file = await (options.open ?? open)(path, "wx+", 0o600);
+    await rm(path);
+    const user = confinedUser(options);
+    if (user !== undefined) await file.chown(user.uid, user.gid);
+    return file;
+  } catch (error) {
+    await file?.close();
+    throw toStorageError(error);
+  }
+}
+
+/** @throws BlixardError IMAGE_INVALID if there are too many bytes, DISK_FULL; errors of `source` */
+export async function spool(source: ByteReader, file: FileHandle, maximumBytes: number): Promise<void> {
+  let bytes = 0;
+  for await (const piece of remainingOf(source)) {
+    bytes += piece.length;
+    if (bytes > maximumBytes) throw tooLarge();
+    try {
+      await file.writeFile(piece);
+    } catch (error) {
+      throw toStorageError(error);
+    }
+  }
+}
+
+async function runQemuImg(
+  format: string,
+  [original, converted]: readonly [number, number],
+  options: ConvertOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const file = { driver: "file", filename: "/proc/self/fd/3" };
+  // The formats are explicit, so that qemu-img does not guess them from the content or open a backing file.
+  const source = `json:${JSON.stringify({ driver: format, file, ...(format === "vmdk" ? { backing: null } : {}) })}`;
+  const args = ["convert", "-O", "qcow2", source, "/proc/self/fd/4"];
+  const run = { tool: "qemu-img", args, confine, extra: [original, converted], timeoutMs: TIMEOUT_MS };
+  const rejection = await runTool(run, options, signal);
+  if (rejection === undefined) return;
+  if (rejection.signal === "SIGXFSZ" || /File too large/.test(rejection.stderr)) throw tooLarge();
+  const cause = new BlixardError("INTERNAL", messageOf("qemu-img", rejection));
+  throw new BlixardError("IMAGE_INVALID", `the ${format} disk cannot be read`, {
+    cause,
+    hint: `Download or copy it again. \`qemu-img check -f ${format} FILE\` says whether it is whole.`,
+  });
+}
+
+function tooLarge(): BlixardError {
+  return new BlixardError("IMAGE_INVALID", "the disk has more data than an image may have", {
+    hint: "Use at most 64 GiB, and give the VM a disk of its own for data.",
+  });
+}

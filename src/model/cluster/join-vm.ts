@@ -1,0 +1,83 @@
+/** Combines intent, placement and status to one VM. Pure. */
+import type { Node } from "./node.ts";
+import { judgeLostVm } from "./node-loss.ts";
+import type { PlacementRefusal, Vm, VmIntent, VmPlacement, VmStatus } from "../vm/vm.ts";
+
+const REFUSALS_IN_MESSAGE = 3;
+
+/**
+ * @param status the status reported by the node of the placement. Without it, the state is `scheduled`, or `pending`
+ * with the reasons why no node was suitable
+ * @param node the node of the placement, if known
+ */
+export function joinVm(
+  intent: VmIntent,
+  placement: VmPlacement | undefined,
+  status: VmStatus | undefined,
+  node?: Node,
+): Vm {
+  const reported = status ?? statusWithoutReport(intent, placement);
+  const isLost = node !== undefined && !node.alive && reported.state !== "stopped";
+  return { intent, placement, status: isLost ? lostStatus(reported, intent, placement, node) : reported };
+}
+
+/** The node's last report is no longer valid. */
+function lostStatus(reported: VmStatus, { spec }: VmIntent, placement: VmPlacement | undefined, node: Node): VmStatus {
+  const { mayMove, reason, message } = judgeLostVm(node, spec, placement);
+  const refusals = placement?.refusals ?? [];
+  return {
+    ...reported,
+    state: "lost",
+    reason,
+    message:
+      mayMove && refusals.length > 0 ? `${message} when one has room: ${reasonOfPending(refusals).message}` : message,
+    readiness: undefined,
+    startTimeMs: undefined,
+    publishedPorts: [],
+    nextRestartTimeMs: undefined,
+  };
+}
+
+function statusWithoutReport(intent: VmIntent, placement: VmPlacement | undefined): VmStatus {
+  const scheduled = placement?.nodeId !== undefined;
+  return {
+    vmId: intent.id,
+    nodeId: placement?.nodeId,
+    epoch: placement?.epoch ?? 0,
+    state: scheduled ? "scheduled" : "pending",
+    stateTimeMs: placement?.timeMs ?? intent.createTimeMs,
+    ...(scheduled
+      ? { reason: "scheduled", message: `placed on ${placement.nodeId}, which has not reported yet` }
+      : reasonOfPending(placement?.refusals ?? [])),
+    observedGeneration: 0,
+    observedRestartGeneration: 0,
+    restarts: 0,
+    reboots: 0,
+    hasDisks: false,
+    hasSavedMemory: false,
+    driver: undefined,
+    accelerator: undefined,
+    readiness: undefined,
+    startTimeMs: undefined,
+    publishedPorts: [],
+    lastExit: undefined,
+    nextRestartTimeMs: undefined,
+    errorCode: undefined,
+    snapshots: [],
+    removed: false,
+  };
+}
+
+/** The most common reason, and the details of the first nodes. */
+function reasonOfPending(refusals: readonly PlacementRefusal[]): { reason: string; message: string } {
+  if (refusals.length === 0) return { reason: "not_scheduled", message: "waits for the scheduler" };
+  const counts = new Map<string, number>();
+  for (const { reason } of refusals) counts.set(reason, (counts.get(reason) ?? 0) + 1);
+  const [reason] = [...counts].reduce((most, next) => (next[1] > most[1] ? next : most));
+  const shown = refusals
+    .slice(0, REFUSALS_IN_MESSAGE)
+    .map((refusal) => refusal.message)
+    .join("; ");
+  const more = refusals.length - REFUSALS_IN_MESSAGE;
+  return { reason, message: more > 0 ? `${shown}; and ${more} more` : shown };
+}

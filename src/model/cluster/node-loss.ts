@@ -1,0 +1,46 @@
+/**
+ * Decides what happens to a VM whose node is lost. Pure.
+ *
+ * It may start on another node if its user allows this or its data is complete there, and if no guest of it can still
+ * run: either the node had set its fencing deadline, or an operator has declared that the machine will not return.
+ */
+import { completeDiskCopy, currentDiskCopy } from "../vm/disk-copy.ts";
+import type { Node } from "./node.ts";
+import type { VmPlacement, VmSpec } from "../vm/vm.ts";
+
+export interface LostVmVerdict {
+  readonly mayMove: boolean;
+  readonly reason: "node_lost" | "waits_for_node" | "node_not_fenced" | "disks_lost" | "copy_incomplete";
+  readonly message: string;
+}
+
+type LostNode = Pick<Node, "id" | "fenced" | "removed">;
+
+export function judgeLostVm(
+  { id, fenced, removed }: LostNode,
+  spec: Pick<VmSpec, "onNodeLoss" | "diskCopies">,
+  placement: VmPlacement | undefined,
+): LostVmVerdict {
+  const copy = completeDiskCopy(placement);
+  if (spec.onNodeLoss === "hold" && copy === undefined) {
+    if (removed) {
+      return { mayMove: false, reason: "disks_lost", message: `${id} was removed together with the VM's disks` };
+    }
+    if (spec.diskCopies === 1) {
+      const message = `${id} does not answer. The VM waits for it: its disks are there`;
+      return { mayMove: false, reason: "waits_for_node", message };
+    }
+    const why = currentDiskCopy(placement) === undefined ? "they have no copy" : "their copy is incomplete";
+    const message = `${id} does not answer. The VM waits for it: its disks are there, and ${why}`;
+    return { mayMove: false, reason: "copy_incomplete", message };
+  }
+  if (fenced || removed) {
+    const where = copy === undefined ? "another node" : `${copy.toNodeId}, which has a complete copy of its disks`;
+    return { mayMove: true, reason: "node_lost", message: `${id} is lost. The VM starts on ${where}` };
+  }
+  return {
+    mayMove: false,
+    reason: "node_not_fenced",
+    message: `${id} does not answer, and the guest may still run there. If the machine is off: blixard node remove --force ${id}`,
+  };
+}

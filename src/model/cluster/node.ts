@@ -1,0 +1,75 @@
+/** A node, for the scheduler and the API. */
+import type { Accelerator, RuntimeDriver } from "../vm/vm.ts";
+
+export interface NodeResources {
+  readonly vcpus: number;
+  readonly memoryBytes: number;
+  readonly diskBytes: number;
+}
+
+/** Resources of several VMs together. */
+export interface VmShare extends NodeResources {
+  readonly vmCount: number;
+}
+
+/** Resources of all VMs on a node. */
+export interface NodeAllocation extends VmShare {
+  /** The part that stopped VMs hold. */
+  readonly stopped: VmShare;
+}
+
+/** Address of a node's metrics page, and the labels of its series. */
+export interface MetricsEndpoint {
+  /** `host:port` for other machines. */
+  readonly address: string;
+  readonly scheme: "http" | "https";
+  readonly path: string;
+  /** Labels of its series in Prometheus, scraped or pushed. Source: OTLP to Prometheus, resource attributes. */
+  readonly job: string;
+  readonly instance: string;
+}
+
+/** nodes/<node>, written by the node when it registers. */
+export interface NodeRegistration {
+  readonly id: string;
+  /** Resources available to guests: the host's minus the reserved ones. vCPUs include the node's overcommit ratio. */
+  readonly capacity: NodeResources;
+  readonly version: string;
+  readonly driver: RuntimeDriver;
+  readonly accelerator: Accelerator;
+  readonly acceleratorReason: string;
+  readonly hypervisorVersion: string;
+  readonly startTimeMs: number;
+  readonly server: boolean;
+  /** `host:port` of its API for other nodes. */
+  readonly apiAddress: string | undefined;
+  /** Undefined: it has no metrics page. */
+  readonly metrics: MetricsEndpoint | undefined;
+  /** Guests whose VMs may start on other nodes end before the node's lease expires. */
+  readonly fenced: boolean;
+  /** Peer address of the node's consensus member, existing or not. Undefined: the node cannot have one. */
+  readonly peerUrl: string | undefined;
+  /** Used by constraints of VMs. */
+  readonly labels: Readonly<Record<string, string>>;
+  /**
+   * Boot of the machine and data directory. While the node is alive, it cannot register from another location, because
+   * that would be a copy. Undefined: its daemon has stopped on purpose.
+   */
+  readonly location: string | undefined;
+}
+
+export interface Node extends NodeRegistration {
+  readonly alive: boolean;
+  /** It was alive at some time since this process started to follow the store. */
+  readonly seenAlive: boolean;
+  readonly cordoned: boolean;
+  /** Its VMs are moved to other nodes where possible. */
+  readonly draining: boolean;
+  /** An operator has declared that the machine will not return. */
+  readonly removed: boolean;
+}
+
+/** Its daemon was stopped, and is expected back. Until its lease expires, the node counts as alive. */
+export function hasStopped({ location }: Pick<NodeRegistration, "location">): boolean {
+  return location === undefined;
+}

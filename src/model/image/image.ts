@@ -1,0 +1,131 @@
+/** Content-addressed images: manifests are in the store, chunks on the nodes. */
+
+import type { VmSpec } from "../vm/vm.ts";
+
+/** `memory` and `devices`: of a saved guest, in templates. */
+export type ImageFileRole = "kernel" | "initrd" | "disk" | "memory" | "devices";
+export type DiskFormat = "raw" | "qcow2";
+/** Firmware that boots a disk. */
+export type DiskFirmware = "bios" | "uefi";
+
+export interface ImageFile {
+  readonly role: ImageFileRole;
+  readonly sizeBytes: number;
+  /** SHA-256 of the whole file, in hex. */
+  readonly sha256: string;
+  /** Disks only. */
+  readonly diskFormat: DiskFormat | undefined;
+  /** Disks only. */
+  readonly firmware: DiskFirmware | undefined;
+  /** Size that the guest sees. Disks only. */
+  readonly virtualSizeBytes: number | undefined;
+  readonly chunkSizeBytes: number;
+  /** SHA-256 of the chunks in hex, in order. */
+  readonly chunkSha256: readonly string[];
+}
+
+/** images/<name>. */
+export interface ImageManifest {
+  readonly name: string;
+  /** `sha256:` and hex, computed from the files' roles, formats and checksums, the command line and the agent flag. */
+  readonly digest: string;
+  readonly files: readonly ImageFile[];
+  readonly commandLine: string;
+  readonly guestAgent: boolean;
+  readonly createTimeMs: number;
+  readonly operationId: string;
+  /** Templates only. */
+  readonly guest?: SavedGuest | undefined;
+}
+
+/** The guest that a template was made from. Its clones continue where it was. */
+export interface SavedGuest {
+  readonly machine: SavedMachine;
+  /** How long the guest had booted, which its clones do not. */
+  readonly bootMs: number;
+  /** Of its VM. */
+  readonly spec: VmSpec;
+  /** The VM was created only to be saved. A boot with the same settings gives the same guest again. */
+  readonly fromImage: boolean;
+}
+
+/** What a saved guest can continue on. */
+export interface SavedMachine {
+  /** Major and minor version of the hypervisor that the guest booted on, for example "7.2". */
+  readonly hypervisorVersion: string;
+  readonly accelerator: "kvm" | "tcg";
+  readonly machineType: "q35" | "microvm";
+  /** The processor that the guest sees. */
+  readonly cpu: string;
+  /** Frequency of the time stamp counter that the guest counts on. 0: unknown. */
+  readonly tscKhz: number;
+  /** The guest was given baggage. Its firmware must then have the same entries. */
+  readonly hasBaggage: boolean;
+}
+
+const MACHINE_LIFETIME_YEARS = 6;
+
+/**
+ * QEMU also has the q35 machines that its versions of the last six years had, but only its own microvm. Its first number
+ * is raised every year.
+ */
+export function isVersionSuitable(
+  { hypervisorVersion: saved, machineType }: Pick<SavedMachine, "hypervisorVersion" | "machineType">,
+  offered: string,
+): boolean {
+  const [wanted, found] = [minorVersionOf(saved), minorVersionOf(offered)];
+  if (wanted === found) return true;
+  const years = Number.parseInt(found, 10) - Number.parseInt(wanted, 10);
+  const isNewer = found.localeCompare(wanted, "en", { numeric: true }) > 0;
+  return machineType === "q35" && isNewer && years < MACHINE_LIFETIME_YEARS;
+}
+
+/** Guests can continue on hypervisors with the same major and minor version. */
+export function minorVersionOf(version: string): string {
+  return version.split(".").slice(0, 2).join(".");
+}
+
+/** The complete files of an image on this node, ready for a hypervisor. */
+export interface MaterializedDisk {
+  readonly path: string;
+  readonly format: DiskFormat;
+  /** Only used if the image has no kernel. */
+  readonly firmware: DiskFirmware;
+}
+
+/** On the kernel command line of container images: the demo image's first process then starts the image's program. */
+export const CONTAINER_WORKLOAD = "blixard.workload=container";
+
+export function isContainerImage({ commandLine }: Pick<ImageManifest, "commandLine">): boolean {
+  return commandLine.split(" ").includes(CONTAINER_WORKLOAD);
+}
+
+export interface MaterializedImage {
+  readonly digest: string;
+  readonly kernelPath: string | undefined;
+  readonly initrdPath: string | undefined;
+  readonly disk: MaterializedDisk | undefined;
+  readonly commandLine: string;
+  readonly guestAgent: boolean;
+  /** Templates only. */
+  readonly guest?: MaterializedGuest | undefined;
+}
+
+export interface MaterializedGuest extends SavedGuest {
+  readonly memoryPath: string;
+  readonly devicesPath: string;
+}
+
+/** An image that can be imported by name. */
+export interface CatalogImage {
+  readonly name: string;
+  /** For humans. */
+  readonly title: string;
+  /** Web address. */
+  readonly disk: string;
+  /** In hex, or the URL of a list. Empty: unknown. */
+  readonly sha256: string;
+  readonly sha512: string;
+}
+
+export type ImageReference = Pick<ImageManifest, "name" | "digest">;

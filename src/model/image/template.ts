@@ -1,0 +1,58 @@
+/**
+ * Rules for VMs that are created from templates. The saved guest has its processors, its memory and its devices
+ * already, so the template decides these settings. All others can be chosen as for any VM.
+ */
+import { BlixardError } from "#base/errors.ts";
+import type { ImageManifest, SavedGuest } from "./image.ts";
+import { requestFieldName, vmFields, type VmFieldName, type VmSpecValues } from "../vm/vm-fields.ts";
+import type { VmNetwork, VmNetworkInput } from "../vm/vm-network.ts";
+import { isAbsent, type VmSpecInput } from "../vm/vm-spec.ts";
+
+const decidedFields = [
+  ...(["vcpus", "memoryBytes", "disks", "diskSizeBytes"] as const),
+  ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand"] as const),
+  ...(["environment", "command", "user"] as const),
+] satisfies readonly VmFieldName[];
+
+/** The settings that all VMs of a template share. */
+export function sharedSettings(spec: VmSpecValues): readonly unknown[] {
+  return [...decidedFields.map((name) => spec[name] ?? null), spec.network.kind];
+}
+
+/** Settings that a request leaves out come from the template. */
+export function fillFromTemplate(input: VmSpecInput, { spec }: SavedGuest): VmSpecInput {
+  const inherited = decidedFields.filter((name) => isAbsent(input[name])).map((name) => [name, spec[name]] as const);
+  return { ...input, ...Object.fromEntries(inherited), network: input.network ?? withoutPorts(spec.network) };
+}
+
+/** Its ports and its address belong to the saved VM. */
+function withoutPorts(network: VmNetwork): VmNetworkInput {
+  switch (network.kind) {
+    case "none":
+      return network;
+    case "user":
+      return { ...network, ports: [] };
+    case "bridge":
+      return { kind: "bridge", bridge: network.bridge };
+  }
+}
+
+/** A setting that the VM has otherwise than the template's guest, so that it cannot continue where the guest was. */
+export function findOtherSetting(values: VmSpecValues, { spec }: Pick<SavedGuest, "spec">): VmFieldName | undefined {
+  const differing = decidedFields.find((field) => JSON.stringify(values[field]) !== JSON.stringify(spec[field]));
+  return differing ?? (values.network.kind === spec.network.kind ? undefined : "network");
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if the VM needs another machine than the template's guest was saved on */
+export function checkFitsTemplate(values: VmSpecValues, { name, guest }: Pick<ImageManifest, "name" | "guest">): void {
+  const field = guest && findOtherSetting(values, guest);
+  if (field === undefined) return;
+  throw new BlixardError(
+    "INVALID_ARGUMENT",
+    `spec.${requestFieldName(field)}: template ${name} was saved with another value of "${vmFields[field].title}"`,
+    {
+      field: `spec.${requestFieldName(field)}`,
+      hint: "Leave it out: the template decides it. Create another template for other values.",
+    },
+  );
+}

@@ -1,0 +1,55 @@
+/** Meaning of each cause of a guest's exit, as a table. Pure. */
+import type { ErrorCode } from "#base/errors.ts";
+import type { VmExitCause } from "./vm.ts";
+
+/** Maximum number of characters in `VmExit.detail`. */
+export const MAXIMUM_EXIT_DETAIL_LENGTH = 4096;
+
+export interface ExitMeaning {
+  /** Machine-readable reason of the following state. */
+  readonly reason: string;
+  /** For humans. */
+  readonly message: string;
+  /** Undefined: this is not an error. */
+  readonly errorCode: ErrorCode | undefined;
+}
+
+export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
+  shutdown: { reason: "guest_shutdown", message: "the guest shut down", errorCode: undefined },
+  reboot: { reason: "guest_rebooted", message: "the guest rebooted", errorCode: undefined },
+  reboot_loop: {
+    reason: "reboot_loop",
+    message: "the guest keeps rebooting; its log may show why",
+    errorCode: "GUEST_REBOOT_LOOP",
+  },
+  panic: { reason: "guest_panicked", message: "the guest's kernel panicked", errorCode: "GUEST_PANICKED" },
+  boot_panic: {
+    reason: "guest_panicked",
+    message: "the guest's kernel panicked while it booted",
+    errorCode: "GUEST_NOT_BOOTABLE",
+  },
+  no_bootable_device: {
+    reason: "no_bootable_device",
+    message: "the guest found no device to boot from",
+    errorCode: "GUEST_NOT_BOOTABLE",
+  },
+  crash: { reason: "hypervisor_crashed", message: "the hypervisor crashed", errorCode: "HYPERVISOR_FAILED" },
+  killed: { reason: "hypervisor_killed", message: "the hypervisor was killed", errorCode: "HYPERVISOR_FAILED" },
+  boot_timeout: {
+    reason: "boot_timeout",
+    message: "the guest was not ready in time",
+    errorCode: "GUEST_BOOT_TIMEOUT",
+  },
+  guardian_lost: {
+    reason: "guardian_lost",
+    message: "the guest ended together with the node's guardian",
+    errorCode: "GUARDIAN_UNAVAILABLE",
+  },
+  host_rebooted: { reason: "host_rebooted", message: "the host rebooted", errorCode: undefined },
+  fenced: {
+    reason: "fenced",
+    message: "the node had lost the cluster and ended the guest, which may run elsewhere",
+    errorCode: undefined,
+  },
+  start_failed: { reason: "start_failed", message: "the guest could not be started", errorCode: "HYPERVISOR_FAILED" },
+};

@@ -1,0 +1,240 @@
+/**
+ * Kinds of fields for `vm-fields.ts`. A kind validates a value from a request: absent, zero and empty mean the default,
+ * as in proto3. Other code uses `kind` to read and show a field in its own format.
+ */
+import { parseLabelTerm } from "./label-term.ts";
+import { describe, hasControlCharacter, invalid } from "../names.ts";
+import { formatDuration, formatSize } from "#base/quantity.ts";
+
+/** Description of a field for users. */
+export interface FieldWords {
+  /** Label in `vm get`. */
+  readonly title: string;
+  /** Description without the final period. */
+  readonly summary: string;
+  /** Description of the default, if it is not a fixed value. */
+  readonly otherwise?: string;
+  /** Name of the option in camelCase. Default: the property without its unit. */
+  readonly option?: string;
+  /** Key in a VM file in snake_case. Default: the property without its unit. */
+  readonly fileKey?: string;
+  /** Placeholder for the value in the option's help. */
+  readonly placeholder?: string;
+  /** Short option, one letter. */
+  readonly short?: string;
+}
+
+interface FieldKind<Kind extends string, Value> extends FieldWords {
+  readonly kind: Kind;
+  readonly default: Value;
+  /** @throws BlixardError INVALID_ARGUMENT with `path` */
+  parse(value: unknown, path: string): Value;
+}
+
+interface Limits {
+  readonly minimum: number;
+  readonly maximum: number;
+}
+
+export type IntegerField = FieldKind<"integer", number> & Limits;
+export type SizeField = FieldKind<"size", number> & Limits & { readonly multipleOf: number };
+export type DurationField = FieldKind<"duration", number> & Limits;
+export type TextField = FieldKind<"text", string> & { readonly maximumLength: number };
+export type ChoiceField<Word extends string = string, Value = Word | undefined> = FieldKind<"choice", Value> & {
+  readonly choices: readonly Word[];
+};
+/** With `undefined` as its default, it has three values: yes, no, and not set. */
+export type FlagField<Value = boolean | undefined> = FieldKind<"flag", Value>;
+
+/** Conditions on labels. */
+export type TermsField = FieldKind<"terms", readonly string[]>;
+
+export const MAXIMUM_TERMS = 16;
+
+export function termsField(options: FieldWords): TermsField {
+  return {
+    ...options,
+    kind: "terms",
+    default: [],
+    parse(value, path) {
+      if (value === undefined) return [];
+      if (!Array.isArray(value)) throw invalid(path, `${describe(value)} is not a list`, "Give a list of conditions.");
+      if (value.length > MAXIMUM_TERMS) {
+        throw invalid(path, `${value.length} conditions are too many`, `Use at most ${MAXIMUM_TERMS}.`);
+      }
+      return value.map((term: unknown, index) => {
+        if (typeof term === "string" && parseLabelTerm(term) !== undefined) return term;
+        throw invalid(
+          `${path}[${index}]`,
+          `${describe(term)} is not a condition on labels`,
+          "Write key=value, key!=value, key (has it) or !key (does not).",
+        );
+      });
+    },
+  };
+}
+
+/** A list of texts. */
+export type WordsField = FieldKind<"words", readonly string[]>;
+
+export const MAXIMUM_WORDS = 256;
+const MAXIMUM_WORDS_LENGTH = 65_536;
+
+interface WordsOptions extends FieldWords {
+  readonly pattern: RegExp;
+  /** Description of a valid word, for the hint. */
+  readonly expectation: string;
+}
+
+/** Errors do not contain the words, because they may be secret. */
+export function wordsField(options: WordsOptions): WordsField {
+  return {
+    ...options,
+    kind: "words",
+    default: [],
+    parse(value, path) {
+      if (value === undefined) return [];
+      if (!Array.isArray(value)) throw invalid(path, `${describe(value)} is not a list`, "Give a list of texts.");
+      if (value.length > MAXIMUM_WORDS) {
+        throw invalid(path, `${value.length} items are too many`, `Use at most ${MAXIMUM_WORDS}.`);
+      }
+      const words = value.map((word: unknown, index) => {
+        if (typeof word === "string" && word.isWellFormed() && options.pattern.test(word)) return word;
+        throw invalid(`${path}[${index}]`, "this text cannot be used", `Write ${options.expectation}.`);
+      });
+      const length = words.reduce((sum, word) => sum + word.length, 0);
+      if (length <= MAXIMUM_WORDS_LENGTH) return words;
+      throw invalid(path, `${length} characters are too many`, `Use at most ${MAXIMUM_WORDS_LENGTH} together.`);
+    },
+  };
+}
+
+export function integerField(options: FieldWords & Limits & { readonly default: number }): IntegerField {
+  const { minimum, maximum } = options;
+  return {
+    ...options,
+    kind: "integer",
+    parse(value, path) {
+      if (value === undefined || value === 0) return options.default;
+      if (typeof value === "number" && Number.isInteger(value) && value >= minimum && value <= maximum) return value;
+      throw invalid(path, `${describe(value)} is out of range`, `Use a whole number from ${minimum} to ${maximum}.`);
+    },
+  };
+}
+
+interface SizeLimits extends Limits {
+  readonly multipleOf: number;
+}
+
+export function sizeField(options: FieldWords & SizeLimits & { readonly default: number }): SizeField {
+  return {
+    ...options,
+    kind: "size",
+    parse: (value, path) =>
+      value === undefined || value === 0 || value === 0n ? options.default : parseSizeWithin(value, options, path),
+  };
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function parseSizeWithin(value: unknown, { minimum, maximum, multipleOf }: SizeLimits, path: string): number {
+  const bytes = typeof value === "bigint" ? Number(value) : value;
+  if (typeof bytes === "number" && bytes >= minimum && bytes <= maximum && bytes % multipleOf === 0) return bytes;
+  throw invalid(
+    path,
+    `${describe(value)} is not a usable size in bytes`,
+    `Use a multiple of ${formatSize(multipleOf)} from ${formatSize(minimum)} to ${formatSize(maximum)}.`,
+  );
+}
+
+export function durationField(options: FieldWords & Limits & { readonly default: number }): DurationField {
+  const { minimum, maximum } = options;
+  return {
+    ...options,
+    kind: "duration",
+    parse(value, path) {
+      if (value === undefined) return options.default;
+      if (typeof value === "number" && value >= minimum && value <= maximum) return Math.round(value);
+      throw invalid(
+        path,
+        `${describe(value)} ms is out of range`,
+        `Use ${formatDuration(minimum)} to ${formatDuration(maximum)}.`,
+      );
+    },
+  };
+}
+
+interface TextOptions extends FieldWords {
+  readonly maximumLength: number;
+  /** Default: any text without control characters. */
+  readonly pattern?: RegExp;
+  /** Description of a valid text, for the hint. */
+  readonly expectation: string;
+}
+
+export function textField(options: TextOptions): TextField {
+  const { maximumLength, pattern, expectation } = options;
+  return {
+    ...options,
+    kind: "text",
+    default: "",
+    parse(value, path) {
+      if (value === undefined || value === "") return "";
+      const fits = typeof value === "string" && value.length <= maximumLength && !hasControlCharacter(value);
+      if (fits && (pattern === undefined || pattern.test(value))) return value;
+      throw invalid(
+        path,
+        `${describe(value)} cannot be used`,
+        `Use ${expectation}, at most ${maximumLength} characters.`,
+      );
+    },
+  };
+}
+
+export function choiceField<const Word extends string, const Value extends Word | undefined>(
+  options: FieldWords & { readonly choices: readonly Word[]; readonly default: Value },
+): ChoiceField<Word, Word | Value> {
+  return {
+    ...options,
+    kind: "choice",
+    parse: (value, path) => parseChoice(value, options.choices, path) ?? options.default,
+  };
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function parseChoice<Word extends string>(
+  value: unknown,
+  choices: readonly Word[],
+  path: string,
+): Word | undefined {
+  if (value === undefined || value === "") return undefined;
+  const choice = choices.find((candidate) => candidate === value);
+  if (choice !== undefined) return choice;
+  throw invalid(path, `${describe(value)} is unknown`, `Use ${choices.map((text) => `"${text}"`).join(" or ")}.`);
+}
+
+export function flagField<const Value extends boolean | undefined>(
+  options: FieldWords & { readonly default: Value },
+): FlagField<boolean | Value> {
+  return {
+    ...options,
+    kind: "flag",
+    parse(value, path) {
+      if (value === undefined) return options.default;
+      if (typeof value === "boolean") return value;
+      throw invalid(path, `${describe(value)} is neither true nor false`, "Use true or false.");
+    },
+  };
+}
+
+/** Description and default of the field, as one sentence. */
+export function describeField(field: FieldWords & { readonly kind: string; readonly default?: unknown }): string {
+  const otherwise = field.otherwise ?? defaultText(field);
+  return `${field.summary}${otherwise === "" ? "" : ` (default: ${otherwise})`}.`;
+}
+
+function defaultText({ kind, default: value }: { readonly kind: string; readonly default?: unknown }): string {
+  if (typeof value === "string") return value;
+  if (typeof value !== "number") return "";
+  if (kind === "size") return formatSize(value);
+  return kind === "duration" ? formatDuration(value) : String(value);
+}

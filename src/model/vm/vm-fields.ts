@@ -1,0 +1,249 @@
+/**
+ * The settings of a VM, declared once. The type `VmSpec`, validation, the options of `vm create`, the keys of VM files,
+ * `vm get`, messages and the reference are derived from this table. CONTRIBUTING.md has a checklist for new fields.
+ */
+import { parseSshKeys, parseUserData } from "./cloud-init.ts";
+import { parseImageName, parseLabels } from "../names.ts";
+import { diskSizeLimits, parseVmDisks } from "./vm-disk.ts";
+import {
+  choiceField,
+  durationField,
+  type FieldWords,
+  flagField,
+  integerField,
+  sizeField,
+  termsField,
+  textField,
+  wordsField,
+} from "./vm-field-kinds.ts";
+import { parseVmNetwork } from "./vm-network.ts";
+
+const MEBIBYTE = 1024 ** 2;
+const TEBIBYTE = 1024 ** 4;
+
+export const vmFields = {
+  image: {
+    ...textField({
+      title: "Image",
+      summary: "Name of an imported image",
+      placeholder: "IMAGE",
+      maximumLength: 63,
+      expectation: "the name of an image",
+    }),
+    parse: parseImageName,
+  },
+  vcpus: integerField({ title: "vCPUs", summary: "Virtual CPUs", minimum: 1, maximum: 64, default: 1 }),
+  memoryBytes: sizeField({
+    title: "Memory",
+    summary: "Memory, in steps of 1 MiB",
+    minimum: 64 * MEBIBYTE,
+    maximum: 4 * TEBIBYTE,
+    multipleOf: MEBIBYTE,
+    default: 256 * MEBIBYTE,
+  }),
+  machine: choiceField({
+    title: "Machine type",
+    summary: "Machine that QEMU emulates: q35 is like a PC, microvm starts faster and needs an image with a kernel",
+    otherwise: "the node's choice",
+    choices: ["q35", "microvm"],
+    default: undefined,
+  }),
+  hostname: textField({
+    title: "Host name",
+    summary: "Host name of the guest",
+    otherwise: "the VM's name",
+    placeholder: "NAME",
+    maximumLength: 63,
+    pattern: /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/,
+    expectation: "lower-case letters, digits and '-', starting and ending with a letter or a digit",
+  }),
+  sshKeys: {
+    kind: "keys",
+    title: "SSH keys",
+    summary: "Public keys that may log in as the image's default user",
+    option: "sshKey",
+    parse: parseSshKeys,
+  },
+  userData: {
+    kind: "document",
+    title: "User data",
+    summary: "Data for cloud-init: a file that begins with #cloud-config, a script, or a multi-part message",
+    placeholder: "FILE",
+    parse: parseUserData,
+  },
+  commandLine: textField({
+    title: "Command line",
+    summary: "Text to append to the image's kernel command line",
+    option: "cmdline",
+    maximumLength: 1024,
+    expectation: "text on one line",
+  }),
+  environment: wordsField({
+    title: "Environment",
+    summary: "Environment variable for the program of a container image",
+    option: "env",
+    short: "e",
+    placeholder: "NAME[=VALUE]",
+    pattern: /^[^=\0]+=[^\0]*$/,
+    expectation: "NAME=VALUE",
+  }),
+  command: wordsField({
+    title: "Command",
+    summary: "Command for a container image, in place of its own. It follows the image's entrypoint, if there is one",
+    pattern: /^[^\0]*$/,
+    expectation: "text without zero bytes",
+  }),
+  user: textField({
+    title: "User",
+    summary: "User that runs the program of a container image: a name or a number, and maybe a group",
+    otherwise: "the image's user",
+    short: "u",
+    placeholder: "USER[:GROUP]",
+    maximumLength: 65,
+    pattern: /^[A-Za-z0-9_][A-Za-z0-9_.-]*(?::[A-Za-z0-9_][A-Za-z0-9_.-]*)?$/,
+    expectation: "USER or USER:GROUP",
+  }),
+  network: { kind: "network", title: "Network", summary: "Network connection of the guest", parse: parseVmNetwork },
+  disks: {
+    kind: "disks",
+    title: "Disks",
+    summary: "Additional disks",
+    option: "disk",
+    parse: parseVmDisks,
+  },
+  rootDisk: choiceField({
+    title: "Root disk",
+    summary:
+      "Whether the VM's copy of the image's disk stays on one node, or is created again whenever the VM is placed on a node",
+    otherwise: "persistent when the image has a disk",
+    option: "root",
+    fileKey: "root",
+    choices: ["persistent", "ephemeral"],
+    default: undefined,
+  }),
+  diskSizeBytes: sizeField({
+    title: "Disk size",
+    summary: "Size of the VM's copy of the image's disk, at least the size in the image",
+    otherwise: "the size in the image",
+    ...diskSizeLimits,
+    default: 0,
+  }),
+  diskCopies: integerField({
+    title: "Disk copies",
+    summary:
+      "Number of nodes that store the VM's disks. With 2, the VM starts on the second node with its data when its node is lost",
+    minimum: 1,
+    maximum: 2,
+    default: 1,
+  }),
+  labels: {
+    kind: "labels",
+    title: "Labels",
+    summary: "Labels of the VM",
+    option: "label",
+    short: "l",
+    parse: parseLabels,
+  },
+  restartPolicy: choiceField({
+    title: "Restart",
+    summary: "When to restart the guest after it has ended",
+    option: "restart",
+    fileKey: "restart",
+    placeholder: "POLICY",
+    choices: ["never", "on-failure", "always"],
+    default: "on-failure",
+  }),
+  onNodeLoss: choiceField({
+    title: "On node loss",
+    summary: "When the node is lost, restart the VM on another node, or hold it until the node returns",
+    otherwise: "restart if no persistent disk is lost or its loss is accepted; otherwise hold",
+    choices: ["restart", "hold"],
+    default: undefined,
+  }),
+  acceptDiskLoss: flagField({
+    title: "Disk loss accepted",
+    summary:
+      "When the node is lost or drained, start the VM on another one, even though it loses the data on its persistent disks",
+    default: false,
+  }),
+  placement: choiceField({
+    title: "Placement",
+    summary: "Node to choose among those with enough resources: spread takes the emptiest, pack the fullest",
+    choices: ["spread", "pack"],
+    default: "spread",
+  }),
+  constraints: termsField({
+    title: "Constraints",
+    summary: "Conditions on the node's labels, for example zone=a, zone!=a, gpu or !gpu",
+    option: "constraint",
+  }),
+  affinity: termsField({
+    title: "Runs beside",
+    summary: "Run the VM on the same node as VMs with this label, for example app=db",
+  }),
+  antiAffinity: termsField({
+    title: "Keeps away from",
+    summary: "Keep the VM off nodes that run VMs with this label, for example app=web",
+  }),
+  bootTimeoutMs: durationField({
+    title: "Boot timeout",
+    summary: "Maximum time until the guest is ready",
+    otherwise: "2m, or 10m on a node without KVM",
+    minimum: 1000,
+    maximum: 3_600_000,
+    default: 120_000,
+  }),
+  stopTimeoutMs: durationField({
+    title: "Stop timeout",
+    summary: "Maximum time for a graceful stop, before the guest is forced to stop",
+    otherwise: "15s; for an image with a disk 2m, or 10m on a node without KVM",
+    minimum: 100,
+    maximum: 3_600_000,
+    default: 15_000,
+  }),
+  readyPort: integerField({
+    title: "Ready port",
+    summary: "TCP port of the guest that must accept connections before the VM is running. Publish it, too",
+    otherwise: "the guest reports that it is ready",
+    placeholder: "PORT",
+    minimum: 1,
+    maximum: 65_535,
+    default: 0,
+  }),
+  readyCommand: textField({
+    title: "Ready command",
+    summary: "Shell command of the guest that must succeed before the VM is running. Blixard's guest agent runs it",
+    otherwise: "the guest reports that it is ready",
+    placeholder: "COMMAND",
+    maximumLength: 1024,
+    expectation: "text on one line",
+  }),
+  guestAgent: flagField({
+    title: "Guest agent",
+    summary: "Whether the guest runs Blixard's guest agent. If it is not in the image, cloud-init starts it",
+    otherwise: "the image's setting",
+    default: undefined,
+  }),
+} as const satisfies Readonly<
+  Record<string, FieldWords & { readonly kind: string; parse(value: unknown, path: string): unknown }>
+>;
+
+type VmFields = typeof vmFields;
+export type VmFieldName = keyof VmFields;
+export type VmField = VmFields[VmFieldName];
+
+/** A validated spec, before settings that depend on others are filled in. */
+export type VmSpecValues = { readonly [Name in VmFieldName]: ReturnType<VmFields[Name]["parse"]> };
+
+/** The table as a list of pairs. */
+export const vmFieldEntries = Object.entries(vmFields) as readonly (readonly [VmFieldName, VmField])[];
+
+/** Name of the field in a request, without the unit. */
+export function requestFieldName(name: VmFieldName): string {
+  return vmFields[name].kind === "duration" ? name.replace(/Ms$/, "") : name;
+}
+
+/** Name of the field for users, in camelCase, without the unit. */
+export function plainFieldName(name: VmFieldName): string {
+  return name.replace(/(Ms|Bytes)$/, "");
+}

@@ -1,0 +1,149 @@
+/**
+ * The snapshots of a VM, as its node records them beside the disks. Pure.
+ *
+ * The record changes before the disks do. What it says about unfinished work is enough to finish it after a crash:
+ *
+ *   create: discarded + tag ─► the disks take the snapshot ─► snapshots + tag, discarded − tag
+ *   restore: restoring = tag ─► each disk goes back ─► restoring = none
+ *   delete: snapshots − tag, discarded + tag ─► the disks forget it ─► discarded − tag
+ */
+import { BlixardError } from "#base/errors.ts";
+
+/** All disks of a VM at one moment. */
+export interface VmSnapshot {
+  readonly name: string;
+  readonly timeMs: number;
+  /** Names of the disks, "root" for the copy of the image's disk. */
+  readonly disks: readonly string[];
+  readonly guest: SnapshotGuest;
+}
+
+/** What the guest did at that moment. `frozen`: its file systems were complete on the disks. */
+export const snapshotGuests = ["stopped", "running", "frozen"] as const;
+export type SnapshotGuest = (typeof snapshotGuests)[number];
+
+export const snapshotChangeKinds = ["create", "restore", "delete"] as const;
+
+export interface SnapshotChange {
+  readonly kind: (typeof snapshotChangeKinds)[number];
+  readonly name: string;
+  /** The same change with the same ID happens once. */
+  readonly operationId: string;
+}
+
+export interface SnapshotRecord {
+  /** Oldest first. */
+  readonly snapshots: readonly KeptSnapshot[];
+  /** Tags that the disks may still have, but need not. */
+  readonly discarded: readonly string[];
+  /** Not all disks may be back. The VM must not start before that. */
+  readonly restoring: KeptSnapshot | undefined;
+  /** Number of tags so far. */
+  readonly tagCount: number;
+  /** Oldest first. */
+  readonly changes: readonly DoneChange[];
+}
+
+export interface KeptSnapshot extends VmSnapshot {
+  /** Its name in the files of the disks, which is never used again. */
+  readonly tag: string;
+}
+
+interface DoneChange extends SnapshotChange {
+  readonly timeMs: number;
+  readonly answer: VmSnapshot;
+}
+
+export const noSnapshots: SnapshotRecord = {
+  snapshots: [],
+  discarded: [],
+  restoring: undefined,
+  tagCount: 0,
+  changes: [],
+};
+
+export const MAXIMUM_SNAPSHOTS = 32;
+const MAXIMUM_CHANGES = 1000;
+/** As for all operation IDs. */
+const CHANGE_RETENTION_MS = 7 * 24 * 3_600_000;
+
+/** The first answer to a repeated request. @throws BlixardError OPERATION_ID_REUSED */
+export function findDoneChange(record: SnapshotRecord, change: SnapshotChange): VmSnapshot | undefined {
+  const done = record.changes.find(({ operationId }) => operationId === change.operationId);
+  if (done === undefined) return undefined;
+  if (done.kind === change.kind && done.name === change.name) return done.answer;
+  throw new BlixardError(
+    "OPERATION_ID_REUSED",
+    `operation id ${change.operationId} was already used to ${done.kind} snapshot ${done.name}`,
+    { field: "operationId", hint: "Use a new operation id for every new request." },
+  );
+}
+
+/** Reserves the tag of a new snapshot. @throws BlixardError SNAPSHOT_NAME_TAKEN, VM_STATE_CONFLICT */
+export function planSnapshot(
+  record: SnapshotRecord,
+  { name, timeMs }: Pick<VmSnapshot, "name" | "timeMs">,
+): { record: SnapshotRecord; tag: string } {
+  if (record.snapshots.some((snapshot) => snapshot.name === name)) {
+    throw new BlixardError("SNAPSHOT_NAME_TAKEN", `the VM has a snapshot named ${name} already`, {
+      field: "name",
+      hint: "Choose another name, or delete that snapshot first.",
+    });
+  }
+  if (record.snapshots.length >= MAXIMUM_SNAPSHOTS) {
+    throw new BlixardError("VM_STATE_CONFLICT", `the VM has ${MAXIMUM_SNAPSHOTS} snapshots, which is the maximum`, {
+      field: "vm",
+      hint: "Delete one that you no longer need: `blixard vm snapshot delete VM NAME`.",
+    });
+  }
+  const tagCount = record.tagCount + 1;
+  // The number alone would not be enough: the record may have been deleted, or be older than the disks.
+  const tag = `blixard-${tagCount}-${timeMs}`;
+  return { record: { ...record, tagCount, discarded: [...record.discarded, tag] }, tag };
+}
+
+/** The disks have the snapshot. */
+export function keepSnapshot(record: SnapshotRecord, snapshot: KeptSnapshot, change: SnapshotChange): SnapshotRecord {
+  const kept = { ...record, snapshots: [...record.snapshots, snapshot] };
+  return withDoneChange(forgetTag(kept, snapshot.tag), change, snapshot, snapshot.timeMs);
+}
+
+/** @throws BlixardError SNAPSHOT_NOT_FOUND */
+export function planRestore(record: SnapshotRecord, change: SnapshotChange, timeMs: number): SnapshotRecord {
+  const restoring = findSnapshot(record, change.name);
+  return withDoneChange({ ...record, restoring }, change, restoring, timeMs);
+}
+
+/** @throws BlixardError SNAPSHOT_NOT_FOUND */
+export function planDeletion(record: SnapshotRecord, change: SnapshotChange, timeMs: number): SnapshotRecord {
+  const deleted = findSnapshot(record, change.name);
+  const snapshots = record.snapshots.filter((snapshot) => snapshot !== deleted);
+  const next = { ...record, snapshots, discarded: [...record.discarded, deleted.tag] };
+  return withDoneChange(next, change, deleted, timeMs);
+}
+
+/** No disk has it any more. */
+export function forgetTag(record: SnapshotRecord, tag: string): SnapshotRecord {
+  return { ...record, discarded: record.discarded.filter((other) => other !== tag) };
+}
+
+function findSnapshot({ snapshots }: SnapshotRecord, name: string): KeptSnapshot {
+  const found = snapshots.find((snapshot) => snapshot.name === name);
+  if (found !== undefined) return found;
+  throw new BlixardError("SNAPSHOT_NOT_FOUND", `the VM has no snapshot named ${name}`, {
+    field: "name",
+    hint: "`blixard vm snapshot list VM` shows its snapshots.",
+  });
+}
+
+function withDoneChange(
+  record: SnapshotRecord,
+  change: SnapshotChange,
+  { name, timeMs: takenMs, disks, guest }: VmSnapshot,
+  timeMs: number,
+): SnapshotRecord {
+  const recent = record.changes.filter((done) => timeMs - done.timeMs < CHANGE_RETENTION_MS);
+  const { kind, operationId } = change;
+  const done = { kind, name, operationId, timeMs, answer: { name, timeMs: takenMs, disks, guest } };
+  return { ...record, changes: [...recent, done].slice(-MAXIMUM_CHANGES) };
+}

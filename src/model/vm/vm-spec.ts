@@ -1,0 +1,162 @@
+/**
+ * Creates a complete, validated `VmSpec` from the partial spec of a request.
+ *
+ * The API and tests convert their own format to `VmSpecInput` (absent, zero and empty mean the default, as in proto3)
+ * and call `parseVmSpec`. It accepts any value, and returns a spec within the limits or throws a BlixardError
+ * INVALID_ARGUMENT with the field's JSON path. `vm-fields.ts` declares the fields; this file has the rules between
+ * them.
+ */
+import { describe, invalid } from "../names.ts";
+import type { VmSpec } from "./vm.ts";
+import type { VmDiskInput } from "./vm-disk.ts";
+import { requestFieldName, vmFieldEntries, type VmFieldName, type VmSpecValues } from "./vm-fields.ts";
+import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
+
+interface PartInputs {
+  readonly network: VmNetworkInput;
+  readonly disks: readonly VmDiskInput[];
+}
+
+export type VmSpecInput = {
+  readonly [Name in VmFieldName]?: Name extends keyof PartInputs ? PartInputs[Name] | undefined : InputOf<Name>;
+};
+type InputOf<Name extends VmFieldName> = Loose<VmSpecValues[Name]> | undefined;
+/** Enum values are plain strings here, and are validated. */
+type Loose<Value> = Value extends string ? string : Value extends number ? number | bigint : Value;
+
+/** As in proto3: absent, zero and empty are the same. */
+export function isAbsent(value: unknown): boolean {
+  if (typeof value === "object" && value !== null) return Object.keys(value).length === 0;
+  return value === undefined || value === "" || Number(value) === 0;
+}
+
+/**
+ * For a VM whose image has no disk.
+ * @param field path of the spec in the request, for errors
+ * @throws BlixardError INVALID_ARGUMENT
+ */
+export function parseVmSpec(input: VmSpecInput, field = "spec"): VmSpec {
+  return completeVmSpec(parseVmSpecValues(input, field), { imageHasDisk: false }, field);
+}
+
+/** Validates each field separately. @throws BlixardError INVALID_ARGUMENT */
+export function parseVmSpecValues(input: VmSpecInput, field = "spec"): VmSpecValues {
+  if (typeof input !== "object" || input === null || Array.isArray(input)) {
+    throw invalid(field, `${describe(input)} is not an object`, "Give its fields.");
+  }
+  const values = Object.fromEntries(
+    vmFieldEntries.map(([name, { parse }]) => [name, parse(input[name], `${field}.${requestFieldName(name)}`)]),
+  );
+  // The table determines both the type and the properties.
+  return values as VmSpecValues;
+}
+
+interface SpecContext {
+  readonly imageHasDisk: boolean;
+  /** Default: true. */
+  readonly imageHasKernel?: boolean;
+  /** Default: true. */
+  readonly isContainerImage?: boolean;
+}
+
+/**
+ * Applies the rules between fields and fills in dependent defaults.
+ * @throws BlixardError INVALID_ARGUMENT if the VM could lose data without the user's consent
+ */
+export function completeVmSpec(values: VmSpecValues, context: SpecContext, field = "spec"): VmSpec {
+  requireReachablePort(values, field);
+  if (values.readyCommand !== "" && values.guestAgent === false) {
+    throw invalid(`${field}.readyCommand`, "only Blixard's guest agent runs the command", "Leave out `guestAgent`.");
+  }
+  if (values.machine === "microvm" && context.imageHasKernel === false) {
+    throw invalid(
+      `${field}.machine`,
+      `a microvm has no firmware that starts the disk of image "${values.image}"`,
+      'Use "q35", or leave it out.',
+    );
+  }
+  if (context.isContainerImage === false) refuseContainerSettings(values, field);
+  const guestAgent = values.guestAgent ?? (values.readyCommand === "" ? undefined : true);
+  const spec = decideVmSpec({ ...values, guestAgent }, context);
+  if (spec.diskCopies > 1) requireCopyableDisks(values, spec, context, field);
+  const kept = keptDisk(spec, context);
+  if (spec.onNodeLoss === "hold" || kept === undefined || spec.acceptDiskLoss) return spec;
+  throw invalid(
+    `${field}.onNodeLoss`,
+    `restarting elsewhere would lose the content of disk "${kept}"`,
+    `Use "hold"${kept === ROOT ? ", choose an ephemeral root disk," : ""} or set accept_disk_loss to say that the loss is accepted.`,
+  );
+}
+
+/** With copies, a VM never starts elsewhere without its data, so settings that allow this contradict them. */
+function requireCopyableDisks(values: VmSpecValues, spec: VmSpec, { imageHasDisk }: SpecContext, field: string): void {
+  const refuse = (problem: string, hint: string): never => {
+    throw invalid(`${field}.diskCopies`, problem, hint);
+  };
+  // A stored spec says this without its image.
+  const hasRoot = imageHasDisk || values.rootDisk === "persistent";
+  if (!hasRoot && spec.disks.length === 0) {
+    refuse("the VM has no disk that could be copied", "Add a persistent disk, or leave this out.");
+  }
+  const isRootEphemeral = imageHasDisk && spec.rootDisk === "ephemeral";
+  const ephemeral = isRootEphemeral ? ROOT : spec.disks.find(({ kind }) => kind === "ephemeral")?.name;
+  if (ephemeral !== undefined) {
+    refuse(`disk "${ephemeral}" is ephemeral, and only persistent disks are copied`, "Make all disks persistent.");
+  }
+  if (values.acceptDiskLoss || values.onNodeLoss === "restart") {
+    refuse(
+      "a VM with two copies of its disks only starts where its data is",
+      "Leave out `onNodeLoss` and `acceptDiskLoss`. If its node is lost, the VM starts on the node with the copy.",
+    );
+  }
+}
+
+function refuseContainerSettings(values: VmSpecValues, field: string): void {
+  const given = (["environment", "command", "user"] as const).find((name) => values[name].length > 0);
+  if (given === undefined) return;
+  throw invalid(
+    `${field}.${given}`,
+    `"${values.image}" is not a container image, so it has no program that this applies to`,
+    "Configure the guest with --user-data, or run programs there with `blixard vm exec`.",
+  );
+}
+
+/** The node connects to the ready port as others do, because a guest can have any address in its network. */
+function requireReachablePort({ readyPort, network }: VmSpecValues, field: string): void {
+  if (readyPort === 0 || publishedPortOf(network, readyPort) !== undefined) return;
+  throw invalid(
+    `${field}.readyPort`,
+    `port ${readyPort} of the guest is not published, so the node cannot see whether it accepts connections`,
+    `Publish it with \`--publish ${readyPort}\`, or with the host port of your choice.`,
+  );
+}
+
+/** Without validation, for stored specs. */
+export function decideVmSpec(values: VmSpecValues, context: SpecContext): VmSpec {
+  const rootDisk = values.rootDisk ?? (context.imageHasDisk ? "persistent" : "ephemeral");
+  const kept = keptDisk({ ...values, rootDisk }, context);
+  return {
+    ...values,
+    rootDisk,
+    onNodeLoss: values.onNodeLoss ?? (kept === undefined || values.acceptDiskLoss ? "restart" : "hold"),
+  };
+}
+
+/** For replies, which viewers can read, and for records that outlive the VM: without what may contain passwords. */
+export function withoutSecrets(spec: VmSpec): VmSpec {
+  return { ...spec, userData: "", environment: [] };
+}
+
+const ROOT = "root";
+
+/**
+ * Returns a disk that stays on its node, so that the VM must wait for the node.
+ * @param context if it is missing, as for stored specs, `rootDisk` alone decides about the root disk
+ */
+export function keptDisk(
+  { rootDisk, disks }: Pick<VmSpecValues, "rootDisk" | "disks">,
+  { imageHasDisk }: Pick<SpecContext, "imageHasDisk"> = { imageHasDisk: true },
+): string | undefined {
+  if (imageHasDisk && rootDisk === "persistent") return ROOT;
+  return disks.find((disk) => disk.kind === "persistent")?.name;
+}

@@ -1,0 +1,91 @@
+/** Changes to the settings of an existing VM. Pure. */
+import { invalid } from "../names.ts";
+import { approximateSize } from "#base/quantity.ts";
+import type { VmSpec } from "./vm.ts";
+import type { VmDisk, VmDiskInput } from "./vm-disk.ts";
+import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
+import type { VmNetworkInput } from "./vm-network.ts";
+import { isAbsent, parseVmSpecValues, type VmSpecInput } from "./vm-spec.ts";
+
+export interface VmChanges {
+  /** Absent fields stay as they are. Labels, variables and disks are added to those of the VM. */
+  readonly spec: VmSpecInput;
+  /** Keys. */
+  readonly removedLabels: readonly string[];
+  /** The network that the caller has read, and from which it made the new one. */
+  readonly expectedNetwork?: VmNetworkInput | undefined;
+}
+
+/** All others belong to the image, or to what the guest did at its first boot. */
+const changeableFields: ReadonlySet<VmFieldName> = new Set<VmFieldName>([
+  ...(["vcpus", "memoryBytes", "commandLine", "network", "disks", "diskSizeBytes"] as const),
+  ...(["environment", "command", "user"] as const),
+  ...(["labels", "restartPolicy", "bootTimeoutMs", "stopTimeoutMs", "readyPort", "readyCommand"] as const),
+  ...(["onNodeLoss", "acceptDiskLoss"] as const),
+  ...(["placement", "constraints", "affinity", "antiAffinity"] as const),
+]);
+
+export function isChangeable(name: VmFieldName): boolean {
+  return changeableFields.has(name);
+}
+
+/** The settings that a request changes. @throws BlixardError INVALID_ARGUMENT if there are none, or if one is fixed */
+export function changedFields({ spec, removedLabels }: VmChanges): ReadonlySet<VmFieldName> {
+  const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec[name]) ? [] : name));
+  const fixed = given.find((name) => !isChangeable(name));
+  if (fixed !== undefined) {
+    throw invalid(
+      `spec.${requestFieldName(fixed)}`,
+      `"${vmFields[fixed].title}" is decided when a VM is created`,
+      "Create another VM with this setting.",
+    );
+  }
+  if (given.length === 0 && removedLabels.length === 0) {
+    throw invalid("spec", "there is nothing to change", "Give at least one setting.");
+  }
+  return new Set(removedLabels.length === 0 ? given : [...given, "labels"]);
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function applyVmChanges(current: VmSpec, changes: VmChanges): VmSpecValues {
+  const { spec, removedLabels } = changes;
+  const given = [...changedFields(changes)].map((name) => [name, spec[name]] as const);
+  const unknown = removedLabels.find((key) => !Object.hasOwn(current.labels, key));
+  if (unknown !== undefined) {
+    const keys = Object.keys(current.labels).join(", ");
+    throw invalid("removedLabels", `the VM has no label "${unknown}"`, `It has ${keys === "" ? "none" : keys}.`);
+  }
+  const kept = Object.entries(current.labels).filter(([key]) => !removedLabels.includes(key));
+  return parseVmSpecValues({
+    ...current,
+    ...Object.fromEntries(given),
+    labels: { ...Object.fromEntries(kept), ...spec.labels },
+    environment: mergeVariables(current.environment, spec.environment),
+    disks: mergeDisks(current.disks, spec.disks),
+  });
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if a disk would lose data */
+function mergeDisks(before: readonly VmDisk[], after: readonly VmDiskInput[] = []): readonly VmDiskInput[] {
+  for (const [index, { name, sizeBytes, kind }] of before.entries()) {
+    const next = after.find((disk) => disk.name === name);
+    if (next === undefined) continue;
+    if ((next.kind ?? "ephemeral") !== kind) {
+      throw invalid(`spec.disks[${index}].kind`, `disk "${name}" is ${kind}`, "Add another disk, and copy the data.");
+    }
+    requireGrowth(`spec.disks[${index}].sizeBytes`, sizeBytes, Number(next.sizeBytes));
+  }
+  return [...new Map([...before, ...after].map((disk) => [disk.name, disk])).values()];
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if a disk would become smaller */
+export function requireGrowth(field: string, beforeBytes: number, afterBytes: number): void {
+  if (afterBytes >= beforeBytes) return;
+  throw invalid(field, "disks cannot shrink", `Use at least ${approximateSize(beforeBytes)}.`);
+}
+
+/** `NAME=value` each. The later value of a name counts. */
+export function mergeVariables(before: readonly string[] = [], after: readonly string[] = []): readonly string[] {
+  const byName = [...before, ...after].map((variable) => [variable.split("=", 1)[0], variable] as const);
+  return [...new Map(byName).values()];
+}

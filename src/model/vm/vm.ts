@@ -1,0 +1,308 @@
+/**
+ * A virtual machine: the desired state (`VmIntent`), the scheduler's decision (`VmPlacement`), the task of the node
+ * (`VmAssignment`), and the observed state (`VmStatus`). Plain values. The messages are in proto/ and are converted by
+ * the store and the API.
+ */
+import type { TraceContext } from "#base/trace-context.ts";
+import type { VmSpecValues } from "./vm-fields.ts";
+import type { PublishedPort } from "./vm-network.ts";
+
+export const vmStates = [
+  "pending",
+  "scheduled",
+  "preparing",
+  "starting",
+  "running",
+  "stopping",
+  "stopped",
+  "paused",
+  "migrating",
+  "failed",
+  "lost",
+] as const;
+export type VmState = (typeof vmStates)[number];
+
+export type DesiredVmState = "running" | "stopped" | "paused" | "deleted";
+export type RestartPolicy = VmSpecValues["restartPolicy"];
+export type NodeLossPolicy = "restart" | "hold";
+
+/** Complete and validated. `vm-fields.ts` declares its fields. */
+export type VmSpec = VmSpecValues & {
+  readonly onNodeLoss: NodeLossPolicy;
+  readonly rootDisk: "persistent" | "ephemeral";
+};
+
+export const vmOperationKinds = [
+  "create",
+  "start",
+  "stop",
+  "restart",
+  "pause",
+  "resume",
+  "suspend",
+  /** The only one that leaves the desired state as it is. */
+  "update",
+  "delete",
+] as const;
+export type VmOperationKind = (typeof vmOperationKinds)[number];
+
+export interface VmOperation {
+  readonly operationId: string;
+  readonly kind: VmOperationKind;
+  /** Context of the span that accepted the call. */
+  readonly trace: TraceContext | undefined;
+  readonly timeMs: number;
+  /** Who requested it, as in the audit log. Empty in records of older versions. */
+  readonly caller: string;
+}
+
+/** vms/<id>. */
+export interface VmIntent {
+  readonly id: string;
+  readonly name: string;
+  readonly spec: VmSpec;
+  readonly desiredState: DesiredVmState;
+  readonly generation: number;
+  readonly restartGeneration: number;
+  readonly force: boolean;
+  readonly createTimeMs: number;
+  readonly origin: TraceContext | undefined;
+  /** Newest first, at most `MAXIMUM_OPERATIONS`. The creation is always kept. */
+  readonly operations: readonly VmOperation[];
+  readonly createOperationId: string;
+  readonly imageDigest: string;
+  /** Size of the VM's copy of the image's disk. 0 if there is none. */
+  readonly imageDiskBytes: number;
+}
+export const MAXIMUM_OPERATIONS = 16;
+
+/** placements/<id>. */
+export interface VmPlacement {
+  readonly vmId: string;
+  /** Undefined while pending. */
+  readonly nodeId: string | undefined;
+  readonly refusals: readonly PlacementRefusal[];
+  readonly timeMs: number;
+  readonly attempts: number;
+  /** Increases with every placement on a node. 0 before the first. */
+  readonly epoch: number;
+  /** The last move to another node. */
+  readonly move: VmMove | undefined;
+  /** This decision and earlier ones, newest first. */
+  readonly history: readonly PlacementEvent[];
+  /** Exits of its guest on earlier nodes, newest first. */
+  readonly exits: readonly VmExit[];
+  /** Under way, or called off. See `vm-migration.ts`. */
+  readonly migration?: VmMigration | undefined;
+  /** On a second node, or ended. See `disk-copy.ts`. */
+  readonly diskCopy?: VmDiskCopy | undefined;
+}
+
+/** A copy of the VM's disks on a second node, which gets every write of the guest. */
+export interface VmDiskCopy {
+  readonly fromNodeId: string;
+  readonly toNodeId: string;
+  /** `host:port` of the second node's API. */
+  readonly toAddress: string;
+  /** Identifies this copy. The VM gets it as its epoch if it starts from the copy. */
+  readonly epoch: number;
+  readonly state: "copying" | "complete" | "ended";
+  /** When it got this state. */
+  readonly timeMs: number;
+  /** Why it ended. */
+  readonly reason: string;
+}
+
+/** The guest moves to another node while it runs. */
+export interface VmMigration {
+  readonly fromNodeId: string;
+  readonly toNodeId: string;
+  /** `host:port` of the new node's API. */
+  readonly toAddress: string;
+  /** Epoch that the VM gets with its new node. It identifies this attempt. */
+  readonly epoch: number;
+  readonly reason: VmMoveReason;
+  readonly timeMs: number;
+  /** Trace of the move. */
+  readonly trace: TraceContext | undefined;
+  /** Why it was called off. Empty: it is under way. */
+  readonly failure: string;
+  /** Time at which the guest was halted to move. Only set for its new node. */
+  readonly haltTimeMs?: number | undefined;
+}
+
+/** One decision of the scheduler. */
+export interface PlacementEvent {
+  /** While the VM is pending: since when. */
+  readonly timeMs: number;
+  /** Undefined: no node was suitable. */
+  readonly nodeId: string | undefined;
+  /** Number of suitable nodes. */
+  readonly choiceCount: number;
+  /** Why other nodes were not suitable. */
+  readonly refusals: readonly PlacementRefusal[];
+  /** Why the VM left its previous node. */
+  readonly move: VmMove | undefined;
+}
+
+export const vmMoveReasons = ["node_lost", "drained", "requested"] as const;
+export type VmMoveReason = (typeof vmMoveReasons)[number];
+
+export interface VmMove {
+  readonly fromNodeId: string;
+  readonly reason: VmMoveReason;
+  readonly timeMs: number;
+  /** Trace of the move. */
+  readonly trace: TraceContext | undefined;
+}
+
+export interface PlacementRefusal {
+  readonly nodeId: string;
+  readonly reason: PlacementRefusalReason;
+  readonly message: string;
+}
+export const placementRefusalReasons = [
+  "no_nodes",
+  "not_alive",
+  "cordoned",
+  "insufficient_vcpus",
+  "insufficient_memory",
+  "insufficient_disk",
+  "too_many_vms",
+  "leaving",
+  "constraint",
+  "affinity",
+  "anti_affinity",
+  "port_taken",
+] as const;
+export type PlacementRefusalReason = (typeof placementRefusalReasons)[number];
+
+/** assign/<node>/<vm>. */
+export interface VmAssignment {
+  readonly vmId: string;
+  readonly vmName: string;
+  readonly spec: VmSpec;
+  readonly desiredState: DesiredVmState;
+  readonly generation: number;
+  readonly restartGeneration: number;
+  readonly force: boolean;
+  /** Context of the span that caused this version. */
+  readonly cause: TraceContext | undefined;
+  /** Trace context of the VM's creation, for links. */
+  readonly origin: TraceContext | undefined;
+  readonly operationId: string;
+  readonly operationKind: VmOperationKind;
+  /** When the operation was accepted. */
+  readonly operationTimeMs: number;
+  readonly imageDigest: string;
+  readonly imageDiskBytes: number;
+  /** Epoch of the placement. Older ones are outdated. */
+  readonly epoch: number;
+  /** The node sends the guest, or receives it. The desired state of the receiver is `stopped`. */
+  readonly migration?: VmMigration | undefined;
+  /** The node sends the writes of the guest to a second node, or keeps the copy there. */
+  readonly diskCopy?: VmDiskCopy | undefined;
+}
+
+export const vmExitCauses = [
+  "shutdown",
+  "reboot",
+  /** Another reboot after several in a short time. Only the restart policy reports it. */
+  "reboot_loop",
+  "panic",
+  /** The kernel panicked before it started anything, so it would panic again. */
+  "boot_panic",
+  "no_bootable_device",
+  "crash",
+  "killed",
+  "boot_timeout",
+  "guardian_lost",
+  "host_rebooted",
+  /** The node had lost contact with the cluster, and the VM may run on another one. */
+  "fenced",
+  "start_failed",
+] as const;
+export type VmExitCause = (typeof vmExitCauses)[number];
+
+export interface VmExit {
+  readonly cause: VmExitCause;
+  readonly exitCode: number | undefined;
+  readonly signal: string | undefined;
+  readonly timeMs: number;
+  /** Description of the exit, followed by the end of the hypervisor's stderr. At most 4 KiB. */
+  readonly detail: string;
+}
+
+/**
+ * What shows that a guest is ready, the most certain first: a port that the user named, Blixard's agent, its SSH server,
+ * the QEMU guest agent, or only the hypervisor that runs it.
+ */
+export const readinessSources = ["port", "guest", "ssh", "qemu_agent", "hypervisor"] as const;
+export type ReadinessSource = (typeof readinessSources)[number];
+
+/** Reason of a stopped VM whose node has its memory. */
+export const SUSPENDED = "suspended";
+
+/** status/<node>/<vm>. For VMs without a node, readers create it. */
+export interface VmStatus {
+  readonly vmId: string;
+  readonly nodeId: string | undefined;
+  /** Epoch of the reported placement. 0: none (an orphan), or an older version. */
+  readonly epoch: number;
+  readonly state: VmState;
+  /** Machine-readable, for example "guest_ready", "insufficient_memory" or "guest_panicked". */
+  readonly reason: string;
+  readonly message: string;
+  readonly stateTimeMs: number;
+  readonly observedGeneration: number;
+  readonly observedRestartGeneration: number;
+  /** Number of automatic restarts after unexpected exits. */
+  readonly restarts: number;
+  /** Number of reboots of the guest. */
+  readonly reboots: number;
+  /** A guest has started on the node, so the VM's disks must exist there. */
+  readonly hasDisks: boolean;
+  /** The guest was suspended on the node, and has not continued yet. It stays true after a start that failed. */
+  readonly hasSavedMemory: boolean;
+  readonly driver: RuntimeDriver | undefined;
+  readonly accelerator: Accelerator | undefined;
+  readonly readiness: ReadinessSource | undefined;
+  readonly startTimeMs: number | undefined;
+  readonly publishedPorts: readonly PublishedPort[];
+  readonly lastExit: VmExit | undefined;
+  /** Earlier exits, newest first. Added by the store. */
+  readonly earlierExits?: readonly VmExit[];
+  readonly nextRestartTimeMs: number | undefined;
+  readonly errorCode: string | undefined;
+  /** Names of the snapshots of its disks, oldest first. */
+  readonly snapshots: readonly string[];
+  /** The node has deleted everything of this VM. */
+  readonly removed: boolean;
+  /** Set if the cluster has no record of the VM: the node's own description of it. */
+  readonly orphan?: KeptVm;
+}
+
+/** Description of a VM from the node's files. */
+export interface KeptVm {
+  /** Undefined if the description beside the disks is missing or damaged. */
+  readonly description: VmDescription | undefined;
+  /** Space that its disks take. */
+  readonly diskBytes: number;
+}
+
+/** Everything that is needed to identify a VM and to create its record again without the store. */
+export interface VmDescription {
+  readonly vmName: string;
+  readonly spec: VmSpec;
+  readonly imageDigest: string;
+}
+
+export type RuntimeDriver = "qemu" | "simulated";
+export type Accelerator = "kvm" | "tcg" | "none";
+
+/** All information about one VM, combined by readers. */
+export interface Vm {
+  readonly intent: VmIntent;
+  readonly placement: VmPlacement | undefined;
+  readonly status: VmStatus;
+}

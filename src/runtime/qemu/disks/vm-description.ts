@@ -1,0 +1,58 @@
+/**
+ * Describes the VMs whose data a node has, without the store. `vm.json` next to the disks says which VM they belong to.
+ * It is written before the first disk is created.
+ */
+import { readdir, readFile, stat } from "node:fs/promises";
+import { join } from "node:path";
+import type { KeptVm, VmDescription } from "#model/vm/vm.ts";
+import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import { isVmId, type VmDirectory } from "../host/vm-directory.ts";
+
+const SCHEMA_VERSION = 1;
+
+/**
+ * Writes only changes, so restarts of a guest need not wait for the disk. @throws BlixardError DISK_FULL,
+ * DATA_DIRECTORY_UNUSABLE
+ */
+export async function writeVmDescription(path: string, description: VmDescription): Promise<void> {
+  const { vmName, spec, imageDigest } = description;
+  const text = `${JSON.stringify({ schemaVersion: SCHEMA_VERSION, vmName, imageDigest, spec }, null, 2)}\n`;
+  const current = await readFile(path, "utf8").catch(() => undefined);
+  if (current !== text) await replaceDurableFile(path, text);
+}
+
+/** Undefined if the node has no data of the VM. */
+export async function readKeptVm(directory: VmDirectory): Promise<KeptVm | undefined> {
+  if ((await stat(directory.root, { throwIfNoEntry: false })) === undefined) return undefined;
+  return { description: await readVmDescription(directory.description), diskBytes: await usedBytes(directory.guest) };
+}
+
+/** Undefined if it is missing or damaged. */
+export async function readVmDescription(path: string): Promise<VmDescription | undefined> {
+  const text = await readFile(path, "utf8").catch(() => undefined);
+  return text === undefined ? undefined : parseVmDescription(text);
+}
+
+export async function listKeptVmIds(vmsDir: string): Promise<readonly string[]> {
+  const entries = await readdir(vmsDir, { withFileTypes: true });
+  return entries.filter((entry) => entry.isDirectory() && isVmId(entry.name)).map((entry) => entry.name);
+}
+
+function parseVmDescription(text: string): VmDescription | undefined {
+  try {
+    const { vmName, imageDigest, spec } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    if (typeof vmName !== "string" || typeof imageDigest !== "string") return undefined;
+    return { vmName, imageDigest, spec: parseVmSpec(spec as VmSpecInput) };
+  } catch {
+    return undefined;
+  }
+}
+
+async function usedBytes(directory: string): Promise<number> {
+  let blocks = 0;
+  for (const name of await readdir(directory).catch(() => [])) {
+    blocks += (await stat(join(directory, name), { throwIfNoEntry: false }))?.blocks ?? 0;
+  }
+  return blocks * 512;
+}

@@ -1,0 +1,129 @@
+/**
+ * Limits what QEMU may do on the host.
+ *
+ * If the node runs as root, each VM gets its own user, no capabilities, its own System V IPC and, unless QEMU needs the
+ * host's network, a network without connections. Each program of the wrapper replaces itself with the next one, so QEMU
+ * is a direct child of the guardian. A PID namespace would need another process between them, and is not necessary: QEMU
+ * cannot send signals to processes of other users.
+ */
+import { readFileSync, statSync } from "node:fs";
+import { BlixardError } from "#base/errors.ts";
+import { dropRights, NOBODY, type UnprivilegedUser } from "#process/drop-rights.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { vmDigest } from "./vm-directory.ts";
+
+export type GuestUser = UnprivilegedUser;
+
+export interface Confinement {
+  /** User of the VM's QEMU, who also owns its disks. Undefined: the node's own user. */
+  userOf(vmId: string): GuestUser | undefined;
+  /** User of the VM's egress helper, if the VM must not reach this host. Undefined: the node's own user. */
+  egressUserOf(vmId: string): GuestUser | undefined;
+  /** Group of a template's memory file, which the QEMU of each of its VMs opens for writing. Undefined: the node's own. */
+  templateGroupOf(digest: string): number | undefined;
+  /** Beginning of QEMU's command line. */
+  wrapperFor(vmId: string, options: WrapperOptions): readonly string[];
+}
+
+export interface WrapperOptions {
+  readonly needsHostNetwork: boolean;
+  /** Of the template that the guest continues from. */
+  readonly templateGroup?: number | undefined;
+}
+
+export interface ConfinementOptions {
+  readonly tools: FindToolOptions;
+  readonly isRoot: boolean;
+  /** Name of one user for all guests. Default: a separate one for each VM. Only as root. */
+  readonly user: string | undefined;
+}
+
+// systemd's table of user ids (UIDS-GIDS) leaves 0x70000000 to 0x7ffdffff to nobody.
+const FIRST_UID = 0x70000000;
+const UID_BITS = 24;
+// A second range, for egress helpers. The kernel recognizes their connections by their users.
+const FIRST_EGRESS_UID = FIRST_UID + 2 ** UID_BITS;
+// For user namespaces with only 65,536 IDs. It is unused in systemd's table. The user nobody may run other programs.
+const SHARED_EGRESS_UID = 65533;
+// A third range, for groups of templates.
+const FIRST_TEMPLATE_GID = FIRST_EGRESS_UID + 2 ** UID_BITS;
+/** Users whose connections to this host the egress guard blocks. */
+export const egressUsers = [
+  { first: SHARED_EGRESS_UID, last: SHARED_EGRESS_UID },
+  { first: FIRST_EGRESS_UID, last: FIRST_EGRESS_UID + 2 ** UID_BITS - 1 },
+] as const;
+// The control plane has priority, so that it answers while guests are busy.
+const NICENESS = 5;
+
+/** @throws BlixardError TOOL_MISSING, CONFIG_INVALID if the user does not exist */
+export function createConfinement(options: ConfinementOptions): Confinement {
+  const nice = [findTool("nice", options.tools), "-n", String(NICENESS), "--"];
+  const { tools } = options;
+  if (!options.isRoot) {
+    const ownUser = [...dropRights({ user: undefined, hasNetwork: true, tools }), ...nice];
+    return {
+      userOf: () => undefined,
+      egressUserOf: () => undefined,
+      templateGroupOf: () => undefined,
+      wrapperFor: () => ownUser,
+    };
+  }
+  // Reported when the node starts, not with the first VM.
+  findTool("unshare", tools);
+  const shared = options.user === undefined ? undefined : readUser(options.user);
+  const hasOwnUsers = coversUids(readFileSync("/proc/self/uid_map", "utf8"));
+
+  function userOf(vmId: string): GuestUser {
+    if (shared !== undefined) return shared;
+    if (!hasOwnUsers) return NOBODY;
+    return ownUser(FIRST_UID, vmId);
+  }
+
+  return {
+    userOf,
+    egressUserOf: (vmId) =>
+      hasOwnUsers ? ownUser(FIRST_EGRESS_UID, vmId) : { uid: SHARED_EGRESS_UID, gid: SHARED_EGRESS_UID },
+    templateGroupOf: (digest) =>
+      hasOwnUsers && shared === undefined ? ownUser(FIRST_TEMPLATE_GID, digest).gid : userOf("").gid,
+    wrapperFor(vmId, { needsHostNetwork, templateGroup }) {
+      const groups = [readKvmGroup(), templateGroup].filter((group) => group !== undefined);
+      const rights = dropRights({ user: userOf(vmId), groups, hasNetwork: needsHostNetwork, tools });
+      return [...rights, ...nice];
+    },
+  };
+}
+
+function ownUser(firstUid: number, vmId: string): GuestUser {
+  const uid = firstUid + vmDigest(vmId).readUIntBE(0, UID_BITS / 8);
+  return { uid, gid: uid };
+}
+
+/** @param uidMap each line has the first ID inside the user namespace, the first one outside, and their number */
+export function coversUids(uidMap: string): boolean {
+  return uidMap.split("\n").some((line) => {
+    const [first = Number.NaN, , count = 0] = line.trim().split(/\s+/).map(Number);
+    return first <= FIRST_UID && first + count >= FIRST_TEMPLATE_GID + 2 ** UID_BITS;
+  });
+}
+
+/** The group that may open /dev/kvm, unless it is root's. */
+function readKvmGroup(): number | undefined {
+  const found = statSync("/dev/kvm", { throwIfNoEntry: false });
+  return found === undefined || found.gid === 0 || (found.mode & 0o060) !== 0o060 ? undefined : found.gid;
+}
+
+function readUser(name: string): GuestUser {
+  const user = parsePasswd(readFileSync("/etc/passwd", "utf8"), name);
+  if (user === undefined || user.uid === 0) {
+    throw new BlixardError("CONFIG_INVALID", `runtime.user: guests cannot run as ${JSON.stringify(name)}`, {
+      hint: "Set runtime.user to an existing user other than root, or remove the setting: each VM then gets its own user.",
+    });
+  }
+  return user;
+}
+
+export function parsePasswd(text: string, name: string): GuestUser | undefined {
+  const fields = text.split("\n").map((line) => line.split(":"));
+  const [, , uid, gid] = fields.find(([user]) => user === name) ?? [];
+  return uid === undefined || gid === undefined ? undefined : { uid: Number(uid), gid: Number(gid) };
+}

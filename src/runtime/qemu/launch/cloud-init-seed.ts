@@ -1,0 +1,56 @@
+/**
+ * Configuration for cloud-init in the guest (data source NoCloud): a small disk with the guest's name, the SSH keys of
+ * its users, the user data and Blixard's own part.
+ */
+import { agentServiceScript } from "../seed/guest-agent-service.ts";
+import { SETTINGS_SCRIPT, settingsScript } from "../seed/guest-settings-service.ts";
+import { sshServiceScript } from "../seed/guest-ssh-service.ts";
+import type { QemuNetwork } from "../plan/qemu-arguments.ts";
+import { buildSeedVolume } from "../seed/seed-volume.ts";
+import { userNetworkAddresses } from "../network/vm-network.ts";
+
+export interface SeedOptions {
+  readonly vmId: string;
+  readonly hostname: string;
+  readonly sshKeys: readonly string[];
+  /** "": no user data. */
+  readonly userData: string;
+  readonly network: Pick<QemuNetwork, "kind" | "macAddress"> | undefined;
+  /** Script of Blixard's agent, if the guest should run it. */
+  readonly agent: string | undefined;
+}
+
+// cloud-init and tiny-cloud look for this label.
+const LABEL = "cidata";
+
+/** The same VM gives the same bytes, so a restarted guest does not repeat the work of its first boot. */
+export function buildCloudInitSeed(options: SeedOptions): Buffer {
+  const { vmId, hostname, sshKeys, userData, network, agent } = options;
+  const metaData = { "instance-id": vmId, "local-hostname": hostname, "public-keys": sshKeys };
+  return buildSeedVolume(LABEL, {
+    // JSON is valid YAML.
+    "meta-data": `${JSON.stringify(metaData, null, 2)}\n`,
+    // The file must exist.
+    "user-data": userData === "" ? "#cloud-config\n{}\n" : `${userData}\n`,
+    "vendor-data": `#cloud-boothook\n#!/bin/sh\n${agent === undefined ? "" : agentServiceScript(agent)}${sshServiceScript}`,
+    [SETTINGS_SCRIPT]: settingsScript(hostname, sshKeys),
+    ...(network === undefined ? {} : { "network-config": `${JSON.stringify(planNetworkConfig(network), null, 2)}\n` }),
+  });
+}
+
+/**
+ * Version 2, which the images of all distributions read. The user network gives every guest the same addresses, so these
+ * guests need no DHCP client. The interface keeps the name that the guest gave it.
+ */
+function planNetworkConfig({ kind, macAddress }: Pick<QemuNetwork, "kind" | "macAddress">) {
+  const { guest, gateway, nameServer } = userNetworkAddresses;
+  const fixed = {
+    addresses: [`${guest}/24`],
+    // Other networks can reach published ports, also without egress.
+    routes: [{ to: "0.0.0.0/0", via: gateway }],
+    // Without egress, nobody would answer, and a name takes 10 seconds to fail. sshd and sudo look up names by themselves.
+    ...(kind === "companion" ? { nameservers: { addresses: [nameServer] } } : {}),
+  };
+  const settings = kind === "tap" ? { dhcp4: true } : fixed;
+  return { version: 2, ethernets: { eth0: { match: { macaddress: macAddress }, ...settings } } };
+}

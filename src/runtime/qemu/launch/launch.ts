@@ -1,0 +1,282 @@
+/** Launches one VM: disks, network, QEMU and its monitor. If this fails, nothing is left. */
+import { chown, mkdir, readFile, writeFile } from "node:fs/promises";
+import type { GuardianClient } from "#guardian/guardian-client.ts";
+import type { GuestCommand, GuestReport } from "#guardian/protocol.ts";
+import { vmPhaseDuration } from "#gen/telemetry/metrics.ts";
+import { guardianSpawn, qemuSpawn, vmDisks, vmNetwork } from "#gen/telemetry/spans.ts";
+import { toBlixardError, withContext } from "#base/errors.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { unlessAborted } from "#base/waiting.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import { findTool } from "#process/find-tool.ts";
+import type { LaunchRequest } from "../../runtime.ts";
+import { buildCloudInitSeed } from "./cloud-init-seed.ts";
+import { containerSettings } from "../seed/container-settings.ts";
+import type { QemuDisk, QemuPlan } from "../plan/qemu-arguments.ts";
+import type { QemuMachine } from "../machine/qemu-machine.ts";
+import { readVmDescription, writeVmDescription } from "../disks/vm-description.ts";
+import type { LaunchHost } from "../machine/launch-host.ts";
+import { hasEgress, hostnameOf, type MadeParts, needsAgent, needsUefi, planLaunch } from "./plan-launch.ts";
+import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
+import { findSavedState } from "../saved/resume-source.ts";
+import { planStartError } from "./start-error.ts";
+import { forgetSuspension } from "../saved/suspended-guest.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import { findUefiFirmware } from "../host/uefi-firmware.ts";
+import { ensureDisks, ensureUefiVariables, withStorageErrors } from "../disks/vm-disks.ts";
+import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
+
+// Another program may take a chosen port before QEMU opens it.
+const PORT_ATTEMPTS = 3;
+// A guardian reports the exit of QEMU a moment after its channels are closed.
+const END_WAIT_MS = 3_000;
+
+/** @throws BlixardError HYPERVISOR_FAILED, DISK_FULL, PORT_TAKEN, TOOL_MISSING, GUARDIAN_UNAVAILABLE; the signal's reason */
+export async function launchVm(
+  request: LaunchRequest,
+  directory: VmDirectory,
+  host: LaunchHost,
+  signal: AbortSignal,
+): Promise<QemuMachine> {
+  // First of all, because the cluster no longer counts on this memory, even if the launch fails.
+  if (request.forgetsMemory && request.arriving === undefined) await forgetSuspension(directory);
+  const disks = await timePhase("disks", host, () => makeDisks(request, directory, host, signal));
+  for (let attempt = 1; ; attempt++) {
+    signal.throwIfAborted();
+    const network = await timePhase("network", host, () => makeNetwork(request, host));
+    try {
+      const parts = { disks, network };
+      return await timePhase("vmm_spawn", host, () => startMachine(request, directory, host, parts, signal));
+    } catch (error) {
+      if (network.tapName !== undefined) await removeTap(network.tapName, host.tools).catch(() => undefined);
+      const mayTryAgain = hasChosenPort(request) && toBlixardError(error).code === "PORT_TAKEN";
+      if (!mayTryAgain || attempt === PORT_ATTEMPTS) throw error;
+    }
+  }
+}
+
+async function timePhase<T>(
+  phase: "disks" | "network" | "vmm_spawn",
+  { clock, telemetry }: LaunchHost,
+  run: () => Promise<T>,
+): Promise<T> {
+  const startMs = clock.monotonicMs();
+  const record = (failure: { "error.type"?: string }): void =>
+    telemetry.metrics
+      .bind(vmPhaseDuration, { "blixard.vm.phase": phase, ...failure })
+      .record((clock.monotonicMs() - startMs) / 1000);
+  try {
+    const result = await run();
+    record({});
+    return result;
+  } catch (error) {
+    record({ "error.type": toBlixardError(error).code });
+    throw error;
+  }
+}
+
+function hasChosenPort({ spec: { network } }: LaunchRequest): boolean {
+  return network.kind === "user" && network.ports.some((port) => port.hostPort === 0);
+}
+
+async function makeDisks(
+  request: LaunchRequest,
+  directory: VmDirectory,
+  host: LaunchHost,
+  signal: AbortSignal,
+): Promise<readonly QemuDisk[]> {
+  const { vmId, image, spec, hasDisks } = request;
+  const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
+  const before =
+    (await readVmDescription(directory.description)) ?? (await readVmDescription(directory.copyDescription));
+  // Identifies the disks from the beginning. Later, it says which disks exist already.
+  if (before === undefined) await describeVm(directory, request);
+  const hadDisk = ({ name }: VmDisk): boolean =>
+    before === undefined || before.spec.disks.some((disk) => disk.name === name);
+  const ensure = async (): Promise<readonly QemuDisk[]> => {
+    const made = await ensureDisks({
+      ...place,
+      image,
+      rootSizeBytes: spec.diskSizeBytes,
+      isRootPersistent: spec.rootDisk === "persistent",
+      disks: spec.disks,
+      areMade: hasDisks,
+      added: spec.disks.filter((disk) => !hadDisk(disk)).map(({ name }) => name),
+      findQemuImg: () => findTool("qemu-img", host.tools),
+      signal,
+    });
+    if (needsUefi(image)) await ensureUefiVariables(place, findUefiFirmware(host.tools).variablesPath);
+    await describeVm(directory, request);
+    return made;
+  };
+  const count = spec.disks.length + (image.disk === undefined ? 0 : 1);
+  if (count === 0) return ensure();
+  const attributes = { ...identify(request), "blixard.vm.disk_count": count };
+  return host.telemetry.tracing.span(vmDisks, { attributes }, ensure);
+}
+
+async function describeVm(directory: VmDirectory, { vmName, spec, image }: LaunchRequest): Promise<void> {
+  await withStorageErrors(async () => void (await mkdir(directory.root, { recursive: true, mode: 0o700 })));
+  await writeVmDescription(directory.description, { vmName, spec, imageDigest: image.digest });
+}
+
+async function makeNetwork(request: LaunchRequest, host: LaunchHost): Promise<VmNetworkPlan> {
+  const { vmId, spec } = request;
+  const { confinement, egressGuard } = host;
+  const ensure = async (): Promise<VmNetworkPlan> => {
+    if (hasEgress(request)) await egressGuard?.close((await host.client()).hello.networkNamespace);
+    return ensureNetwork({
+      vmId,
+      spec: spec.network,
+      isArriving: request.arriving !== undefined,
+      tools: host.tools,
+      isRoot: host.isRoot,
+      user: confinement.userOf(vmId),
+      egress:
+        egressGuard === undefined
+          ? { user: confinement.userOf(vmId), reachesHost: true }
+          : { user: confinement.egressUserOf(vmId), reachesHost: false },
+    });
+  };
+  if (spec.network.kind === "none") return ensure();
+  const attributes = { ...identify(request), "blixard.vm.network_kind": spec.network.kind };
+  return host.telemetry.tracing.span(vmNetwork, { attributes }, async (span) => {
+    const plan = await ensure();
+    const ports = plan.publishedPorts.map(
+      ({ hostAddress, hostPort, guestPort, protocol }) => `${hostAddress}:${hostPort}:${guestPort}/${protocol}`,
+    );
+    if (ports.length > 0) span.setAttributes({ "blixard.vm.published_ports": ports.join(",") });
+    return plan;
+  });
+}
+
+async function startMachine(
+  request: LaunchRequest,
+  directory: VmDirectory,
+  host: LaunchHost,
+  made: MadeParts,
+  signal: AbortSignal,
+): Promise<QemuMachine> {
+  const { tracing } = host.telemetry;
+  const saved = await findSavedState(request, directory, host);
+  // It boots from the disks of a template, or arrives with its own. So it will never continue from the template.
+  const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
+  if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");
+  const { plan, note, command } = planLaunch(request, directory, host, { ...made, saved });
+  await writeGuestFiles(request, directory, host, made, plan);
+  if (request.arriving !== undefined) {
+    await makeArrivalDirectory(directory.guest, host.confinement.userOf(request.vmId));
+  }
+  const { client, report } = await tracing.span(guardianSpawn, { attributes: {} }, async (span) => {
+    const guardian = await host.client();
+    span.setAttributes({ "process.pid": guardian.hello.identity.pid, "blixard.guardian.adopted": true });
+    return { client: guardian, report: await spawnOrEnd(guardian, command, host) };
+  });
+  const machine = host.adopt(report, note);
+  try {
+    const attributes = { ...identify(request), ...describe(request, host, command), "process.pid": machine.pid };
+    await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(machine, client, signal));
+    if (saved?.memory === "private") await host.renewals.begin(machine, signal);
+    else if (request.arriving === undefined) await machine.begin();
+    return machine;
+  } catch (error) {
+    await machine
+      .kill("start_failed")
+      .catch((failure: unknown) =>
+        host.telemetry.logger.error("could not stop a guest that did not start", identify(request), failure),
+      );
+    await client.acknowledge(request.instanceId).catch(() => undefined);
+    signal.throwIfAborted();
+    throw withContext(error, `cannot start ${request.vmName}`);
+  }
+}
+
+/** Files for the guest, which only the user of its hypervisor may read. */
+async function writeGuestFiles(
+  request: LaunchRequest,
+  directory: VmDirectory,
+  host: LaunchHost,
+  made: MadeParts,
+  plan: QemuPlan,
+): Promise<void> {
+  const { vmId, spec, trace } = request;
+  const files = [
+    [directory.baggage, plan.hasBaggage ? (trace?.baggage ?? "") : undefined],
+    [directory.readyCommand, plan.hasReadyCommand ? spec.readyCommand : undefined],
+    [directory.container, containerSettings(spec)],
+    [directory.seed, plan.hasSeed ? await buildSeed(request, host, made) : undefined],
+  ] as const;
+  const user = host.confinement.userOf(vmId);
+  await withStorageErrors(async () => {
+    for (const [path, content] of files) {
+      if (content === undefined) continue;
+      await writeFile(path, content, { mode: 0o600 });
+      if (user !== undefined) await chown(path, user.uid, user.gid);
+    }
+  });
+}
+
+async function buildSeed(
+  request: LaunchRequest,
+  host: LaunchHost,
+  { network: { network } }: MadeParts,
+): Promise<Buffer> {
+  const { vmId, spec } = request;
+  const { sshKeys, userData } = spec;
+  const agent = needsAgent(request) ? await readFile(host.guestAgentPath, "utf8") : undefined;
+  return buildCloudInitSeed({ vmId, hostname: hostnameOf(request), sshKeys, userData, network, agent });
+}
+
+/** Without a reply, it is unknown whether the guest runs, so it is ended. */
+async function spawnOrEnd(client: GuardianClient, command: GuestCommand, host: LaunchHost): Promise<GuestReport> {
+  try {
+    return await client.spawn(command);
+  } catch (error) {
+    if (toBlixardError(error).code === "GUARDIAN_UNAVAILABLE") {
+      const next = await host.client();
+      await next.kill(command.instanceId, { reason: "start_failed", graceMs: 0 });
+    }
+    throw error;
+  }
+}
+
+/** Resolves when QEMU's monitor answers. If QEMU ends first, its last output contains the reason. */
+async function connectOrFail(machine: QemuMachine, client: GuardianClient, signal: AbortSignal): Promise<void> {
+  const failed = machine.ended.then((exit) => {
+    throw planStartError(exit, machine.publishedPorts);
+  });
+  await unlessAborted(Promise.race([failed, connectOrAwaitEnd(machine, client, failed)]), signal);
+}
+
+/** A closed channel means that QEMU is ending. The report of its exit contains more information. */
+async function connectOrAwaitEnd(machine: QemuMachine, client: GuardianClient, failed: Promise<never>): Promise<void> {
+  try {
+    await machine.connect(client);
+    await machine.assemble();
+  } catch (error) {
+    const code = toBlixardError(error).code;
+    const isEnding = code === "GUEST_CHANNEL_UNAVAILABLE" || code === "HYPERVISOR_UNRESPONSIVE";
+    if (!isEnding) throw error;
+    const late = new Promise<never>((_, reject) =>
+      setTimeout(() => reject(toBlixardError(error)), END_WAIT_MS).unref(),
+    );
+    await Promise.race([failed, late]);
+  }
+}
+
+function identify({ vmId, vmName }: LaunchRequest): { "blixard.vm.id": string; "blixard.vm.name": string } {
+  return { "blixard.vm.id": vmId, "blixard.vm.name": vmName };
+}
+
+function describe({ instanceId, spec }: LaunchRequest, { capabilities }: LaunchHost, { argv }: GuestCommand) {
+  const machine = argv[argv.indexOf("-machine") + 1];
+  return {
+    "blixard.vm.instance_id": instanceId,
+    "blixard.vm.vcpu_count": spec.vcpus,
+    "blixard.vm.memory_size": spec.memoryBytes,
+    "blixard.runtime.driver": "qemu",
+    "blixard.runtime.accelerator": capabilities.accelerator,
+    "blixard.runtime.machine_type": machine?.split(",")[0],
+    "blixard.runtime.hypervisor_version": capabilities.hypervisorVersion,
+  } as const;
+}

@@ -1,0 +1,199 @@
+/** Plans the launch of a VM: the machine that QEMU creates, and the guardian's command. Changes nothing. */
+import type { GuestCommand } from "#guardian/protocol.ts";
+import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { MaterializedImage } from "#model/image/image.ts";
+import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import type { LaunchRequest } from "../../runtime.ts";
+import { containerSettings } from "../seed/container-settings.ts";
+import { requireTscFrequency } from "../host/host-tsc.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
+import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
+import type { LaunchHost } from "../machine/launch-host.ts";
+import {
+  machineTypeFor,
+  planChannels,
+  planOpenedFiles,
+  planQemuArguments,
+  type QemuDisk,
+  type QemuPlan,
+} from "../plan/qemu-arguments.ts";
+import { planContinuation, savedMachineOf } from "../plan/machine-compatibility.ts";
+import type { SavedState } from "../saved/resume-source.ts";
+import { findUefiFirmware } from "../host/uefi-firmware.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import type { VmNetworkPlan } from "../network/vm-network.ts";
+
+export interface MadeParts {
+  readonly disks: readonly QemuDisk[];
+  readonly network: VmNetworkPlan;
+}
+
+interface MachineParts extends MadeParts {
+  /** Undefined: the guest boots. */
+  readonly saved: SavedState | undefined;
+}
+
+export interface LaunchPlan {
+  readonly plan: QemuPlan;
+  readonly note: InstanceNote;
+  readonly command: GuestCommand;
+}
+
+/** @throws BlixardError IMAGE_INVALID; TOOL_MISSING if the firmware is not installed */
+export function planLaunch(
+  request: LaunchRequest,
+  directory: VmDirectory,
+  host: LaunchHost,
+  parts: MachineParts,
+): LaunchPlan {
+  const plan = planMachine(request, host, parts);
+  const note = planNote(request, host, parts, plan);
+  return { plan, note, command: planCommand(request, directory, host, parts, plan, note) };
+}
+
+function planMachine(request: LaunchRequest, host: LaunchHost, { disks, network, saved }: MachineParts): QemuPlan {
+  const { vmId, vmName, spec, image, trace } = request;
+  if (image.kernelPath === undefined && image.disk === undefined) {
+    throw new BlixardError("IMAGE_INVALID", `image ${spec.image} has neither a kernel nor a disk`);
+  }
+  const hasKernel = image.kernelPath !== undefined;
+  const machineType = saved?.machine.machineType ?? machineTypeFor(spec.machine ?? host.machineType, { hasKernel });
+  // A saved guest has measured the frequency already.
+  if (machineType === "microvm" && saved === undefined) {
+    requireTscFrequency(host.tscKhz, `${image.commandLine} ${spec.commandLine}`);
+  }
+  return {
+    vmId,
+    vmName,
+    hostname: hostnameOf(request),
+    accelerator: host.capabilities.accelerator,
+    machineType,
+    ...(saved === undefined ? {} : planContinuation(saved.machine, host)),
+    vcpus: spec.vcpus,
+    memoryBytes: spec.memoryBytes,
+    kernel: hasKernel ? { hasInitrd: image.initrdPath !== undefined } : undefined,
+    firmware: image.disk?.firmware ?? "bios",
+    disks,
+    network: network.network,
+    traceparent: trace === undefined ? undefined : formatTraceparent(trace),
+    hasReadyCommand: spec.readyCommand !== "",
+    hasContainerSettings: containerSettings(spec) !== undefined,
+    hasBaggage: saved?.machine.hasBaggage ?? trace?.baggage !== undefined,
+    hasSeed: hasSeed(request),
+    hasSsh: hasSsh(request),
+    memory: saved === undefined ? undefined : { kind: saved.memory },
+  };
+}
+
+function planNote(
+  request: LaunchRequest,
+  host: LaunchHost,
+  { disks, network, saved }: MachineParts,
+  plan: QemuPlan,
+): InstanceNote {
+  const { spec, image, vmName } = request;
+  const hasKernel = image.kernelPath !== undefined;
+  const tscKhz = plan.machineType === "microvm" ? host.tscKhz : undefined;
+  return {
+    version: 1,
+    vmName,
+    kernelCommandLine: hasKernel
+      ? planKernelCommandLine({
+          image: image.commandLine,
+          vm: spec.commandLine,
+          tscKhz,
+          hostname: hostnameOf(request),
+          isBridged: spec.network.kind === "bridge",
+        })
+      : undefined,
+    memoryBytes: spec.memoryBytes,
+    expectsAgent: spec.guestAgent ?? image.guestAgent,
+    expectsSsh: spec.sshKeys.length > 0,
+    hasSsh: hasSsh(request),
+    mayReport: hasSeed(request) && spec.guestAgent !== false,
+    readyPort: spec.readyPort === 0 ? undefined : spec.readyPort,
+    mustReport: spec.readyPort !== 0 || (image.guestAgent && spec.guestAgent !== false),
+    publishedPorts: network.publishedPorts,
+    disks: disks.map((disk) => disk.name),
+    tapName: network.tapName,
+    bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
+    isKeptFromHost: hasEgress(request) && host.egressGuard !== undefined,
+    machine: { plan, saved: savedMachineOf(host, plan), replacedBootMs: saved?.bootMs },
+  };
+}
+
+function planCommand(
+  request: LaunchRequest,
+  directory: VmDirectory,
+  host: LaunchHost,
+  { network, saved }: MachineParts,
+  plan: QemuPlan,
+  note: InstanceNote,
+): GuestCommand {
+  const { vmId, instanceId, spec, image } = request;
+  const paths = {
+    uefi: needsUefi(image) ? findUefiFirmware(host.tools).codePath : undefined,
+    kernel: image.kernelPath,
+    initrd: image.initrdPath,
+    disk: image.disk?.path,
+    baggage: directory.baggage,
+    readyCommand: directory.readyCommand,
+    container: directory.container,
+    seed: directory.seed,
+    memory: image.guest?.memoryPath,
+    devices: saved?.devicesPath,
+  };
+  const wrapper = host.confinement.wrapperFor(vmId, {
+    needsHostNetwork: network.needsHostNetwork,
+    templateGroup: saved?.memory !== "private" ? undefined : host.confinement.templateGroupOf(image.digest),
+  });
+  return {
+    vmId,
+    instanceId,
+    argv: [...wrapper, host.qemuPath, ...planQemuArguments(plan)],
+    workingDir: directory.guest,
+    logDir: directory.root,
+    channels: planChannels(plan),
+    companion: network.companion,
+    powerOff: planPowerOff(note),
+    files: planOpenedFiles(plan).flatMap((file) => paths[file] ?? []),
+    fenced: mayStartElsewhere(spec),
+    metadata: note,
+  };
+}
+
+/** Container images have no time to end their program after the power button. */
+function planPowerOff({ expectsAgent }: InstanceNote): GuestCommand["powerOff"] {
+  return expectsAgent
+    ? { channel: "agent", line: JSON.stringify({ type: "poweroff", id: "guardian" }) }
+    : { channel: "qmp", line: JSON.stringify({ execute: "system_powerdown" }) };
+}
+
+export function hostnameOf({ spec, vmName }: LaunchRequest): string {
+  return spec.hostname === "" ? vmName : spec.hostname;
+}
+
+export function needsUefi({ kernelPath, disk }: MaterializedImage): boolean {
+  return kernelPath === undefined && disk?.firmware === "uefi";
+}
+
+export function hasEgress({ spec: { network } }: LaunchRequest): boolean {
+  return network.kind === "user" && network.egress;
+}
+
+/** A guest with a disk may run cloud-init. Other guests get a seed only if the user gave data for it. */
+function hasSeed(request: LaunchRequest): boolean {
+  const { image, spec } = request;
+  return image.disk !== undefined || spec.sshKeys.length > 0 || spec.userData !== "" || needsAgent(request);
+}
+
+/** cloud-init starts the guest's part. Images with Blixard's agent may contain it. */
+function hasSsh(request: LaunchRequest): boolean {
+  return hasSeed(request) || (request.image.guestAgent && request.spec.guestAgent !== false);
+}
+
+/** The user requested Blixard's agent, and the image does not contain it. */
+export function needsAgent({ image, spec }: LaunchRequest): boolean {
+  return spec.guestAgent === true && !image.guestAgent;
+}

@@ -1,0 +1,86 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { GuestExit } from "#guardian/protocol.ts";
+import type { VmExitCause } from "#model/vm/vm.ts";
+import { planVmExit } from "./exit-cause.ts";
+
+function exitWith(more: Partial<GuestExit>): GuestExit {
+  return { code: 0, signal: undefined, timeMs: 1, reason: "", stderrTail: "", channelTails: {}, ...more };
+}
+
+/** What the console ended with when the guest restarted its machine. */
+const resetAfter = (...lines: readonly string[]): Partial<GuestExit> => ({
+  channelTails: {
+    ...saidQmp({ event: "SHUTDOWN", data: { reason: "guest-reset" } }).channelTails,
+    serial: lines.join("\r\n"),
+  },
+});
+const noRoot = [
+  "[    4.444856] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)",
+  "[    4.445329] CPU: 0 PID: 1 Comm: swapper/0 Not tainted 6.1.0-58-cloud-amd64 #1",
+];
+
+function saidQmp(...events: readonly unknown[]): Partial<GuestExit> {
+  const lines = events.map((event) => `${JSON.stringify(event)}\n`).join("");
+  return { channelTails: { qmp: `cut off line"}\n${lines}` } };
+}
+
+const shutdown = (reason: string): Partial<GuestExit> => saidQmp({ event: "SHUTDOWN", data: { guest: true, reason } });
+
+describe("the cause of a guest's end", () => {
+  const cases: readonly [string, Partial<GuestExit>, VmExitCause][] = [
+    ["powered off", shutdown("guest-shutdown"), "shutdown"],
+    ["panicked", saidQmp({ event: "GUEST_PANICKED" }, { event: "SHUTDOWN", data: { reason: "guest-panic" } }), "panic"],
+    ["restarted itself", shutdown("guest-reset"), "reboot"],
+    ["restarted itself in order", resetAfter("[   12.3] reboot: Restarting system"), "reboot"],
+    ["had no root file system", resetAfter(...noRoot), "boot_panic"],
+    ["panicked later, without a word to QEMU", resetAfter("Kernel panic - not syncing: Fatal exception"), "panic"],
+    ["showed an old panic, then rebooted", resetAfter(...noRoot, "reboot: Restarting system"), "reboot"],
+    [
+      "found nothing to boot",
+      resetAfter("Booting from Hard Disk...", "No bootable device.  Retrying in 0 seconds."),
+      "no_bootable_device",
+    ],
+    ["was ended by a signal that QEMU obeyed", shutdown("host-signal"), "killed"],
+    ["was killed from outside", { code: undefined, signal: "SIGKILL" }, "killed"],
+    ["lost a crashing hypervisor", { code: undefined, signal: "SIGSEGV" }, "crash"],
+    ["lost a hypervisor that gave up", { code: 1 }, "crash"],
+    ["ended without a word", {}, "shutdown"],
+    ["was not ready in time", { reason: "boot_timeout", code: undefined, signal: "SIGKILL" }, "boot_timeout"],
+    ["was ended by force, politely", { reason: "forced", ...shutdown("host-signal") }, "killed"],
+    ["was fenced", { reason: "fenced", code: undefined, signal: "SIGKILL" }, "fenced"],
+    [
+      "had a disk without boot code",
+      { reason: "not_bootable", code: undefined, signal: "SIGKILL" },
+      "no_bootable_device",
+    ],
+    ["lost its guardian", { reason: "guardian_lost" }, "guardian_lost"],
+    ["lost its host", { reason: "host_rebooted" }, "host_rebooted"],
+  ];
+  for (const [name, exit, cause] of cases) {
+    it(`is ${cause} when it ${name}`, () => {
+      assert.equal(planVmExit(exitWith(exit)).cause, cause);
+    });
+  }
+
+  it("contains the kernel's error message", () => {
+    const detail = (...lines: readonly string[]) => planVmExit(exitWith(resetAfter(...lines))).detail;
+    assert.equal(detail(...noRoot), "the guest's kernel panicked: VFS: Unable to mount root fs on unknown-block(0,0)");
+    assert.match(detail("Kernel panic - not syncing: Too many boot init vars at `word33'"), /Too many boot init vars/);
+    assert.match(detail("No bootable device.  Retrying"), /no bootable device/);
+    const late = { ...resetAfter(...noRoot), reason: "boot_timeout" } as const;
+    assert.match(planVmExit(exitWith(late)).detail, /its agent did not report; .*Unable to mount root fs/);
+    assert.match(planVmExit(exitWith(late), 80).detail, /port 80 accepted no connection; .*Unable to mount root fs/);
+  });
+
+  it("contains the last 4 KiB of QEMU's output", () => {
+    const exit = planVmExit(exitWith({ code: 1, stderrTail: `${"x".repeat(5000)}the reason\n` }));
+    assert.equal(exit.detail.length, 4096);
+    assert.match(exit.detail, /the reason$/);
+  });
+
+  it("does not depend on output that a guest can cause in QEMU", () => {
+    const tail = `null\n[]\n{"event":7}\n{"event":"SHUTDOWN","data":null}\n${"{".repeat(3000)}`;
+    assert.equal(planVmExit(exitWith({ channelTails: { qmp: tail } })).cause, "shutdown");
+  });
+});

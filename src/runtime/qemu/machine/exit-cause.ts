@@ -1,0 +1,149 @@
+/**
+ * Determines why a guest ended, from QEMU's last events and the guest's last output. The guardian keeps both, so the
+ * result does not depend on a running daemon. Pure.
+ */
+import type { ExitReason, GuestExit } from "#guardian/protocol.ts";
+import type { VmExit, VmExitCause } from "#model/vm/vm.ts";
+import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+
+interface Verdict {
+  readonly cause: VmExitCause;
+  readonly detail: string;
+}
+
+const MAXIMUM_QUOTE_LENGTH = 200;
+
+/** @param readyPort the port that the guest had to open, if there is one */
+export function planVmExit(exit: GuestExit, readyPort?: number): VmExit {
+  const { cause, detail } = exit.reason === "" ? judgeOwnEnd(exit) : judgeGivenReason(exit.reason, exit, readyPort);
+  const words = [detail, exit.stderrTail.trim()].filter((part) => part !== "");
+  return {
+    cause,
+    exitCode: exit.code,
+    signal: exit.signal,
+    timeMs: exit.timeMs,
+    detail: words.join("\n").slice(-MAXIMUM_EXIT_DETAIL_LENGTH),
+  };
+}
+
+const reasons: Readonly<Record<Exclude<ExitReason, "">, Verdict>> = {
+  forced: { cause: "killed", detail: "it was ended by force" },
+  boot_timeout: { cause: "boot_timeout", detail: "its agent did not report" },
+  not_bootable: {
+    cause: "no_bootable_device",
+    detail: "no bootable device: the disk has nothing that a BIOS can start (images for UEFI alone do not boot here)",
+  },
+  start_failed: { cause: "start_failed", detail: "" },
+  fenced: { cause: "fenced", detail: "the node had lost contact with the cluster, and the VM may run on another node" },
+  guardian_stopped: { cause: "killed", detail: "the guardian was asked to end, and its guests with it" },
+  guardian_lost: { cause: "guardian_lost", detail: "the guardian died, and its guests with it" },
+  host_rebooted: { cause: "host_rebooted", detail: "the host was restarted" },
+};
+
+function judgeGivenReason(reason: Exclude<ExitReason, "">, exit: GuestExit, readyPort: number | undefined): Verdict {
+  const verdict = reasons[reason];
+  if (reason !== "boot_timeout") return verdict;
+  const missing = readyPort === undefined ? verdict.detail : `port ${readyPort} accepted no connection`;
+  const panic = findPanic(exit);
+  return { ...verdict, detail: panic === undefined ? missing : `${missing}; ${panic.detail}` };
+}
+
+/** The guest ended by itself, or another program ended it. */
+function judgeOwnEnd(exit: GuestExit): Verdict {
+  const events = lastEvents(exit.channelTails["qmp"] ?? "");
+  const unexplained: Verdict = { cause: "panic", detail: "the guest's kernel panicked" };
+  if (events.some((event) => event.name === "GUEST_PANICKED")) return findPanic(exit) ?? unexplained;
+  switch (events.findLast((event) => event.name === "SHUTDOWN")?.reason) {
+    case "guest-shutdown":
+      return { cause: "shutdown", detail: "" };
+    case "guest-panic":
+      return findPanic(exit) ?? unexplained;
+    case "guest-reset":
+      return judgeReset(exit);
+    case "host-signal":
+    case "host-qmp-quit":
+    case "host-qmp-system-reset":
+      return { cause: "killed", detail: "the hypervisor was ended from outside" };
+    default:
+      return judgeStatus(exit);
+  }
+}
+
+/**
+ * A kernel resets the machine to reboot, but also after a panic, and the firmware does so if there is nothing to boot.
+ * Only the console output distinguishes these cases.
+ */
+function judgeReset(exit: GuestExit): Verdict {
+  const panic = findPanic(exit);
+  if (panic !== undefined) return panic;
+  if (/^No bootable device\./m.test(lastOutput(exit))) {
+    return {
+      cause: "no_bootable_device",
+      detail: "no bootable device: the firmware found nothing to boot on the disk",
+    };
+  }
+  return { cause: "reboot", detail: "" };
+}
+
+const PANIC = /Kernel panic - not syncing: ([^\r\n]*)/g;
+// The guest's kernel could not start any program: there is no root file system or no init, or a parameter is invalid.
+const BEFORE_INIT = /PID: 1 Comm: swapper\/|Too many boot (?:init|env) vars/;
+
+/** The panic at the end of the console output, unless the kernel continued to a normal reboot. */
+function findPanic(exit: GuestExit): Verdict | undefined {
+  const output = lastOutput(exit);
+  const panic = [...output.matchAll(PANIC)].at(-1);
+  if (panic === undefined) return undefined;
+  const sincePanic = output.slice(panic.index);
+  if (/reboot: (?:Restarting system|Power down)/.test(sincePanic)) return undefined;
+  return {
+    cause: BEFORE_INIT.test(sincePanic) ? "boot_panic" : "panic",
+    detail: `the guest's kernel panicked: ${quote(panic[1] ?? "")}`,
+  };
+}
+
+function lastOutput(exit: GuestExit): string {
+  return exit.channelTails["serial"] ?? "";
+}
+
+/** Untrusted output of the guest. */
+function quote(text: string): string {
+  return text
+    .replace(/[^\x20-\x7e]/g, "")
+    .trim()
+    .slice(0, MAXIMUM_QUOTE_LENGTH);
+}
+
+function judgeStatus({ code, signal }: GuestExit): Verdict {
+  if (signal === "SIGKILL") {
+    return { cause: "killed", detail: "the hypervisor was killed from outside, perhaps for lack of memory" };
+  }
+  if (signal === "SIGTERM" || signal === "SIGINT") return { cause: "killed", detail: "the hypervisor was ended" };
+  if (signal !== undefined) return { cause: "crash", detail: `the hypervisor crashed with ${signal}` };
+  if (code === 0) return { cause: "shutdown", detail: "" };
+  return { cause: "crash", detail: `the hypervisor ended with exit code ${code}` };
+}
+
+interface QmpEvent {
+  readonly name: string;
+  readonly reason: string | undefined;
+}
+
+/** Events in the last output of QEMU's monitor. The first line may be truncated. */
+function lastEvents(tail: string): QmpEvent[] {
+  return tail.split("\n").flatMap((line) => {
+    const event = parseEvent(line);
+    return event === undefined ? [] : [event];
+  });
+}
+
+function parseEvent(line: string): QmpEvent | undefined {
+  try {
+    const value = JSON.parse(line) as { event?: unknown; data?: { reason?: unknown } };
+    if (typeof value.event !== "string") return undefined;
+    const reason = value.data?.reason;
+    return { name: value.event, reason: typeof reason === "string" ? reason : undefined };
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,66 @@
+/** Takes and deletes snapshots while the guest runs. QEMU stores them in the files of the disks. */
+import type { Duplex } from "node:stream";
+import type { Clock } from "#base/clock.ts";
+import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
+import type { Execute } from "../monitor/state-stream.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
+import { diskNode, QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
+import { thawFileSystems, whileFileSystemsFrozen } from "../guest/qemu-guest-agent.ts";
+
+export interface MachineSnapshots {
+  /** All disks at one moment. If the guest has the QEMU guest agent, its file systems are complete on them. */
+  take(tag: string): Promise<SnapshotGuest>;
+  discard(tag: string): Promise<void>;
+  /** An earlier daemon may have crashed while the guest's file systems were frozen. */
+  thaw(): Promise<void>;
+}
+
+export interface MachineSnapshotsOptions {
+  readonly execute: Execute;
+  readonly openChannel: (name: string) => Promise<Duplex>;
+  readonly note: Pick<InstanceNote, "disks">;
+  readonly clock: Clock;
+  /** Aborted when the guest has ended, or when the daemon stops. */
+  readonly lifetime: AbortSignal;
+}
+
+interface BlockNode {
+  readonly "node-name"?: string;
+  readonly image?: { readonly snapshots?: readonly { readonly name: string }[] };
+}
+
+export function createMachineSnapshots(options: MachineSnapshotsOptions): MachineSnapshots {
+  const { execute, clock, lifetime } = options;
+  const { disks } = options.note;
+  const agent = { openChannel: async () => options.openChannel(QEMU_AGENT_CHANNEL), clock };
+
+  /** Otherwise, nobody would answer. */
+  async function hasAgent(): Promise<boolean> {
+    const devices = (await execute("query-chardev")) as readonly Readonly<Record<string, unknown>>[];
+    return devices.some((device) => device["label"] === QEMU_AGENT_CHANNEL && device["frontend-open"] === true);
+  }
+
+  return {
+    async take(tag) {
+      const actions = disks.map((_, index) => ({
+        type: "blockdev-snapshot-internal-sync",
+        data: { device: diskNode(index), name: tag },
+      }));
+      const takeAll = async (): Promise<void> => void (await execute("transaction", { actions }));
+      if (await hasAgent()) return (await whileFileSystemsFrozen(agent, takeAll, lifetime)) ? "frozen" : "running";
+      await takeAll();
+      return "running";
+    },
+    async discard(tag) {
+      const nodes = (await execute("query-named-block-nodes", { flat: true })) as readonly BlockNode[];
+      for (const device of disks.map((_, index) => diskNode(index))) {
+        const found = nodes.find((node) => node["node-name"] === device)?.image?.snapshots ?? [];
+        if (!found.some(({ name }) => name === tag)) continue;
+        await execute("blockdev-snapshot-delete-internal-sync", { device, name: tag });
+      }
+    },
+    async thaw() {
+      if (await hasAgent()) await thawFileSystems(agent, lifetime);
+    },
+  };
+}

@@ -1,0 +1,63 @@
+/**
+ * Sockets in QEMU's working directory, by which QEMU sends and receives the state of a guest under its confinement. Paths
+ * of sockets are short, and these may be long, so they begin at an open directory.
+ */
+import { chmod, chown, open, rm } from "node:fs/promises";
+import { connect, createServer, type Server, type Socket } from "node:net";
+import { join } from "node:path";
+import type { GuestUser } from "../host/confinement.ts";
+
+export interface GuestFolder {
+  /** QEMU's working directory. */
+  readonly directory: string;
+  /** User of QEMU. Undefined: the node's own user. */
+  readonly user: GuestUser | undefined;
+}
+
+export interface GuestPlace extends GuestFolder {
+  /** Exists if the first disk is an overlay over a file of this host alone. */
+  readonly basePath: string;
+}
+
+/**
+ * Creates a socket for each name. QEMU can connect until the result is disposed of.
+ * @param onConnection `index`: of the name
+ */
+export async function listenToGuest(
+  folder: GuestFolder,
+  names: readonly string[],
+  onConnection: (socket: Socket, index: number) => void,
+): Promise<AsyncDisposable> {
+  await using opening = new AsyncDisposableStack();
+  for (const [index, name] of names.entries()) {
+    const server = createServer({ allowHalfOpen: true }, (socket) => onConnection(socket, index));
+    opening.defer(async () => {
+      server.close();
+      await rm(join(folder.directory, name), { force: true });
+    });
+    await listen(server, folder, name);
+  }
+  return opening.move();
+}
+
+async function listen(server: Server, { directory, user }: GuestFolder, name: string): Promise<void> {
+  const socketPath = join(directory, name);
+  await rm(socketPath, { force: true });
+  await using handle = await open(directory, "r");
+  await new Promise<void>((resolve, reject) => {
+    // It stays, because a later error must not end the daemon.
+    server.on("error", reject);
+    server.listen(`/proc/self/fd/${handle.fd}/${name}`, resolve);
+  });
+  await chmod(socketPath, 0o600);
+  if (user !== undefined) await chown(socketPath, user.uid, user.gid);
+}
+
+/** Connects to a socket of QEMU. */
+export async function connectToGuest(directory: string, name: string): Promise<Socket> {
+  await using handle = await open(directory, "r");
+  return await new Promise<Socket>((resolve, reject) => {
+    const socket = connect({ path: `/proc/self/fd/${handle.fd}/${name}`, allowHalfOpen: true });
+    socket.once("connect", () => resolve(socket)).once("error", reject);
+  });
+}

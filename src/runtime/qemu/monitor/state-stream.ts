@@ -1,0 +1,127 @@
+/**
+ * The state of a guest as a stream, by QEMU's migration. QEMU sends it to a socket of ours in its working directory,
+ * which works under its confinement, and reads it from an open descriptor.
+ */
+import { createWriteStream } from "node:fs";
+import { Transform } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { pause } from "#base/waiting.ts";
+import type { GuestUser } from "../host/confinement.ts";
+import { listenToGuest } from "./guest-socket.ts";
+import type { QmpClient } from "./qmp-client.ts";
+
+export type Execute = QmpClient["execute"];
+
+interface StateOptions {
+  readonly execute: Execute;
+  /** The guest's memory is a file, and not part of the stream. */
+  readonly hasMemoryFile: boolean;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+export interface SaveStateOptions extends StateOptions {
+  /** QEMU's working directory. */
+  readonly directory: string;
+  /** As whom QEMU runs; undefined: as us. */
+  readonly user: GuestUser | undefined;
+  readonly path: string;
+  readonly maximumBytes: number;
+}
+
+const SOCKET = "state.sock";
+const POLL_MS = 2;
+
+/** The processors must be halted. @throws BlixardError HYPERVISOR_FAILED, DISK_FULL; the signal's reason */
+export async function saveState(options: SaveStateOptions): Promise<void> {
+  const { execute, signal } = options;
+  await using receiver = await receiveState(options);
+  await chooseMemory(options);
+  await execute("migrate-set-parameters", { "max-bandwidth": 0 });
+  await execute("migrate", { uri: `unix:${SOCKET}` });
+  try {
+    await Promise.all([migrationEnd(options), receiver.received]);
+  } catch (error) {
+    await execute("migrate_cancel").catch(() => undefined);
+    throw error;
+  }
+  signal.throwIfAborted();
+}
+
+/** Repeating it has no further effect. @throws BlixardError HYPERVISOR_FAILED, and QEMU ends; the signal's reason */
+export async function loadState(options: StateOptions & { readonly uri: string }): Promise<void> {
+  const { execute, uri } = options;
+  await chooseMemory(options);
+  await execute("migrate-incoming", { uri }).catch((error: unknown) => {
+    if (!/already|incoming/.test(String(error))) throw error;
+  });
+  await migrationEnd(options);
+}
+
+/**
+ * If an earlier daemon ended just before the guest left this host, QEMU still waits for it, and the guest cannot run.
+ * @returns the guest's state afterwards
+ */
+export async function endTransfer({
+  execute,
+  clock,
+  signal,
+}: Pick<StateOptions, "execute" | "clock" | "signal">): Promise<string | undefined> {
+  for (;;) {
+    const { status } = (await execute("query-status")) as { readonly status?: string };
+    if (status !== "finish-migrate") return status;
+    await execute("migrate_cancel");
+    await pause(clock, POLL_MS, signal);
+    signal.throwIfAborted();
+  }
+}
+
+async function chooseMemory({ execute, hasMemoryFile }: StateOptions): Promise<void> {
+  const capabilities = [
+    { capability: "x-ignore-shared", state: hasMemoryFile },
+    // The guest may have come from another host, or may have failed to go there.
+    { capability: "return-path", state: false },
+    { capability: "pause-before-switchover", state: false },
+  ];
+  await execute("migrate-set-capabilities", { capabilities });
+}
+
+async function migrationEnd({ execute, clock, signal }: StateOptions): Promise<void> {
+  for (;;) {
+    signal.throwIfAborted();
+    const state = (await execute("query-migrate")) as { readonly status?: string; readonly "error-desc"?: string };
+    if (state.status === "completed") return;
+    if (state.status === "failed" || state.status === "cancelled") {
+      throw new BlixardError("HYPERVISOR_FAILED", state["error-desc"] ?? "QEMU could not transfer the guest's state");
+    }
+    await pause(clock, POLL_MS, signal);
+  }
+}
+
+interface Receiver extends AsyncDisposable {
+  /** Rejects when the stream cannot be written. */
+  readonly received: Promise<void>;
+}
+
+async function receiveState(options: SaveStateOptions): Promise<Receiver> {
+  const { path, maximumBytes } = options;
+  const received = Promise.withResolvers<void>();
+  const listener = await listenToGuest(options, [SOCKET], (socket) => {
+    const target = createWriteStream(path, { mode: 0o600 });
+    pipeline(socket, limitBytes(maximumBytes), target).then(received.resolve, received.reject);
+  });
+  return { received: received.promise, [Symbol.asyncDispose]: () => listener[Symbol.asyncDispose]() };
+}
+
+function limitBytes(maximumBytes: number): Transform {
+  let bytes = 0;
+  return new Transform({
+    transform(chunk: Buffer, _encoding, done) {
+      bytes += chunk.length;
+      if (bytes <= maximumBytes) done(null, chunk);
+      else done(new BlixardError("HYPERVISOR_FAILED", `the guest's state has more than ${maximumBytes} bytes`));
+    },
+  });
+}

@@ -1,0 +1,151 @@
+/**
+ * Blocks connections of guests with egress to this machine and to the metadata service of its cloud.
+ *
+ * Guests connect through passt, which is an ordinary process of this host and could reach all its services, even on the
+ * loopback interface. So passt has a dedicated user, and nftables rejects forbidden connections of this user:
+ *
+ *   guest → passt (user of `egressUsers`) → connect() → hook "output" → rejected or allowed
+ *
+ * Replies to incoming connections are allowed, because published ports need them. The rules are the same for all nodes
+ * of this host, so any node can install them. Other programs may remove them (many firewall configurations contain
+ * "flush ruleset"), so they are checked regularly while they are needed.
+ */
+import { readFile } from "node:fs/promises";
+import { isIPv4 } from "node:net";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { pause } from "#base/waiting.ts";
+import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
+import { readNetworkNamespace } from "#process/identity.ts";
+import { runCommand, type RunResult } from "#process/run.ts";
+import type { Logger } from "#telemetry/port.ts";
+import { egressUsers } from "../host/confinement.ts";
+
+export interface EgressGuard {
+  /**
+   * Installs the rules and keeps checking them. Idempotent.
+   * @param guestsNetwork network namespace of the guardian and its guests, which must be ours
+   * @param guestsRun keep trying after an error, because guests with egress run already
+   * @throws BlixardError EGRESS_UNPROTECTED, TOOL_MISSING; then no guest with egress may start
+   */
+  close(guestsNetwork: string, guestsRun?: boolean): Promise<void>;
+  stop(): void;
+}
+
+export interface EgressGuardOptions {
+  readonly tools: FindToolOptions;
+  readonly isRoot: boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** For tests. */
+  readonly resolverPath?: string;
+  /** Interval of the checks. Default 10 s. */
+  readonly intervalMs?: number;
+}
+
+const TABLE = "blixard_egress";
+const NFT_TIMEOUT_MS = 10_000;
+const DEFAULT_INTERVAL_MS = 10_000;
+
+export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
+  const { tools, isRoot, clock, logger } = options;
+  const resolverPath = options.resolverPath ?? "/etc/resolv.conf";
+  const stopped = new AbortController();
+  let isWatching = false;
+
+  function runNft(args: readonly string[], input?: string): Promise<RunResult> {
+    const command = findTool("nft", tools);
+    const environment = toolEnvironment(command, tools);
+    return runCommand({ command, args, environment, timeoutMs: NFT_TIMEOUT_MS, input });
+  }
+
+  async function apply(): Promise<void> {
+    const resolvers = parseNameServers(await readFile(resolverPath, "utf8").catch(() => ""));
+    const { code, stderr } = await runNft(["-f", "-"], planEgressRules(resolvers));
+    if (code !== 0) throw unprotected(`nftables refused the rules: ${stderr.trim().split("\n")[0] ?? ""}`);
+  }
+
+  /** Somebody may have removed the table or only its rules. */
+  async function isInForce(): Promise<boolean> {
+    const { stdout } = await runNft(["list", "table", "inet", TABLE]);
+    return stdout.includes("jump guests") && stdout.includes("reject");
+  }
+
+  function startWatching(): void {
+    if (!isWatching) void watch();
+    isWatching = true;
+  }
+
+  async function watch(): Promise<void> {
+    while (await pause(clock, options.intervalMs ?? DEFAULT_INTERVAL_MS, stopped.signal)) {
+      try {
+        if (await isInForce()) continue;
+        await apply();
+        logger.warn("restored the firewall rules that keep guests away from this host");
+      } catch (error) {
+        logger.error("guests with egress may reach this host's own services", {}, error);
+      }
+    }
+  }
+
+  return {
+    async close(guestsNetwork, guestsRun = false) {
+      if (!isRoot) throw unprotected("only root can have the kernel prevent it");
+      if (guestsNetwork !== readNetworkNamespace()) {
+        throw unprotected("the guardian runs in another network namespace than the node");
+      }
+      if (guestsRun) startWatching();
+      await apply();
+      startWatching();
+    },
+    stop: () => stopped.abort(),
+  };
+}
+
+function unprotected(why: string): BlixardError {
+  return new BlixardError("EGRESS_UNPROTECTED", `a guest with egress could reach this host's own services: ${why}`, {
+    hint: "Run the node as root where nftables works, create the VM without egress, or allow it with `runtime.egress_to_host = true`.",
+  });
+}
+
+/**
+ * Metadata services of clouds, which provide credentials, in addition to 169.254.0.0/16: Azure, Alibaba, Oracle; AWS
+ * and Google with IPv6.
+ */
+const METADATA_ADDRESSES = ["169.254.0.0/16", "168.63.129.16", "100.100.100.200", "192.0.0.192"];
+const METADATA_ADDRESSES_V6 = ["fe80::/10", "fd00:ec2::/32", "fd20:ce::254"];
+
+/**
+ * Input for `nft -f`. Replaces the table in one transaction.
+ * @param nameServers resolvers of the host, which guests may use too
+ */
+export function planEgressRules(nameServers: readonly string[]): string {
+  const users = egressUsers.map(({ first, last }) => (first === last ? `${first}` : `${first}-${last}`)).join(", ");
+  const names = nameServers.length === 0 ? [] : [`ip daddr { ${nameServers.join(", ")} } th dport 53 accept`];
+  const rules = [
+    "ct direction reply accept",
+    ...names,
+    "fib daddr type { local, broadcast, anycast, multicast } reject",
+    `ip daddr { ${METADATA_ADDRESSES.join(", ")} } reject`,
+    `ip6 daddr { ${METADATA_ADDRESSES_V6.join(", ")} } reject`,
+  ];
+  // Before address translation, so that published ports of containers count as ports of the host.
+  return `table inet ${TABLE} {}
+delete table inet ${TABLE}
+table inet ${TABLE} {
+  chain output {
+    type filter hook output priority mangle; policy accept;
+    meta skuid { ${users} } jump guests
+  }
+  chain guests {
+    ${rules.join("\n    ")}
+  }
+}
+`;
+}
+
+/** Only IPv4, because guests with egress have no IPv6. */
+export function parseNameServers(resolvConf: string): readonly string[] {
+  const found = resolvConf.matchAll(/^[ \t]*nameserver[ \t]+(\d{1,3}(?:\.\d{1,3}){3})[ \t]*(?:[#;].*)?$/gm);
+  return [...new Set([...found].flatMap((match) => (isIPv4(match[1] ?? "") ? [match[1] ?? ""] : [])))];
+}

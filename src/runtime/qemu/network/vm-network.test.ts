@@ -1,0 +1,86 @@
+import assert from "node:assert/strict";
+import { createServer, type AddressInfo } from "node:net";
+import { describe, it } from "node:test";
+import fc from "fast-check";
+import { findCacheDir } from "#config/paths.ts";
+import type { PublishedPort } from "#model/vm/vm-network.ts";
+import { deriveMacAddress, ensureNetwork, tapNameOf, type VmNetworkPlan } from "./vm-network.ts";
+
+const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
+
+function publish(ports: readonly PublishedPort[], egress = false, reachesHost = false): Promise<VmNetworkPlan> {
+  return ensureNetwork({
+    vmId: "vm-1",
+    spec: { kind: "user", ports, egress },
+    tools,
+    isRoot: true,
+    user: { uid: 7, gid: 8 },
+    egress: { user: { uid: 9, gid: 10 }, reachesHost },
+  });
+}
+
+const anyPort = (protocol: "tcp" | "udp"): PublishedPort => ({
+  hostAddress: "127.0.0.1",
+  hostPort: 0,
+  guestPort: 80,
+  protocol,
+});
+
+describe("a VM's network", () => {
+  it("has a MAC address and an interface name that never change", () => {
+    fc.assert(
+      fc.property(fc.uuid(), (vmId) => {
+        assert.match(deriveMacAddress(vmId), /^52(:[0-9a-f]{2}){5}$/);
+        assert.match(tapNameOf(vmId), /^blx[0-9a-f]{12}$/);
+        assert.equal(deriveMacAddress(vmId), deriveMacAddress(vmId));
+      }),
+    );
+  });
+
+  it("has a MAC address of its own among many VMs", () => {
+    const count = 20_000;
+    const addresses = new Set(Array.from({ length: count }, (_, index) => deriveMacAddress(`vm-${index}`)));
+    assert.equal(addresses.size, count);
+  });
+
+  it("selects a free port for each one that is not set", async () => {
+    const { publishedPorts, needsHostNetwork } = await publish([anyPort("tcp"), anyPort("tcp"), anyPort("udp")]);
+    assert.equal(needsHostNetwork, true);
+    assert.ok(publishedPorts.every((port) => port.hostPort > 0));
+    assert.equal(new Set(publishedPorts.map((port) => `${port.protocol}${port.hostPort}`)).size, 3);
+  });
+
+  it("refuses a port that is in use, by name, and releases the others", async () => {
+    const server = createServer();
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    const hostPort = (server.address() as AddressInfo).port;
+    const refused = publish([anyPort("tcp"), { ...anyPort("tcp"), hostPort }]);
+    await assert.rejects(refused, { code: "PORT_TAKEN", message: new RegExp(`127.0.0.1:${hostPort}/tcp`) });
+    server.close();
+  });
+
+  it("cannot reach the host's network if it publishes no ports", async () => {
+    const { needsHostNetwork, network } = await publish([]);
+    assert.equal(needsHostNetwork, false);
+    assert.equal(network?.kind, "user");
+  });
+
+  it("reaches other machines through a helper that blocks the host's loopback", async () => {
+    const { companion, network } = await publish([anyPort("tcp")], true);
+    assert.equal(network?.kind, "companion");
+    const line = companion?.join(" ") ?? "";
+    assert.match(line, /passt .*--fd=3 .*--no-map-gw .*--runas 9:10 --tcp-ports 127\.0\.0\.1\/\d+:80/);
+  });
+
+  it("reaches the host's loopback through the gateway only if that is allowed", async () => {
+    const { companion } = await publish([], true, true);
+    assert.equal(companion?.includes("--no-map-gw"), false);
+  });
+
+  it("cannot use a bridge without root", async () => {
+    const egress = { user: undefined, reachesHost: false };
+    const spec = { kind: "bridge", bridge: "br0", macAddress: undefined } as const;
+    const refused = ensureNetwork({ vmId: "vm-1", spec, tools, isRoot: false, user: undefined, egress });
+    await assert.rejects(refused, { code: "HYPERVISOR_FAILED", message: /only root/ });
+  });
+});

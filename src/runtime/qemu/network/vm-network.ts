@@ -1,0 +1,262 @@
+/** Prepares a VM's network on the host: published ports, the tap interface of a bridge, and the helper for egress. */
+import { createSocket } from "node:dgram";
+import { existsSync, statSync } from "node:fs";
+import { createServer } from "node:net";
+import { BlixardError } from "#base/errors.ts";
+import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { runCommand } from "#process/run.ts";
+import type { GuestUser } from "../host/confinement.ts";
+import type { QemuNetwork } from "../plan/qemu-arguments.ts";
+import { vmDigest } from "../host/vm-directory.ts";
+
+export interface VmNetworkPlan {
+  readonly network: QemuNetwork | undefined;
+  /** Includes the chosen ports. */
+  readonly publishedPorts: readonly PublishedPort[];
+  /** Command line of the helper. */
+  readonly companion: readonly string[] | undefined;
+  /** Removed after the VM has ended. */
+  readonly tapName: string | undefined;
+  /** QEMU opens ports or interfaces of the host itself. */
+  readonly needsHostNetwork: boolean;
+}
+
+export interface EnsureNetworkOptions {
+  readonly vmId: string;
+  readonly spec: VmNetwork;
+  /** Its ports are opened after its guest has arrived: until then, they lead to another host. */
+  readonly isArriving?: boolean;
+  readonly tools: FindToolOptions;
+  readonly isRoot: boolean;
+  readonly user: GuestUser | undefined;
+  readonly egress: EgressOptions;
+}
+
+export interface EgressOptions {
+  /** User of the helper. Undefined: the user of the node. */
+  readonly user: GuestUser | undefined;
+  /** Guests would reach the host's loopback interface through the gateway's address. */
+  readonly reachesHost: boolean;
+}
+
+// What slirp gives guests, so that a guest finds the same addresses with and without egress.
+export const userNetworkAddresses = { guest: "10.0.2.15", gateway: "10.0.2.2", nameServer: "10.0.2.3" };
+const TUN_DEVICE = "/dev/net/tun";
+const IP_TIMEOUT_MS = 10_000;
+/**
+ * Of the host's end of every tap interface. A bridge takes the lowest address of its interfaces, and machines lose their
+ * connections to the host when it changes. This one is higher than those of network cards.
+ */
+const TAP_ADDRESS = "fe:ff:ff:ff:ff:ff";
+
+const none = { companion: undefined, tapName: undefined, publishedPorts: [] };
+
+/** @throws BlixardError PORT_TAKEN, TOOL_MISSING, HYPERVISOR_FAILED if the bridge does not exist */
+export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNetworkPlan> {
+  const { vmId, spec } = options;
+  switch (spec.kind) {
+    case "none":
+      return { ...none, network: undefined, needsHostNetwork: false };
+    case "user": {
+      const macAddress = deriveMacAddress(vmId);
+      const publishedPorts =
+        options.isArriving === true ? await chooseFreePorts(spec.ports) : await choosePorts(spec.ports);
+      if (spec.egress) {
+        const companion = planPasst(findTool("passt", options.tools), publishedPorts, options.egress);
+        const network = { kind: "companion", macAddress } as const;
+        return { ...none, network, publishedPorts, companion, needsHostNetwork: false };
+      }
+      const forwards = options.isArriving === true ? [] : publishedPorts;
+      const network = { kind: "user", macAddress, forwards } as const;
+      return { ...none, network, publishedPorts, needsHostNetwork: publishedPorts.length > 0 };
+    }
+    case "bridge": {
+      const interfaceName = tapNameOf(vmId);
+      await ensureTap(interfaceName, spec.bridge, options);
+      const macAddress = spec.macAddress ?? deriveMacAddress(vmId);
+      const network = { kind: "tap", macAddress, interfaceName } as const;
+      return { ...none, network, tapName: interfaceName, needsHostNetwork: true };
+    }
+  }
+}
+
+/**
+ * A locally administered unicast address. It does not depend on the node. QEMU's own range, 52:54:00, has only 24 bits
+ * for each VM: among 5,000 VMs on one network, two would probably share an address.
+ */
+export function deriveMacAddress(vmId: string): string {
+  const own = [...vmDigest(vmId).subarray(8, 13)].map((byte) => byte.toString(16).padStart(2, "0"));
+  return ["52", ...own].join(":");
+}
+
+/** Names of interfaces have at most 15 characters. */
+export function tapNameOf(vmId: string): string {
+  return `blx${vmDigest(vmId).toString("hex", 16, 22)}`;
+}
+
+/** Replaces 0 by free ports, and checks that all ports are free. */
+async function choosePorts(ports: readonly PublishedPort[]): Promise<readonly PublishedPort[]> {
+  // All ports stay open until the last one is chosen, so that none is chosen twice.
+  const results = await Promise.allSettled(ports.map(holdPort));
+  const held = results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
+  await Promise.all(held.map((port) => port.release()));
+  const failed = results.find((result) => result.status === "rejected");
+  if (failed !== undefined) throw failed.reason;
+  return held.map(({ port }) => port);
+}
+
+/** Only replaces 0. */
+async function chooseFreePorts(ports: readonly PublishedPort[]): Promise<readonly PublishedPort[]> {
+  const chosen = [...(await choosePorts(ports.filter(({ hostPort }) => hostPort === 0)))];
+  return ports.map((port) => (port.hostPort === 0 ? (chosen.shift() ?? port) : port));
+}
+
+interface HeldPort {
+  readonly port: PublishedPort;
+  release(): Promise<void>;
+}
+
+async function holdPort(wanted: PublishedPort): Promise<HeldPort> {
+  try {
+    const { port, release } = await (wanted.protocol === "tcp" ? holdTcpPort(wanted) : holdUdpPort(wanted));
+    return { port: { ...wanted, hostPort: port }, release };
+  } catch (cause) {
+    throw portTaken([wanted], cause);
+  }
+}
+
+export function portTaken(ports: readonly PublishedPort[], cause: unknown): BlixardError {
+  const names = ports.map((port) => `${port.hostAddress}:${port.hostPort}/${port.protocol}`).join(", ");
+  return new BlixardError("PORT_TAKEN", `cannot publish ${names} on this host`, {
+    cause,
+    field: "spec.network.user.ports",
+    hint: "Use another host port, or 0 for a free port. Guests may not be allowed to use ports below 1024.",
+  });
+}
+
+function holdTcpPort(wanted: PublishedPort): Promise<{ port: number; release: () => Promise<void> }> {
+  return new Promise((resolve, reject) => {
+    const server = createServer();
+    server.once("error", reject);
+    server.listen(wanted.hostPort, wanted.hostAddress, () => {
+      const address = server.address();
+      const port = typeof address === "object" && address !== null ? address.port : wanted.hostPort;
+      resolve({ port, release: () => new Promise((released) => server.close(() => released())) });
+    });
+  });
+}
+
+function holdUdpPort(wanted: PublishedPort): Promise<{ port: number; release: () => Promise<void> }> {
+  return new Promise((resolve, reject) => {
+    const socket = createSocket("udp4");
+    socket.once("error", reject);
+    socket.bind(wanted.hostPort, wanted.hostAddress, () => {
+      const { port } = socket.address();
+      resolve({ port, release: () => new Promise((released) => socket.close(() => released())) });
+    });
+  });
+}
+
+/**
+ * Descriptor 3 is connected to QEMU. passt drops its own privileges and ends with this connection. See egress-guard.ts.
+ */
+function planPasst(
+  passt: string,
+  ports: readonly PublishedPort[],
+  { user, reachesHost }: EgressOptions,
+): readonly string[] {
+  return [
+    passt,
+    "--foreground",
+    "--quiet",
+    "--fd=3",
+    "--ipv4-only",
+    ...(reachesHost ? [] : ["--no-map-gw"]),
+    `--address=${userNetworkAddresses.guest}`,
+    "--netmask=24",
+    `--gateway=${userNetworkAddresses.gateway}`,
+    `--dns-forward=${userNetworkAddresses.nameServer}`,
+    ...(user !== undefined ? ["--runas", `${user.uid}:${user.gid}`] : []),
+    ...ports.flatMap((port) => [
+      port.protocol === "tcp" ? "--tcp-ports" : "--udp-ports",
+      `${port.hostAddress}/${port.hostPort}:${port.guestPort}`,
+    ]),
+  ];
+}
+
+async function ensureTap(name: string, bridge: string, options: EnsureNetworkOptions): Promise<void> {
+  if (!options.isRoot) {
+    throw new BlixardError("HYPERVISOR_FAILED", "only root may attach guests to a bridge", {
+      hint: "Run the node as root, or use the user network.",
+    });
+  }
+  requireOpenTunDevice();
+  const commands = [
+    commandForTap(name, options.user),
+    `link set dev ${name} address ${TAP_ADDRESS}`,
+    `link set dev ${name} master ${bridge}`,
+    `link set dev ${name} up`,
+  ];
+  // An interface of an earlier start may have another owner or bridge.
+  await removeTap(name, options.tools);
+  const { code, stderr } = await runIp(options.tools, `${commands.join("\n")}\n`);
+  if (code === 0) return;
+  await removeTap(name, options.tools);
+  const isMissing = /master|does not exist|Cannot find device/.test(stderr);
+  throw new BlixardError(
+    "HYPERVISOR_FAILED",
+    isMissing ? `there is no bridge ${bridge} on this host` : `cannot attach to bridge ${bridge}: ${stderr.trim()}`,
+    { hint: `Create the bridge with \`ip link add ${bridge} up type bridge\`, or use another network.` },
+  );
+}
+
+/** For a second QEMU with the devices of a guest on a bridge. Nothing is connected to it. Dispose of it when QEMU has ended. */
+export async function createLooseTap(
+  vmId: string,
+  { user, tools }: Pick<EnsureNetworkOptions, "user" | "tools">,
+): Promise<AsyncDisposable & { readonly name: string }> {
+  const name = tapNameOf(`${vmId} copy`);
+  await removeTap(name, tools);
+  const { code, stderr } = await runIp(tools, `${commandForTap(name, user)}\n`);
+  if (code !== 0) throw new BlixardError("HYPERVISOR_FAILED", `cannot create a network interface: ${stderr.trim()}`);
+  return { name, [Symbol.asyncDispose]: () => removeTap(name, tools) };
+}
+
+function commandForTap(name: string, user: GuestUser | undefined): string {
+  return `tuntap add dev ${name} mode tap${user === undefined ? "" : ` user ${user.uid}`}`;
+}
+
+/** Each guest has its own user, who may only use the guest's own tap interface, but needs access to the device. */
+function requireOpenTunDevice(): void {
+  const mode = statSync(TUN_DEVICE, { throwIfNoEntry: false })?.mode;
+  if (mode !== undefined && (mode & 0o006) === 0o006) return;
+  throw new BlixardError("HYPERVISOR_FAILED", `guests cannot open ${TUN_DEVICE}, which a bridge needs`, {
+    hint:
+      mode === undefined
+        ? "Load the kernel module with `modprobe tun`."
+        : `Change its permissions, as udev does: \`chmod 0666 ${TUN_DEVICE}\`.`,
+  });
+}
+
+/** Whether it succeeded. Idempotent. */
+export async function attachToBridge(tapName: string, bridge: string, tools: FindToolOptions): Promise<boolean> {
+  const { code } = await runIp(tools, `link set dev ${tapName} master ${bridge}\n`);
+  return code === 0;
+}
+
+/** An earlier daemon may have ended between the creation of the tap interface and the start of the guest. */
+export async function removeLeftTap(vmId: string, tools: FindToolOptions): Promise<void> {
+  const name = tapNameOf(vmId);
+  if (existsSync(`/sys/class/net/${name}`)) await removeTap(name, tools);
+}
+
+/** Idempotent. */
+export async function removeTap(name: string, tools: FindToolOptions): Promise<void> {
+  await runIp(tools, `link delete dev ${name}\n`);
+}
+
+async function runIp(tools: FindToolOptions, input: string): Promise<{ code: number | undefined; stderr: string }> {
+  const command = findTool("ip", tools);
+  return runCommand({ command, args: ["-batch", "-"], input, timeoutMs: IP_TIMEOUT_MS });
+}

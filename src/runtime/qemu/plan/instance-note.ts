@@ -1,0 +1,64 @@
+/** Data about an instance that the guardian stores for the next daemon. */
+import type { SavedMachine } from "#model/image/image.ts";
+import type { PublishedPort } from "#model/vm/vm-network.ts";
+import type { QemuPlan } from "./qemu-arguments.ts";
+
+export interface InstanceNote {
+  readonly version: 1;
+  readonly vmName: string;
+  /** Undefined: the guest boots from its disk. */
+  readonly kernelCommandLine: string | undefined;
+  readonly memoryBytes: number;
+  /** Blixard's agent runs in it. */
+  readonly expectsAgent: boolean;
+  /** It has SSH keys, so it is ready when its ssh server is. */
+  readonly expectsSsh: boolean;
+  /** It has channels for ssh. */
+  readonly hasSsh: boolean;
+  /** Something in it may report that it is ready. */
+  readonly mayReport: boolean;
+  /** It is ready when this port accepts connections. */
+  readonly readyPort: number | undefined;
+  /** If it is not ready in time, its boot has failed. */
+  readonly mustReport: boolean;
+  readonly publishedPorts: readonly PublishedPort[];
+  /** Names of the disks, in the order of the block nodes. */
+  readonly disks: readonly string[];
+  readonly tapName: string | undefined;
+  /** To which the tap interface is attached. */
+  readonly bridge: string | undefined;
+  /** It has egress, and the kernel blocks its connections to this host. */
+  readonly isKeptFromHost: boolean;
+  /** Data for creating a template. Undefined in older versions. */
+  readonly machine: InstanceMachine | undefined;
+}
+
+export interface InstanceMachine {
+  readonly plan: QemuPlan;
+  readonly saved: SavedMachine;
+  /** The guest continues from a saved state, whose boot took this long. Undefined: it boots. */
+  readonly replacedBootMs: number | undefined;
+}
+
+/** Another version may have written this, so missing values get safe defaults. */
+export function parseInstanceNote(value: unknown): InstanceNote {
+  const note = (typeof value === "object" && value !== null ? value : {}) as Partial<InstanceNote>;
+  return {
+    version: 1,
+    vmName: note.vmName ?? "",
+    kernelCommandLine: note.kernelCommandLine,
+    memoryBytes: note.memoryBytes ?? Infinity,
+    expectsAgent: note.expectsAgent ?? false,
+    expectsSsh: note.expectsSsh ?? false,
+    hasSsh: note.hasSsh ?? true,
+    mayReport: note.mayReport ?? false,
+    readyPort: note.readyPort,
+    mustReport: note.mustReport ?? note.expectsAgent ?? false,
+    publishedPorts: note.publishedPorts ?? [],
+    disks: note.disks ?? [],
+    tapName: note.tapName,
+    bridge: note.bridge,
+    isKeptFromHost: note.isKeptFromHost ?? false,
+    machine: note.machine,
+  };
+}

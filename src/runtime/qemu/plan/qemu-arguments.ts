@@ -1,0 +1,364 @@
+/**
+ * Creates QEMU's command line for a VM. Pure.
+ *
+ * Only the VM's own disks have paths, which are relative to its working directory. Everything else is passed as open
+ * descriptors, in the order that the guardian guarantees: channels, helpers, files.
+ *
+ * Every user of the host can read these arguments with `ps`, so they contain no secrets. QEMU waits for the kernel
+ * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
+ */
+import type { DiskFirmware, DiskFormat } from "#model/image/image.ts";
+import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
+
+/** Each channel has one connection at a time. */
+export const sshChannels = ["ssh0", "ssh1", "ssh2", "ssh3"] as const;
+/** Channel of the QEMU guest agent. */
+export const QEMU_AGENT_CHANNEL = "qemu-agent";
+const FIRST_DESCRIPTOR = 3;
+const QMP_DESCRIPTOR = FIRST_DESCRIPTOR;
+const AGENT_DESCRIPTOR = FIRST_DESCRIPTOR + 1;
+
+/** Variables of the guest's UEFI, relative to the working directory. */
+export const UEFI_VARIABLES = "uefi-variables.fd";
+
+export interface QemuPlan {
+  readonly vmId: string;
+  readonly vmName: string;
+  /** Memory of the guest. */
+  readonly hostname: string;
+  readonly accelerator: "kvm" | "tcg";
+  readonly machineType: "q35" | "microvm";
+  /** Version of QEMU whose machine a saved guest knows. Undefined: that of this QEMU. */
+  readonly machineVersion?: string | undefined;
+  /** QEMU opens the file with a saved state by its name. Otherwise, it only accepts the descriptor. */
+  readonly opensStateFiles?: boolean;
+  readonly vcpus: number;
+  readonly memoryBytes: number;
+  readonly kernel: { readonly hasInitrd: boolean } | undefined;
+  /** Firmware that boots the first disk if there is no kernel. */
+  readonly firmware: DiskFirmware;
+  readonly disks: readonly QemuDisk[];
+  readonly network: QemuNetwork | undefined;
+  readonly traceparent: string | undefined;
+  /** One of the opened files contains a W3C baggage header. */
+  readonly hasBaggage: boolean;
+  /** One of the opened files contains the command that says whether the guest is ready. */
+  readonly hasReadyCommand?: boolean;
+  /** One of the opened files contains settings for the program of a container image. */
+  readonly hasContainerSettings?: boolean;
+  /** One of the opened files contains data for cloud-init. Such guests may also have the QEMU guest agent. */
+  readonly hasSeed: boolean;
+  /** The guest may serve ssh on its channels. */
+  readonly hasSsh: boolean;
+  /** The guest continues from a saved state. Otherwise it boots. */
+  readonly memory?: SavedMemory | undefined;
+}
+
+/**
+ * Where the memory of the saved guest is. `state`: in its state. `private`: in a file that other guests share, which
+ * their writes do not change. `arriving`: on another host, which sends it.
+ */
+export type SavedMemory =
+  | { readonly kind: "state" }
+  | { readonly kind: "arriving" }
+  | { readonly kind: "private" }
+  | { readonly kind: "shared"; /** Relative to the working directory. */ readonly fileName: string };
+
+export interface QemuDisk {
+  /** Serial number in the guest, at most 20 characters. */
+  readonly name: string;
+  /** Relative to the working directory. */
+  readonly fileName: string;
+  readonly format: DiskFormat;
+  /** Image below an overlay, one of the opened files. */
+  readonly base: { readonly format: DiskFormat } | undefined;
+  /** QEMU makes it this large before the guest starts, because only the confined QEMU may open it. */
+  readonly growToBytes?: number;
+}
+
+export type QemuNetwork =
+  | { readonly kind: "user"; readonly macAddress: string; readonly forwards: readonly PortForward[] }
+  /** Through the socket of a helper. */
+  | { readonly kind: "companion"; readonly macAddress: string }
+  | { readonly kind: "tap"; readonly macAddress: string; readonly interfaceName: string };
+
+export interface PortForward {
+  readonly protocol: "tcp" | "udp";
+  readonly hostAddress: string;
+  readonly hostPort: number;
+  readonly guestPort: number;
+}
+
+// Features of x86-64-v2 that qemu64 lacks. Many distributions need them, and they do not slow down the boot.
+export const TCG_CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+cx16,+lahf-lm";
+// Cache for translated code, per guest. QEMU's default is up to 1 GiB.
+const TCG_CACHE_MIB = 256;
+const MEBIBYTE = 1024 * 1024;
+const STATE_FILE_SET = 1;
+
+/** Channels that the guardian holds, in the order of their descriptors. */
+export function planChannels({ hasSeed, hasSsh }: Pick<QemuPlan, "hasSeed" | "hasSsh">): readonly string[] {
+  return ["qmp", "agent", ...(hasSsh ? sshChannels : []), ...(hasSeed ? [QEMU_AGENT_CHANNEL] : [])];
+}
+
+export function planQemuArguments(plan: QemuPlan): string[] {
+  return [
+    ...option("-name", plan.vmName, ...uuidArguments(plan.vmId)),
+    ...option("-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-S", "-preconfig"),
+    ...option("-action", "panic=shutdown"),
+    ...machineArguments(plan),
+    ...uefiArguments(plan),
+    ...option("-smp", String(plan.vcpus), "-m", `${plan.memoryBytes / MEBIBYTE}M`),
+    ...memoryArguments(plan),
+    ...option("-chardev", "stdio,id=serial,signal=off", "-serial", "chardev:serial"),
+    ...option("-chardev", `socket,id=qmp,fd=${QMP_DESCRIPTOR}`, "-qmp", "chardev:qmp"),
+    ...option("-device", "virtio-serial-pci,max_ports=8"),
+    ...option("-chardev", `socket,id=agent,fd=${AGENT_DESCRIPTOR}`),
+    ...option("-device", "virtserialport,chardev=agent,name=org.blixard.agent"),
+    ...guestChannelArguments(plan),
+    ...option("-device", "pvpanic-pci"),
+    ...option("-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"),
+    ...networkArguments(plan),
+    ...plan.disks.flatMap((disk, index) => diskArguments(plan, disk, index)),
+    ...seedArguments(plan),
+    ...kernelArguments(plan),
+    ...firmwareArguments(plan),
+    ...option("-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"),
+  ];
+}
+
+/** Each item is one option with its value. */
+function option(...words: readonly string[]): readonly string[] {
+  return words;
+}
+
+/** microvm has no firmware that boots a disk. */
+export function machineTypeFor(
+  preferred: "q35" | "microvm",
+  image: { readonly hasKernel: boolean },
+): "q35" | "microvm" {
+  return image.hasKernel ? preferred : "q35";
+}
+
+function uuidArguments(vmId: string): string[] {
+  return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(vmId) ? ["-uuid", vmId] : [];
+}
+
+function machineArguments(plan: QemuPlan): string[] {
+  const { accelerator, machineType, machineVersion, kernel } = plan;
+  // With PCI, microvm has the same devices as q35 and also reports panics. Without graphics, firmware and boot loaders
+  // write to the serial console, so the log shows why a disk does not boot.
+  const q35 = machineVersion === undefined ? "q35" : `pc-q35-${machineVersion}`;
+  const withDisk = usesUefi(plan) ? `${q35},graphics=off,pflash0=uefi,pflash1=uefi-variables` : `${q35},graphics=off`;
+  const type = machineType === "microvm" ? "microvm,pcie=on" : kernel === undefined ? withDisk : q35;
+  const hasFile = plan.memory?.kind === "private" || plan.memory?.kind === "shared";
+  const machine = hasFile ? `${type},memory-backend=${memoryNameOf(plan)}` : type;
+  return accelerator === "kvm"
+    ? ["-machine", machine, "-accel", "kvm", "-cpu", "host"]
+    : ["-machine", machine, "-accel", `tcg,tb-size=${TCG_CACHE_MIB}`, "-cpu", TCG_CPU];
+}
+
+/** QEMU's default name, by which it finds the memory of a saved guest. */
+function memoryNameOf({ machineType }: QemuPlan): string {
+  return machineType === "microvm" ? "microvm.ram" : "pc.ram";
+}
+
+function memoryArguments(plan: QemuPlan): readonly string[] {
+  const { memory, memoryBytes } = plan;
+  if (memory === undefined) return [];
+  const incoming = ["-incoming", "defer", ...stateFileArguments(plan)];
+  if (memory.kind === "state" || memory.kind === "arriving") return incoming;
+  const path = memory.kind === "shared" ? memory.fileName : openedFile(plan, "memory");
+  const share = memory.kind === "shared" ? "on" : "off";
+  const backend = `memory-backend-file,id=${memoryNameOf(plan)},size=${memoryBytes},mem-path=${path},share=${share}`;
+  return ["-object", backend, ...incoming];
+}
+
+function stateFileArguments(plan: QemuPlan): readonly string[] {
+  if (plan.opensStateFiles !== true || plan.memory?.kind === "arriving") return [];
+  return ["-add-fd", `fd=${descriptorOf(plan, "devices")},set=${STATE_FILE_SET}`];
+}
+
+/** Where QEMU finds the saved state of its guest. */
+export function stateAddress(plan: QemuPlan): string {
+  return plan.opensStateFiles === true ? `file:/dev/fdset/${STATE_FILE_SET}` : `fd:${descriptorOf(plan, "devices")}`;
+}
+
+function usesUefi({ kernel, firmware }: QemuPlan): boolean {
+  return kernel === undefined && firmware === "uefi";
+}
+
+function uefiArguments(plan: QemuPlan): string[] {
+  if (!usesUefi(plan)) return [];
+  const code = { driver: "file", filename: openedFile(plan, "uefi"), "read-only": true };
+  const variables = { driver: "file", filename: UEFI_VARIABLES };
+  return [
+    ...option("-blockdev", JSON.stringify({ driver: "raw", "node-name": "uefi", "read-only": true, file: code })),
+    ...option("-blockdev", JSON.stringify({ driver: "raw", "node-name": "uefi-variables", file: variables })),
+  ];
+}
+
+function networkArguments(plan: QemuPlan): string[] {
+  const { network } = plan;
+  if (network === undefined) return [];
+  const device = ["-device", `virtio-net-pci,netdev=net0,mac=${network.macAddress},romfile=`];
+  switch (network.kind) {
+    case "user": {
+      const forwards = network.forwards.map(
+        ({ protocol, hostAddress, hostPort, guestPort }) =>
+          `,hostfwd=${protocol}:${hostAddress}:${hostPort}-:${guestPort}`,
+      );
+      // Without `restrict`, the guest could connect to the host's loopback interface.
+      return ["-netdev", `user,id=net0,restrict=on,ipv6=off${forwards.join("")}`, ...device];
+    }
+    case "companion": {
+      const descriptor = FIRST_DESCRIPTOR + planChannels(plan).length;
+      return ["-netdev", `stream,id=net0,server=on,addr.type=fd,addr.str=${descriptor}`, ...device];
+    }
+    case "tap":
+      return ["-netdev", `tap,id=net0,ifname=${network.interfaceName},script=no,downscript=no`, ...device];
+  }
+}
+
+/**
+ * Keeps the tables of a qcow2 disk of up to 1 TiB in memory. Otherwise, QEMU would write them thousands of times for a
+ * snapshot: with 500 GB of data, the guest would wait for 36 s instead of 2 s. Smaller disks take less memory.
+ */
+export const diskTables = { "l2-cache-size": 128 * 2 ** 20 } as const;
+
+function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] {
+  const id = diskNode(index);
+  const node = {
+    driver: disk.format,
+    "node-name": id,
+    discard: "unmap",
+    file: { driver: "file", filename: disk.fileName },
+    // Never use the backing file that the header of the disk names.
+    ...(disk.format === "raw"
+      ? {}
+      : { ...diskTables, backing: disk.base === undefined ? null : baseNode(plan, disk.base.format) }),
+  };
+  const boot = plan.kernel === undefined && index === 0 ? ",bootindex=0" : "";
+  return [
+    "-blockdev",
+    JSON.stringify(node),
+    "-device",
+    // After a failed write, the guest is halted until the write can be repeated; see disk-fault.ts.
+    `virtio-blk-pci,drive=${id},id=${id},serial=${disk.name},werror=stop${boot}`,
+  ];
+}
+
+function guestChannelArguments(plan: QemuPlan): string[] {
+  const names = new Map<string, string>([
+    ...sshChannels.map((id, index) => [id, `org.blixard.ssh.${index}`] as const),
+    [QEMU_AGENT_CHANNEL, "org.qemu.guest_agent.0"],
+  ]);
+  return planChannels(plan).flatMap((id, index) => {
+    const name = names.get(id);
+    if (name === undefined) return [];
+    return [
+      ...option("-chardev", `socket,id=${id},fd=${FIRST_DESCRIPTOR + index}`),
+      ...option("-device", `virtserialport,chardev=${id},id=${id},name=${name}`),
+    ];
+  });
+}
+
+/** Comes after all other disks, so that their names in the guest do not change. */
+function seedArguments(plan: QemuPlan): string[] {
+  if (!plan.hasSeed) return [];
+  const file = { driver: "file", filename: openedFile(plan, "seed"), "read-only": true };
+  const node = { driver: "raw", "node-name": "seed", "read-only": true, file };
+  // microvm has no such tables.
+  const strings = plan.machineType === "q35" ? settingsServiceStrings : [];
+  return [
+    ...option("-blockdev", JSON.stringify(node), "-device", "virtio-blk-pci,drive=seed,id=seed,serial=cidata"),
+    ...strings.flatMap((text) => option("-smbios", `type=11,value=${text}`)),
+  ];
+}
+
+/** The block node of the disk with this index, as in `query-blockstats`. */
+export function diskNode(index: number): string {
+  return `disk${index}`;
+}
+
+/** Node above the disk while it is copied to another host. QEMU then reports this one. */
+export function copiedDiskNode(index: number): string {
+  return `${diskNode(index)}-copied`;
+}
+
+/** Whether QEMU reports the disk with this index. */
+export function isDiskNode(node: unknown, index: number): boolean {
+  return node === diskNode(index) || node === copiedDiskNode(index);
+}
+
+function baseNode(plan: QemuPlan, format: DiskFormat): unknown {
+  const filename = openedFile(plan, "disk");
+  const file = { driver: "file", filename, "read-only": true };
+  return { driver: format, "read-only": true, file, ...(format === "qcow2" ? { backing: null } : {}) };
+}
+
+function kernelArguments(plan: QemuPlan): string[] {
+  const { kernel } = plan;
+  // By default, the firmware waits forever if there is nothing to boot. This resets the machine instead.
+  if (kernel === undefined) return ["-boot", "reboot-timeout=0"];
+  // The memory already contains the kernel. QEMU adds this file to fw_cfg for every kernel, and a saved guest remembers
+  // the positions of the files.
+  if (plan.memory !== undefined) return ["-option-rom", "linuxboot_dma.bin"];
+  return [
+    ...option("-kernel", openedFile(plan, "kernel")),
+    ...(kernel.hasInitrd ? ["-initrd", openedFile(plan, "initrd")] : []),
+  ];
+}
+
+function firmwareArguments(plan: QemuPlan): string[] {
+  const { hostname, traceparent } = plan;
+  return [
+    ...option("-fw_cfg", `name=opt/org.blixard/name,string=${hostname}`),
+    ...(traceparent === undefined ? [] : ["-fw_cfg", `name=opt/org.blixard/traceparent,string=${traceparent}`]),
+    ...(plan.hasBaggage ? ["-fw_cfg", `name=opt/org.blixard/baggage,file=${openedFile(plan, "baggage")}`] : []),
+    ...(plan.hasReadyCommand === true
+      ? ["-fw_cfg", `name=opt/org.blixard/ready-command,file=${openedFile(plan, "readyCommand")}`]
+      : []),
+    ...(plan.hasContainerSettings === true
+      ? ["-fw_cfg", `name=opt/org.blixard/container,file=${openedFile(plan, "container")}`]
+      : []),
+  ];
+}
+
+type OpenedFile =
+  | "uefi"
+  | "kernel"
+  | "initrd"
+  | "disk"
+  | "baggage"
+  | "readyCommand"
+  | "container"
+  | "seed"
+  | "memory"
+  | "devices";
+
+/** The files that the guardian must open for this plan, in the order of their descriptors. */
+export function planOpenedFiles(plan: QemuPlan): OpenedFile[] {
+  return [
+    ...(usesUefi(plan) ? ["uefi" as const] : []),
+    ...(plan.kernel === undefined || plan.memory !== undefined ? [] : ["kernel" as const]),
+    ...(plan.kernel?.hasInitrd === true && plan.memory === undefined ? ["initrd" as const] : []),
+    ...(plan.disks.some((disk) => disk.base !== undefined) ? ["disk" as const] : []),
+    ...(plan.hasBaggage ? ["baggage" as const] : []),
+    ...(plan.hasReadyCommand === true ? ["readyCommand" as const] : []),
+    ...(plan.hasContainerSettings === true ? ["container" as const] : []),
+    ...(plan.hasSeed ? ["seed" as const] : []),
+    ...(plan.memory?.kind === "private" ? ["memory" as const] : []),
+    ...(plan.memory === undefined || plan.memory.kind === "arriving" ? [] : ["devices" as const]),
+  ];
+}
+
+function openedFile(plan: QemuPlan, file: OpenedFile): string {
+  return `/proc/self/fd/${descriptorOf(plan, file)}`;
+}
+
+/** Refers to one of the opened files. */
+function descriptorOf(plan: QemuPlan, file: OpenedFile): number {
+  const companions = plan.network?.kind === "companion" ? 1 : 0;
+  return FIRST_DESCRIPTOR + planChannels(plan).length + companions + planOpenedFiles(plan).indexOf(file);
+}

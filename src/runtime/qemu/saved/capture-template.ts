@@ -1,0 +1,289 @@
+/**
+ * Saves a running guest as files that its clones can share:
+ *
+ *   the guest is quiet
+ *   programs frozen, processors stopped ─► its state as a stream, copies of its disks begin ─► it continues
+ *   the stream ─► another QEMU, whose memory is a file ─► the state without memory
+ *
+ * The detour exists because only memory that was a file from the start can be left out of the state, and files would
+ * slow down every guest. The second QEMU never runs the guest. It reads what the first one wrote, which the guest may
+ * have taken over, so it is confined in the same way.
+ */
+import { createReadStream } from "node:fs";
+import { chmod, mkdir, open, rename, rm, stat } from "node:fs/promises";
+import { join } from "node:path";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
+import type { ImageFileRole } from "#model/image/image.ts";
+import { succeeds } from "#base/waiting.ts";
+import { spawnProcess } from "#process/spawn.ts";
+import type { GuestSave } from "../../runtime.ts";
+import { discardCopy, untilCopied } from "../transfer/block-jobs.ts";
+import { type Execute, loadState, saveState } from "../monitor/state-stream.ts";
+import type { InstanceMachine } from "../plan/instance-note.ts";
+import type { LaunchHost } from "../machine/launch-host.ts";
+import { readCpuSeconds } from "../machine/machine-usage.ts";
+import {
+  diskNode,
+  planChannels,
+  planOpenedFiles,
+  planQemuArguments,
+  type QemuPlan,
+  stateAddress,
+} from "../plan/qemu-arguments.ts";
+import type { QemuMachine } from "../machine/qemu-machine.ts";
+import { connectQmp } from "../monitor/qmp-client.ts";
+import { untilQuiet } from "../guest/quiet-guest.ts";
+import { findDifferences, planContinuation, savedMachineOf } from "../plan/machine-compatibility.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import { withStorageErrors } from "../disks/vm-disks.ts";
+import { createLooseTap } from "../network/vm-network.ts";
+
+export interface SaveOptions {
+  readonly machine: QemuMachine;
+  readonly directory: VmDirectory;
+  readonly host: LaunchHost;
+  readonly signal: AbortSignal;
+}
+
+// Device state is small; it includes the contents of ROMs and of video memory.
+export const MAXIMUM_DEVICE_BYTES = 256 * 2 ** 20;
+const MEMORY = "memory";
+const COPY = "copy";
+const MAXIMUM_PIECE_BYTES = 2 ** 20;
+/** On a busy machine, a new QEMU needs longer until it answers. */
+const NEW_QEMU_TIMEOUT_MS = 60_000;
+
+export interface SavedFiles extends GuestSave {
+  readonly files: readonly (GuestSave["files"][number] & { readonly path: string })[];
+}
+
+/** @throws BlixardError VM_STATE_CONFLICT, TEMPLATE_UNSUPPORTED, HYPERVISOR_FAILED, DISK_FULL; the signal's reason */
+export async function saveGuest(options: SaveOptions): Promise<SavedFiles> {
+  const { machine, directory, host, signal } = options;
+  const saved = requireSavable(options);
+  await untilQuiet(() => readCpuSeconds(machine.pid), host.clock, signal);
+  const dispose = (): Promise<void> => rm(directory.save, { recursive: true, force: true });
+  try {
+    await dispose();
+    await withStorageErrors(async () => {
+      await mkdir(directory.save);
+      await chmod(directory.save, 0o711);
+    });
+    await saveStream(options, saved);
+    await shareMemory(options, saved);
+    const files = [
+      await describeFile("memory", join(directory.save, MEMORY)),
+      await describeFile("devices", join(directory.save, "devices")),
+      ...(saved.plan.disks.length === 0 ? [] : [await describeFile("disk", join(directory.save, COPY))]),
+    ];
+    const guest = { machine: saved.saved, bootMs: machine.bootMs };
+    return { guest, files, data: readFiles(files), [Symbol.asyncDispose]: dispose };
+  } catch (error) {
+    await dispose();
+    throw error;
+  }
+}
+
+/**
+ * Removes what an earlier daemon left that ended while it saved the guest: files as large as its memory and its disk.
+ * @param machine undefined: it has ended
+ */
+export async function discardSave(
+  machine: Pick<QemuMachine, "execute"> | undefined,
+  directory: VmDirectory,
+  clock: Clock,
+): Promise<void> {
+  if (!(await succeeds(stat(directory.save)))) return;
+  if (machine !== undefined) await discardCopy({ execute: machine.execute, clock }, COPY, COPY);
+  await rm(join(directory.guest, COPY), { force: true });
+  await rm(directory.save, { recursive: true, force: true });
+}
+
+function requireSavable({ machine: { note }, host }: SaveOptions): InstanceMachine {
+  const { machine, expectsAgent, vmName } = note;
+  if (!expectsAgent) {
+    throw new BlixardError("TEMPLATE_UNSUPPORTED", `the guest of VM ${vmName} has no agent`, {
+      hint: "Only Blixard's guest agent can give the clones identities of their own. Create the VM with --guest-agent yes.",
+    });
+  }
+  if (machine === undefined || findDifferences(machine.saved, savedMachineOf(host, machine.saved)).length > 0) {
+    throw new BlixardError("TEMPLATE_UNSUPPORTED", `VM ${vmName} was started by another version of QEMU or Blixard`, {
+      hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
+    });
+  }
+  const { disks, kernel, firmware } = machine.plan;
+  if (disks.some((disk) => disk.base === undefined) || (kernel === undefined && firmware === "uefi")) {
+    throw new BlixardError(
+      "TEMPLATE_UNSUPPORTED",
+      `VM ${vmName} has additional disks or UEFI, which templates cannot have`,
+      {
+        hint: "Use a VM without them.",
+      },
+    );
+  }
+  return machine;
+}
+
+// --- The guest's own QEMU
+
+async function saveStream({ machine, directory, host, signal }: SaveOptions, { plan }: InstanceMachine): Promise<void> {
+  const user = host.confinement.userOf(machine.vmId);
+  const hasDisk = plan.disks.length > 0;
+  const copyPath = join(directory.guest, COPY);
+  const { execute } = machine;
+  const { clock } = host;
+  try {
+    await machine.whileFrozen(async () => {
+      if (hasDisk) {
+        // An earlier daemon may have ended while it saved the guest.
+        await discardCopy({ execute, clock }, COPY, COPY);
+        await startDiskCopy(execute, copyPath, user);
+      }
+      await saveState({
+        execute,
+        directory: directory.guest,
+        user,
+        path: join(directory.save, "stream"),
+        maximumBytes: plan.memoryBytes + MAXIMUM_DEVICE_BYTES,
+        hasMemoryFile: false,
+        clock,
+        signal,
+      });
+    });
+    if (hasDisk) {
+      await untilCopied({ execute, clock, signal }, COPY, "concluded");
+      await execute("blockdev-del", { "node-name": COPY });
+      await rename(copyPath, join(directory.save, COPY));
+    }
+  } catch (error) {
+    if (hasDisk) await discardCopy({ execute, clock }, COPY, COPY);
+    throw explainAgent(machine.note.vmName, error);
+  } finally {
+    if (hasDisk) await rm(copyPath, { force: true });
+  }
+}
+
+function explainAgent(vmName: string, error: unknown): unknown {
+  if (!/refused/.test(toBlixardError(error).message) || toBlixardError(error).code !== "GUEST_CHANNEL_UNAVAILABLE")
+    return error;
+  return new BlixardError("TEMPLATE_UNSUPPORTED", `the agent of VM ${vmName} cannot prepare its guest for a template`, {
+    cause: error,
+    hint: "Import the image again with this version of Blixard, and create the VM again.",
+  });
+}
+
+/** The copy has the disk's content of this moment, whatever the guest writes later. */
+async function startDiskCopy(
+  execute: Execute,
+  path: string,
+  user: { uid: number; gid: number } | undefined,
+): Promise<void> {
+  const nodes = (await execute("query-named-block-nodes", { flat: true })) as readonly {
+    readonly "node-name"?: string;
+    readonly image?: { readonly "virtual-size"?: number };
+  }[];
+  const sizeBytes = nodes.find((node) => node["node-name"] === diskNode(0))?.image?.["virtual-size"] ?? 0;
+  await withStorageErrors(async () => {
+    await using file = await open(path, "w", 0o600);
+    await file.truncate(sizeBytes);
+    if (user !== undefined) await file.chown(user.uid, user.gid);
+  });
+  const file = { driver: "file", filename: COPY };
+  await execute("blockdev-add", { driver: "raw", "node-name": COPY, discard: "unmap", "detect-zeroes": "unmap", file });
+  const job = { "job-id": COPY, device: diskNode(0), target: COPY, sync: "full", "auto-dismiss": false };
+  await execute("blockdev-backup", job);
+}
+
+// --- The second QEMU
+
+async function shareMemory(
+  { machine, directory, host, signal }: SaveOptions,
+  { plan, saved }: InstanceMachine,
+): Promise<void> {
+  const user = host.confinement.userOf(machine.vmId);
+  await withStorageErrors(async () => {
+    await using memory = await open(join(directory.save, MEMORY), "w", 0o600);
+    await memory.truncate(plan.memoryBytes);
+    if (user !== undefined) await memory.chown(user.uid, user.gid);
+  });
+  const { baggage, readyCommand, container, seed } = directory;
+  const paths = { devices: join(directory.save, "stream"), baggage, readyCommand, container, seed };
+  await using files = new AsyncDisposableStack();
+  const { tools } = host;
+  const tap = plan.network?.kind === "tap" ? files.use(await createLooseTap(machine.vmId, { user, tools })) : undefined;
+  const copy = { ...planCopy(plan, tap?.name), ...planContinuation(saved, host) };
+  const descriptors: number[] = [];
+  for (const name of planOpenedFiles(copy)) {
+    descriptors.push(files.use(await open(paths[name as keyof typeof paths], "r")).fd);
+  }
+  const [command = "", ...args] = [
+    ...host.confinement.wrapperFor(machine.vmId, { needsHostNetwork: tap !== undefined }),
+    host.qemuPath,
+    ...planQemuArguments(copy),
+  ];
+  const extra = [...planChannels(copy).map(() => "pipe" as const), ...descriptors];
+  const spawnOptions = { command, args, cwd: directory.save, extra, parentDeathSignal: "KILL" } as const;
+  const child = await spawnProcess(spawnOptions);
+  const [monitor] = child.extra;
+  const end = (): void => child.kill("SIGKILL");
+  signal.addEventListener("abort", end, { once: true });
+  try {
+    if (monitor === undefined) throw new BlixardError("INTERNAL", "QEMU has no monitor");
+    const { execute } = await connectQmp({
+      stream: monitor,
+      session: "save",
+      onEvent: () => undefined,
+      timeoutMs: NEW_QEMU_TIMEOUT_MS,
+    });
+    await execute("x-exit-preconfig");
+    const options = { execute, clock: host.clock, signal };
+    await loadState({ ...options, uri: stateAddress(copy), hasMemoryFile: false });
+    await saveState({
+      ...options,
+      directory: directory.save,
+      user,
+      path: join(directory.save, "devices"),
+      maximumBytes: MAXIMUM_DEVICE_BYTES,
+      hasMemoryFile: true,
+    });
+    await execute("quit");
+  } catch (error) {
+    end();
+    await child.exited;
+    signal.throwIfAborted();
+    const words = child.stderrTail().trim();
+    throw withContext(
+      words === "" ? error : new BlixardError("HYPERVISOR_FAILED", words, { cause: error }),
+      "cannot save the guest",
+    );
+  } finally {
+    signal.removeEventListener("abort", end);
+    await child.exited;
+  }
+}
+
+/**
+ * The same devices, but connected to nothing.
+ * @param tapName if the guest has a tap interface: QEMU then refuses its state for any other kind
+ */
+function planCopy(plan: QemuPlan, tapName: string | undefined): QemuPlan {
+  const macAddress = plan.network?.macAddress ?? "";
+  const loose = { kind: "user", macAddress, forwards: [] } as const;
+  return {
+    ...plan,
+    memory: { kind: "shared", fileName: MEMORY },
+    network: plan.network && (tapName === undefined ? loose : { kind: "tap", macAddress, interfaceName: tapName }),
+    disks: plan.disks.map((disk) => ({ name: disk.name, fileName: COPY, format: "raw", base: undefined })),
+  };
+}
+
+async function describeFile(role: ImageFileRole, path: string) {
+  return { role, path, sizeBytes: (await stat(path)).size };
+}
+
+async function* readFiles(files: readonly { readonly path: string }[]): AsyncGenerator<Uint8Array> {
+  for (const { path } of files) {
+    yield* createReadStream(path, { highWaterMark: MAXIMUM_PIECE_BYTES }) as AsyncIterable<Buffer>;
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * Decides which VMs continue from a guest that this node prepares, instead of booting:
+ *  - VMs of a template that was made from an image, if its saved guest cannot continue on this node;
+ *  - VMs of an image, with `runtime.warm_start`.
+ */
+import { createHash } from "node:crypto";
+import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
+import { sharedSettings } from "#model/image/template.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+import { findDifferences } from "../plan/machine-compatibility.ts";
+
+export interface PreparedGuestInput {
+  readonly image: MaterializedImage;
+  readonly spec: VmSpec;
+  /** What the VM gets on this node. */
+  readonly offered: SavedMachine;
+  readonly warmStart: boolean;
+}
+
+/** The same for all VMs that can continue from the same prepared guest. Undefined: the VM needs none. */
+export function planPreparedGuest({ image, spec, offered, warmStart }: PreparedGuestInput): string | undefined {
+  const { guest } = image;
+  const isWanted =
+    guest === undefined
+      ? // User data may do something different in each VM.
+        warmStart && spec.userData === ""
+      : guest.fromImage && findDifferences(guest.machine, offered).length > 0;
+  if (!isWanted || !canBeSaved(image, spec)) return undefined;
+  // The clock is compared later, with a tolerance.
+  const machine = { ...offered, tscKhz: 0 };
+  const identity = JSON.stringify([image.digest, sharedSettings(spec), machine]);
+  return createHash("sha256").update(identity).digest("hex");
+}
+
+function canBeSaved(image: MaterializedImage, spec: VmSpec): boolean {
+  const hasUefi = image.kernelPath === undefined && image.disk?.firmware === "uefi";
+  return (spec.guestAgent ?? image.guestAgent) && spec.disks.length === 0 && !hasUefi;
+}

@@ -1,0 +1,88 @@
+/**
+ * Files of prepared guests: `<directory>/<key>`. VMs that continue from one keep its files open, or link its disk. The
+ * files are durable, because a VM would continue from incomplete ones after a crash of the host.
+ */
+import { chmod, chown, mkdir, open, readdir, readFile, rename, rm, stat, utimes } from "node:fs/promises";
+import { join } from "node:path";
+import type { Clock } from "#base/clock.ts";
+import type { SavedMachine } from "#model/image/image.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
+import type { SavedFiles } from "./capture-template.ts";
+import { findDifferences } from "../plan/machine-compatibility.ts";
+import type { Suspension } from "./suspended-guest.ts";
+
+const MAXIMUM_PREPARED = 8;
+const DESCRIPTION = "guest.json";
+
+interface FoundGuest extends Suspension {
+  readonly memoryPath: string;
+  readonly devicesPath: string;
+  readonly diskPath: string;
+}
+
+export interface PreparedGuestStore {
+  /** Undefined if there is none, if its state was changed, or if it cannot continue on this machine. */
+  find(key: string, offered: SavedMachine): Promise<FoundGuest | undefined>;
+  /** Takes the files. Those that were not used for the longest time make room for them. */
+  keep(key: string, saved: SavedFiles): Promise<void>;
+}
+
+export function createPreparedGuestStore(directory: string, clock: Clock): PreparedGuestStore {
+  async function removeOldest(): Promise<void> {
+    const folders = await Promise.all(
+      (await readdir(directory)).map(async (name) => {
+        const path = join(directory, name);
+        return { path, usedMs: (await stat(join(path, DESCRIPTION)).catch(() => undefined))?.mtimeMs ?? 0 };
+      }),
+    );
+    const oldest = folders.toSorted((a, b) => b.usedMs - a.usedMs).slice(MAXIMUM_PREPARED);
+    for (const { path } of oldest) await rm(path, { recursive: true, force: true });
+  }
+
+  return {
+    async find(key, offered) {
+      const folder = join(directory, key);
+      const description = join(folder, DESCRIPTION);
+      const guest = await readDescription(description);
+      if (guest === undefined || findDifferences(guest.machine, offered).length > 0) return undefined;
+      const pathOf = (role: string): string => join(folder, role);
+      if (!(await isIntact(pathOf("memory"))) || !(await isIntact(pathOf("devices")))) return undefined;
+      const now = new Date(clock.now());
+      await utimes(description, now, now);
+      return { ...guest, memoryPath: pathOf("memory"), devicesPath: pathOf("devices"), diskPath: pathOf("disk") };
+    },
+    async keep(key, { guest, files }) {
+      const partial = join(directory, `${key}.partial`);
+      await rm(partial, { recursive: true, force: true });
+      await mkdir(partial, { recursive: true, mode: 0o700 });
+      for (const { role, path } of files) {
+        const kept = join(partial, role);
+        await rename(path, kept);
+        if (process.getuid?.() === 0) await chown(kept, 0, 0);
+        // The hypervisors of all VMs open the disk again, each as its own user. Others cannot reach it.
+        if (role === "disk") await chmod(kept, 0o444);
+        await using file = await open(kept, "r");
+        await markUnchanged(file);
+        await file.sync();
+      }
+      await replaceDurableFile(join(partial, DESCRIPTION), JSON.stringify(guest));
+      await rm(join(directory, key), { recursive: true, force: true });
+      await rename(partial, join(directory, key));
+      await removeOldest();
+    },
+  };
+}
+
+function isIntact(path: string): Promise<boolean> {
+  return stat(path).then(isUnchanged, () => false);
+}
+
+/** If it cannot be read, the VM boots. */
+async function readDescription(path: string): Promise<Suspension | undefined> {
+  try {
+    return JSON.parse(await readFile(path, "utf8")) as Suspension;
+  } catch {
+    return undefined;
+  }
+}

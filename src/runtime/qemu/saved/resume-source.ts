@@ -1,0 +1,95 @@
+/** Decides whether a guest boots, or continues from a template or from its own suspension. */
+import { chmod, chown, stat } from "node:fs/promises";
+import { BlixardError } from "#base/errors.ts";
+import { findOtherSetting } from "#model/image/template.ts";
+import { succeeds } from "#base/waiting.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import type { GuestState, LaunchRequest } from "../../runtime.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
+import type { LaunchHost } from "../machine/launch-host.ts";
+import { findDifferences, savedMachineOf } from "../plan/machine-compatibility.ts";
+import { forgetSuspension, readSuspension, type Suspension } from "./suspended-guest.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import { withStorageErrors } from "../disks/vm-disks.ts";
+
+/** A state that the guest continues from, instead of a boot. */
+export interface SavedState extends Suspension {
+  readonly memory: "private" | "state" | "arriving";
+  readonly devicesPath: string | undefined;
+}
+
+/** Undefined: the guest boots. */
+export async function findSavedState(
+  request: LaunchRequest,
+  directory: VmDirectory,
+  host: LaunchHost,
+): Promise<SavedState | undefined> {
+  if (request.arriving !== undefined) return acceptGuest(request.vmName, request.arriving, host);
+  const suspension = await readSuspension(directory);
+  if (suspension === undefined) return findTemplate(request, directory, host);
+  const differences = findDifferences(suspension.machine, savedMachineOf(host, suspension.machine));
+  if (differences.length === 0) return { ...suspension, memory: "state", devicesPath: directory.memory };
+  const { vmName } = request;
+  throw new BlixardError(
+    "SAVED_STATE_UNUSABLE",
+    `VM ${vmName} was suspended on another machine: ${differences.join("; ")}`,
+    { hint: `\`blixard vm restart ${vmName}\` boots it without the saved memory.` },
+  );
+}
+
+/**
+ * Call this before the guest runs. It then writes to its disks, so that no saved memory matches them any more. Durable.
+ * Before that, a start may fail, and the next one continues from the template, too.
+ */
+export async function leaveSavedState(
+  directory: VmDirectory,
+  { machine }: Pick<InstanceNote, "machine">,
+): Promise<void> {
+  const isFromTemplate = machine?.plan.memory?.kind === "private";
+  if (isFromTemplate && !(await succeeds(stat(directory.continued)))) await replaceDurableFile(directory.continued, "");
+  await forgetSuspension(directory);
+}
+
+/** The guest comes from another host, where it still runs. */
+function acceptGuest(vmName: string, arriving: GuestState, host: LaunchHost): SavedState {
+  const differences = findDifferences(arriving.machine, savedMachineOf(host, arriving.machine));
+  if (differences.length === 0) return { ...arriving, memory: "arriving", devicesPath: undefined };
+  throw new BlixardError(
+    "VM_STATE_CONFLICT",
+    `VM ${vmName} runs on another kind of machine: ${differences.join("; ")}`,
+    {
+      hint: "Move it to a node with the same processor and the same version of QEMU.",
+    },
+  );
+}
+
+/** Undefined if the image is no template, or if the VM's disks have changed since it continued from it. */
+async function findTemplate(
+  { image, spec, vmId, vmName }: LaunchRequest,
+  directory: VmDirectory,
+  host: LaunchHost,
+): Promise<SavedState | undefined> {
+  const { guest } = image;
+  if (guest === undefined || (await stat(directory.continued).catch(() => undefined)) !== undefined) return undefined;
+  // They were changed before the first start, so the VM boots from the template's disk.
+  if (findOtherSetting(spec, guest) !== undefined) return undefined;
+  const differences = findDifferences(guest.machine, savedMachineOf(host, guest.machine));
+  if (differences.length > 0) {
+    const next = guest.fromImage
+      ? "The node prepares it again for the next VMs."
+      : "Create the template again: it was made from a running VM, which no node can repeat.";
+    const reason = `template ${spec.image} was saved on another machine (${differences.join("; ")}), so the VM boots. ${next}`;
+    host.telemetry.logger.warn(reason, { "blixard.vm.id": vmId, "blixard.vm.name": vmName });
+    return undefined;
+  }
+  await withStorageErrors(() => openToGuests(guest.memoryPath, host.confinement.templateGroupOf(image.digest)));
+  return { ...guest, memory: "private" };
+}
+
+/** QEMU opens the memory for writing, although it maps it privately. */
+async function openToGuests(path: string, group: number | undefined): Promise<void> {
+  const { uid, gid, mode } = await stat(path);
+  const wanted = { gid: group ?? gid, mode: group === undefined ? 0o600 : 0o460 };
+  if (gid !== wanted.gid) await chown(path, uid, wanted.gid);
+  if ((mode & 0o777) !== wanted.mode) await chmod(path, wanted.mode);
+}

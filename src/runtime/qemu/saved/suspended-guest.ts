@@ -1,0 +1,96 @@
+/**
+ * A suspended guest: its whole state in a file beside its disks. The state matches the disks only until the guest runs
+ * again, so call `forgetSuspension` before that.
+ */
+import { readFile, rm, stat } from "node:fs/promises";
+import { dirname } from "node:path";
+import { BlixardError } from "#base/errors.ts";
+import type { SavedGuest } from "#model/image/image.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { succeeds } from "#base/waiting.ts";
+import { replaceDurableFile, syncDirectory, syncFile } from "#process/durable-file.ts";
+import { hasRoom } from "../guest/guest-pause.ts";
+import { saveState } from "../monitor/state-stream.ts";
+import type { LaunchHost } from "../machine/launch-host.ts";
+import { readResidentBytes } from "../machine/machine-usage.ts";
+import type { QemuMachine } from "../machine/qemu-machine.ts";
+import { MAXIMUM_DEVICE_BYTES } from "./capture-template.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import { withStorageErrors } from "../disks/vm-disks.ts";
+
+export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;
+
+/** The guest is halted after that. Repeating it has no further effect. @throws BlixardError as `Runtime.suspend` */
+export async function suspendGuest(machine: QemuMachine, directory: VmDirectory, host: LaunchHost): Promise<void> {
+  const { note, vmId, bootMs } = machine;
+  const { machine: instance, vmName } = note;
+  if (instance === undefined) {
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} was started by another version of Blixard`, {
+      hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
+    });
+  }
+  // It has not run since.
+  if ((await readSuspension(directory)) !== undefined) return;
+  // An interrupted attempt may have left a part of it.
+  await rm(directory.memory, { force: true });
+  // Otherwise, it would be halted until the disk is full, which also halts all others, and this would be repeated.
+  const bytes = Math.min(note.memoryBytes, readResidentBytes(machine.pid));
+  if (!(await hasRoom(directory.root, bytes))) {
+    throw new BlixardError("DISK_FULL", `there is not enough space for the memory of VM ${vmName}`, {
+      hint: "Delete images or VMs that you no longer need, or enlarge the disk.",
+    });
+  }
+  const suspension: Suspension = { machine: instance.saved, bootMs };
+  await machine.halt(async (execute) =>
+    withStorageErrors(async () => {
+      await saveState({
+        execute,
+        directory: directory.guest,
+        user: host.confinement.userOf(vmId),
+        path: directory.memory,
+        maximumBytes: note.memoryBytes + MAXIMUM_DEVICE_BYTES,
+        hasMemoryFile: false,
+        clock: host.clock,
+        signal: machine.lifetime,
+      });
+      await syncFile(directory.memory);
+      await replaceDurableFile(directory.suspension, JSON.stringify(suspension));
+    }),
+  );
+}
+
+/** Also true if the record cannot be read. */
+export async function isSuspended({ suspension }: Pick<VmDirectory, "suspension">): Promise<boolean> {
+  return succeeds(stat(suspension));
+}
+
+/**
+ * Undefined: the guest boots when it starts. A file that cannot be read is an error, because a boot would lose the saved
+ * memory. @throws BlixardError SAVED_STATE_UNUSABLE
+ */
+export async function readSuspension({ suspension }: Pick<VmDirectory, "suspension">): Promise<Suspension | undefined> {
+  try {
+    return JSON.parse(await readFile(suspension, "utf8")) as Suspension;
+  } catch (cause) {
+    if (systemCodeOf(cause) === "ENOENT") return undefined;
+    throw new BlixardError(
+      "SAVED_STATE_UNUSABLE",
+      `the record of the VM's saved memory cannot be read: ${suspension}`,
+      {
+        cause,
+        hint: "Restore the file from a backup. Or `blixard vm restart NAME` boots the VM without the saved memory.",
+      },
+    );
+  }
+}
+
+/** Durable, because a crash of the host must not bring back old memory over newer disks. */
+export async function forgetSuspension(directory: Pick<VmDirectory, "suspension" | "memory">): Promise<void> {
+  try {
+    await rm(directory.suspension);
+    await syncDirectory(dirname(directory.suspension));
+  } catch (error) {
+    if (systemCodeOf(error) !== "ENOENT") throw error;
+  }
+  await rm(directory.memory, { force: true });
+}

@@ -1,0 +1,57 @@
+/** Copies of disks that QEMU makes while the guest runs. Each is a job of QEMU, with a block node as its target. */
+import { stat } from "node:fs/promises";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { pause, succeeds } from "#base/waiting.ts";
+import type { GuestPlace } from "../monitor/guest-socket.ts";
+import type { Execute } from "../monitor/state-stream.ts";
+
+export interface CopyOptions {
+  readonly execute: Execute;
+  readonly clock: Clock;
+  readonly signal?: AbortSignal;
+  /** Default: 50 ms. */
+  readonly pollMs?: number;
+}
+
+interface Job {
+  readonly id?: string;
+  readonly status?: string;
+  readonly error?: string;
+}
+
+const POLL_MS = 50;
+
+/** What to copy of a disk. The other host has the image below an overlay, unless that is a file of this host alone. */
+export async function syncModeOf(index: number, { basePath }: Pick<GuestPlace, "basePath">): Promise<"top" | "full"> {
+  return index === 0 && !(await succeeds(stat(basePath))) ? "top" : "full";
+}
+
+/**
+ * @param wanted `ready`: the copy is equal, and stays so. `concluded`: it has ended
+ * @throws BlixardError HYPERVISOR_FAILED if the copy failed; the signal's reason
+ */
+export async function untilCopied(
+  { execute, clock, signal, pollMs = POLL_MS }: CopyOptions,
+  id: string,
+  wanted: "ready" | "concluded",
+): Promise<void> {
+  for (;;) {
+    signal?.throwIfAborted();
+    const job = ((await execute("query-jobs")) as readonly Job[]).find((each) => each.id === id);
+    if (job === undefined || job.status === "concluded") {
+      await execute("job-dismiss", { id }).catch(() => undefined);
+      if (wanted === "concluded" && job?.error === undefined) return;
+      throw new BlixardError("HYPERVISOR_FAILED", `${id} could not be copied: ${job?.error ?? "the copy ended"}`);
+    }
+    if (job.status === wanted) return;
+    await pause(clock, pollMs, signal);
+  }
+}
+
+/** Ends a copy that is not needed. It may be one of an earlier daemon, or may not exist. */
+export async function discardCopy({ execute, clock }: CopyOptions, id: string, target: string): Promise<void> {
+  await succeeds(execute("block-job-cancel", { device: id, force: true }));
+  await untilCopied({ execute, clock }, id, "concluded").catch(() => undefined);
+  await succeeds(execute("blockdev-del", { "node-name": target }));
+}

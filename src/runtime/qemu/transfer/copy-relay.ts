@@ -1,0 +1,128 @@
+/**
+ * Sockets by which QEMU writes to copies of its disks on another host. If that host cannot be reached or refuses a
+ * write, QEMU sees a broken connection, connects again, and repeats the write. Until then, the guest waits for it.
+ */
+import type { Duplex } from "node:stream";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { pause } from "#base/waiting.ts";
+import type { ConnectArrival } from "../../runtime.ts";
+import { type GuestFolder, listenToGuest } from "../monitor/guest-socket.ts";
+import { type NbdMessage, type NbdReader, readNbdClient, readNbdServer } from "./nbd-stream.ts";
+
+export interface CopyRelay extends AsyncDisposable {
+  /** For how long a write has been waiting for the other host. 0: none waits. */
+  readonly waitingMs: number;
+}
+
+export interface CopyRelayOptions extends GuestFolder {
+  readonly diskCount: number;
+  readonly connect: ConnectArrival;
+  readonly clock: Clock;
+}
+
+const RETRY_MS = 250;
+
+/** Relative to QEMU's working directory. */
+export const copySocket = (channel: number): string => `copy-${channel}.sock`;
+
+/** What QEMU waits for on one connection after another. */
+interface Waiting {
+  sinceMs: number | undefined;
+  /** Requests without a reply. */
+  requests: number;
+  /** A connection broke before all replies had arrived. */
+  isRepeated: boolean;
+}
+
+export async function openCopyRelay({ connect, clock, diskCount, ...place }: CopyRelayOptions): Promise<CopyRelay> {
+  const closed = new AbortController();
+  const open = new Set<Duplex>();
+  const disks = Array.from({ length: diskCount }, (): Waiting => ({
+    sinceMs: undefined,
+    requests: 0,
+    isRepeated: false,
+  }));
+
+  async function carry(near: Duplex, channel: number, waiting: Waiting): Promise<void> {
+    hold(near);
+    near.pause();
+    waiting.sinceMs ??= clock.monotonicMs();
+    near.once("close", () => {
+      waiting.isRepeated ||= waiting.requests > 0;
+      waiting.requests = 0;
+      if (!waiting.isRepeated) waiting.sinceMs = undefined;
+    });
+    const far = await connectAgain(near, channel);
+    if (far === undefined) return void near.destroy();
+    hold(far);
+    near.once("close", () => far.destroy());
+    far.once("close", () => near.destroy());
+    if (near.destroyed) return void far.destroy();
+    pass(near, far, readNbdClient(), (messages) => {
+      const requests = messages.filter((message) => message === "request").length;
+      waiting.requests += requests;
+      if (requests > 0) waiting.sinceMs ??= clock.monotonicMs();
+    });
+    pass(far, near, readNbdServer(), (messages) => {
+      const replies = messages.filter((message) => message === "reply").length;
+      waiting.requests -= replies;
+      if (replies > 0) waiting.isRepeated = false;
+      if (!waiting.isRepeated) waiting.sinceMs = waiting.requests > 0 ? clock.monotonicMs() : undefined;
+    });
+  }
+
+  function hold(end: Duplex): void {
+    open.add(end);
+    end.on("error", () => undefined).once("close", () => open.delete(end));
+  }
+
+  async function connectAgain(near: Duplex, channel: number): Promise<Duplex | undefined> {
+    while (!near.destroyed && !closed.signal.aborted) {
+      try {
+        return await connect(channel);
+      } catch {
+        await pause(clock, RETRY_MS, closed.signal);
+      }
+    }
+    return undefined;
+  }
+
+  const names = disks.map((_, index) => copySocket(index + 1));
+  const listeners = await listenToGuest(place, names, (near, index) => {
+    const waiting = disks[index];
+    if (waiting !== undefined) void carry(near, index + 1, waiting);
+  });
+  return {
+    get waitingMs() {
+      const times = disks.flatMap(({ sinceMs }) => sinceMs ?? []);
+      return times.length === 0 ? 0 : clock.monotonicMs() - Math.min(...times);
+    },
+    async [Symbol.asyncDispose]() {
+      closed.abort(new BlixardError("CANCELLED", "the copy has ended"));
+      for (const end of open) end.destroy();
+      await listeners[Symbol.asyncDispose]();
+    },
+  };
+}
+
+/** A connection on which the other host refuses a request breaks before QEMU sees that. */
+function pass(from: Duplex, to: Duplex, read: NbdReader, follow: (messages: readonly NbdMessage[]) => void): void {
+  from.on("data", (part: Buffer) => {
+    const messages = readSafely(read, part);
+    if (messages.includes("refusal")) return void from.destroy();
+    follow(messages);
+    if (to.write(part)) return;
+    from.pause();
+    to.once("drain", () => from.resume());
+  });
+  from.once("end", () => from.destroy()).resume();
+}
+
+function readSafely(read: NbdReader, part: Buffer): readonly NbdMessage[] {
+  try {
+    return read(part);
+  } catch {
+    return ["refusal"];
+  }
+}

@@ -1,0 +1,71 @@
+/** Moves the guest of one machine to another host, and opens its ports when it has arrived on this one. */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { MachineMigration } from "../../runtime.ts";
+import type { GuestPause } from "../guest/guest-pause.ts";
+import type { GuestPlace } from "../monitor/guest-socket.ts";
+import type { Execute } from "../monitor/state-stream.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
+import type { ReadinessWatch } from "../guest/readiness-watch.ts";
+import { finishArrival, openArrival } from "./receive-guest.ts";
+import { sendGuest } from "./send-guest.ts";
+
+export interface GuestMigrationOptions {
+  readonly note: InstanceNote;
+  readonly place: GuestPlace;
+  readonly execute: Execute;
+  readonly pause: Pick<GuestPause, "leave">;
+  readonly readiness: Pick<ReadinessWatch, "isReady" | "bootMs">;
+  /** Starts the virtual CPUs. */
+  readonly begin: () => Promise<void>;
+  /** Aborted when the guest has ended, or when the daemon stops. */
+  readonly lifetime: AbortSignal;
+  readonly clock: Clock;
+  readonly warn: (message: string, error: unknown) => void;
+}
+
+const FIRST_SAFE_VERSION = 10;
+
+export function createGuestMigration(options: GuestMigrationOptions): MachineMigration {
+  const { note, place, execute, pause, readiness, clock, lifetime, warn } = options;
+  const { machine, publishedPorts } = note;
+  return {
+    get state() {
+      return machine === undefined ? undefined : { machine: machine.saved, bootMs: readiness.bootMs };
+    },
+    async send(connect, signal) {
+      if (!readiness.isReady) throw new BlixardError("VM_STATE_CONFLICT", "the guest is still booting");
+      return sendGuest({
+        ...place,
+        execute,
+        whileLeaving: pause.leave,
+        haltsFirst: await losesWrites(note, execute),
+        diskCount: note.disks.length,
+        connect,
+        clock,
+        signal: AbortSignal.any([signal, lifetime]),
+      });
+    },
+    openArrival: (channel) => openArrival(place.directory, channel),
+    async arrive() {
+      await finishArrival(execute, place.directory, note.disks.length);
+      await options.begin();
+    },
+    async publishPorts() {
+      // With passt, the helper has opened them already.
+      if (machine?.plan.network?.kind !== "user") return;
+      for (const { protocol, hostAddress, hostPort, guestPort } of publishedPorts) {
+        const rule = `hostfwd_add net0 ${protocol}:${hostAddress}:${hostPort}-:${guestPort}`;
+        const answer = await execute("human-monitor-command", { "command-line": rule });
+        if (answer !== "") warn(`port ${hostAddress}:${hostPort} could not be published`, answer);
+      }
+    },
+  };
+}
+
+/** Without KVM, older versions lose writes of a guest that runs while its memory is sent. */
+async function losesWrites({ machine }: InstanceNote, execute: Execute): Promise<boolean> {
+  if (machine?.saved.accelerator !== "tcg") return false;
+  const { qemu } = (await execute("query-version")) as { readonly qemu?: { readonly major?: number } };
+  return (qemu?.major ?? 0) < FIRST_SAFE_VERSION;
+}

@@ -1,0 +1,47 @@
+/** The other half of send-guest.ts: a QEMU that waits for the memory and the disks of a guest. */
+import { chown, mkdir, rm } from "node:fs/promises";
+import type { Socket } from "node:net";
+import { join } from "node:path";
+import type { GuestUser } from "../host/confinement.ts";
+import { connectToGuest } from "../monitor/guest-socket.ts";
+import type { Execute } from "../monitor/state-stream.ts";
+import { diskNode } from "../plan/qemu-arguments.ts";
+import { withStorageErrors } from "../disks/vm-disks.ts";
+
+/** Only here may QEMU create sockets. */
+const DIRECTORY = "arrival";
+const MEMORY = "memory.sock";
+const DISKS = "disks.sock";
+
+/** @param guestDirectory QEMU's working directory */
+export async function makeArrivalDirectory(guestDirectory: string, user: GuestUser | undefined): Promise<void> {
+  await withStorageErrors(async () => {
+    const path = join(guestDirectory, DIRECTORY);
+    await rm(path, { recursive: true, force: true });
+    await mkdir(path, { mode: 0o700 });
+    if (user !== undefined) await chown(path, user.uid, user.gid);
+  });
+}
+
+/** The machine exists and has not run. */
+export async function awaitGuest(execute: Execute, diskCount: number): Promise<void> {
+  await execute("migrate-set-capabilities", { capabilities: [{ capability: "return-path", state: true }] });
+  if (diskCount > 0) {
+    await execute("nbd-server-start", { addr: { type: "unix", data: { path: `${DIRECTORY}/${DISKS}` } } });
+    for (let index = 0; index < diskCount; index++) {
+      const disk = diskNode(index);
+      await execute("block-export-add", { type: "nbd", id: disk, "node-name": disk, name: disk, writable: true });
+    }
+  }
+  await execute("migrate-incoming", { uri: `unix:${DIRECTORY}/${MEMORY}` });
+}
+
+/** The guest is complete, and its disks belong to this QEMU alone. */
+export async function finishArrival(execute: Execute, guestDirectory: string, diskCount: number): Promise<void> {
+  if (diskCount > 0) await execute("nbd-server-stop");
+  await rm(join(guestDirectory, DIRECTORY), { recursive: true, force: true });
+}
+
+export async function openArrival(guestDirectory: string, channel: number): Promise<Socket> {
+  return connectToGuest(join(guestDirectory, DIRECTORY), channel === 0 ? MEMORY : DISKS);
+}

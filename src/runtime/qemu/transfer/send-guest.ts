@@ -1,0 +1,192 @@
+/**
+ * Sends a running guest to a QEMU on another host, which waits for it (receive-guest.ts):
+ *
+ *   copy the disks and keep them equal ─► the memory follows ─► the guest is halted ─► the rest of both ─► complete
+ *
+ * QEMU only connects to sockets of ours, so closing them frees it at any time if the other host falls silent.
+ */
+import { pipeline } from "node:stream/promises";
+import type { Duplex } from "node:stream";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, withContext } from "#base/errors.ts";
+import { pause, succeeds } from "#base/waiting.ts";
+import type { ConnectArrival } from "../../runtime.ts";
+import { type GuestPlace, listenToGuest } from "../monitor/guest-socket.ts";
+import type { HaltedWork } from "../guest/guest-pause.ts";
+import { discardCopy, syncModeOf, untilCopied } from "./block-jobs.ts";
+import type { Execute } from "../monitor/state-stream.ts";
+import { diskNode } from "../plan/qemu-arguments.ts";
+
+export interface SendGuestOptions extends GuestPlace {
+  readonly execute: Execute;
+  /** Does `work` and leaves the guest halted. If it fails, the guest continues. */
+  readonly whileLeaving: (work: HaltedWork) => Promise<void>;
+  /** The guest must be halted before its memory is sent. */
+  readonly haltsFirst: boolean;
+  readonly diskCount: number;
+  readonly connect: ConnectArrival;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+const POLL_MS = 5;
+/** Without any data for this long, the other host counts as lost. */
+const MAXIMUM_SILENCE_MS = 5_000;
+/** A guest that writes faster than the network carries is halted after this many passes over its memory. */
+const MAXIMUM_PASSES = 10;
+/** QEMU halts a guest when the rest of its memory takes no longer than this, times the number of passes. */
+const PAUSE_PER_PASS_MS = 30;
+
+interface MigrationState {
+  readonly status?: string;
+  readonly "error-desc"?: string;
+  readonly ram?: { readonly "dirty-sync-count"?: number };
+}
+
+/** Resolves with the time at which the guest was halted. @throws BlixardError HYPERVISOR_FAILED; the signal's reason */
+export async function sendGuest(options: SendGuestOptions): Promise<number> {
+  const { diskCount, signal, whileLeaving } = options;
+  const disks = Array.from({ length: diskCount }, (_, index) => diskNode(index));
+  // An earlier daemon may have ended while it sent the guest.
+  await discardCopies(options, disks);
+  await using relay = await openRelay(options);
+  try {
+    for (const [index, disk] of disks.entries()) {
+      await mirrorDisk(options, disk, index).catch((error: unknown) => {
+        throw withContext(error, `${disk} could not be copied to the other host`);
+      });
+    }
+    for (const disk of disks) await untilCopied(options, disk, "ready");
+    let haltTimeMs = 0;
+    await whileLeaving(async () => {
+      haltTimeMs = await sendMemory(options, relay, disks);
+    });
+    return haltTimeMs;
+  } catch (error) {
+    relay.reset();
+    await discardCopies(options, disks);
+    signal.throwIfAborted();
+    throw error;
+  }
+}
+
+// --- Connections to the other host
+
+interface Relay extends AsyncDisposable {
+  /** Time of the last data in any direction. */
+  readonly lastDataMs: number;
+  reset(): void;
+}
+
+const socketName = (channel: number): string => `send-${channel}.sock`;
+
+async function openRelay({ connect, clock, diskCount, ...place }: SendGuestOptions): Promise<Relay> {
+  const open = new Set<Duplex>();
+  let lastDataMs = clock.monotonicMs();
+
+  async function carry(near: Duplex, channel: number): Promise<void> {
+    open.add(near);
+    near.on("error", () => undefined).pause();
+    try {
+      const far = await connect(channel);
+      open.add(far);
+      for (const end of [near, far]) end.on("data", () => (lastDataMs = clock.monotonicMs()));
+      await Promise.all([pipeline(near, far), pipeline(far, near)]);
+    } catch {
+      // QEMU notices, and says so.
+      near.destroy();
+    }
+  }
+
+  const names = Array.from({ length: diskCount + 1 }, (_, channel) => socketName(channel));
+  const listeners = await listenToGuest(place, names, (near, channel) => void carry(near, channel));
+  const reset = (): void => {
+    for (const end of open) end.destroy();
+  };
+  return {
+    get lastDataMs() {
+      return lastDataMs;
+    },
+    reset,
+    async [Symbol.asyncDispose]() {
+      reset();
+      await listeners[Symbol.asyncDispose]();
+    },
+  };
+}
+
+// --- Disks
+
+const targetOf = (disk: string): string => `${disk}-target`;
+
+async function mirrorDisk({ execute, ...place }: SendGuestOptions, disk: string, index: number): Promise<void> {
+  const server = { type: "unix", path: socketName(index + 1) };
+  await execute("blockdev-add", { driver: "nbd", "node-name": targetOf(disk), server, export: disk });
+  await execute("blockdev-mirror", {
+    "job-id": disk,
+    device: disk,
+    target: targetOf(disk),
+    sync: await syncModeOf(index, place),
+    "auto-dismiss": false,
+  });
+}
+
+async function discardCopies(options: SendGuestOptions, disks: readonly string[]): Promise<void> {
+  for (const disk of disks) await discardCopy(options, disk, targetOf(disk));
+}
+
+// --- Memory
+
+async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readonly string[]): Promise<number> {
+  const { execute, clock, haltsFirst, signal } = options;
+  const capabilities = [
+    { capability: "return-path", state: true },
+    { capability: "pause-before-switchover", state: true },
+    { capability: "x-ignore-shared", state: false },
+  ];
+  await execute("migrate-set-capabilities", { capabilities });
+  await execute("migrate-set-parameters", { "max-bandwidth": 0, "downtime-limit": PAUSE_PER_PASS_MS });
+  let haltTimeMs = haltsFirst ? clock.now() : undefined;
+  if (haltsFirst) await execute("stop");
+  await execute("migrate", { uri: `unix:${socketName(0)}` });
+  const startMs = clock.monotonicMs();
+  let isLeaving = false;
+  let passes = 1;
+  for (;;) {
+    if (signal.aborted && !isLeaving) {
+      await succeeds(execute("migrate_cancel"));
+      signal.throwIfAborted();
+    }
+    if (clock.monotonicMs() - Math.max(startMs, relay.lastDataMs) > MAXIMUM_SILENCE_MS) relay.reset();
+    const state = (await execute("query-migrate")) as MigrationState;
+    if (state.status === "completed") return haltTimeMs ?? clock.now();
+    if (state.status === "failed" || state.status === "cancelled") {
+      const reason = state["error-desc"] ?? "the other host did not take it";
+      throw new BlixardError("HYPERVISOR_FAILED", `the guest's memory could not be sent: ${reason}`);
+    }
+    if (state.status === "pre-switchover" && !isLeaving) {
+      haltTimeMs ??= clock.now();
+      await Promise.all(disks.map(async (disk) => finishDisk(options, disk)));
+      isLeaving = true;
+      await execute("migrate-continue", { state: "pre-switchover" });
+    }
+    const passCount = state.ram?.["dirty-sync-count"] ?? passes;
+    if (haltTimeMs === undefined && passCount > passes) {
+      passes = passCount;
+      await execute("migrate-set-parameters", { "downtime-limit": PAUSE_PER_PASS_MS * passes });
+      if (passes > MAXIMUM_PASSES) {
+        haltTimeMs = clock.now();
+        await execute("stop");
+      }
+    }
+    await pause(clock, POLL_MS);
+  }
+}
+
+/** The guest is halted, so the copy becomes complete. */
+async function finishDisk(options: SendGuestOptions, disk: string): Promise<void> {
+  const { execute } = options;
+  await execute("block-job-cancel", { device: disk });
+  await untilCopied({ ...options, pollMs: POLL_MS }, disk, "concluded");
+  await execute("blockdev-del", { "node-name": targetOf(disk) });
+}

@@ -1,0 +1,77 @@
+/**
+ * Counts VMs on nodes by their labels, so that affinity and anti-affinity need no scan of all VMs. Updated VM by VM.
+ */
+import { type LabelTerm, parseLabelTerm } from "#model/vm/label-term.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+
+export interface Neighbour extends Pick<VmSpec, "labels" | "antiAffinity"> {
+  readonly nodeId: string;
+}
+
+export interface NeighbourCounts {
+  /** Number of VMs that match the term, on the node or, without one, anywhere. */
+  count(term: LabelTerm, nodeId?: string): number;
+  /** Terms by which VMs on the node avoid others, by their text. Undefined: there are none. */
+  avoidedOn(nodeId: string): ReadonlyMap<string, AvoidedTerm> | undefined;
+}
+
+export interface NeighbourIndex extends NeighbourCounts {
+  add(neighbour: Neighbour): void;
+  remove(neighbour: Neighbour): void;
+}
+
+export interface AvoidedTerm {
+  readonly term: LabelTerm;
+  /** Number of VMs with it. */
+  readonly count: number;
+}
+
+const anyVm = "";
+
+export function createNeighbourIndex(): NeighbourIndex {
+  const everywhere = new Map<string, number>();
+  const byNode = new Map<string, Map<string, number>>();
+  const avoidedByNode = new Map<string, Map<string, AvoidedTerm>>();
+
+  function change({ nodeId, labels, antiAffinity }: Neighbour, sign: 1 | -1): void {
+    const onNode = byNode.getOrInsertComputed(nodeId, () => new Map<string, number>());
+    const note = (label: string): void => {
+      shift(everywhere, label, sign);
+      shift(onNode, label, sign);
+    };
+    note(anyVm);
+    for (const [key, value] of Object.entries(labels)) {
+      note(key);
+      note(`${key}=${value}`);
+    }
+    if (onNode.size === 0) byNode.delete(nodeId);
+    for (const text of antiAffinity) avoid(nodeId, text, sign);
+  }
+
+  function avoid(nodeId: string, text: string, sign: 1 | -1): void {
+    const term = parseLabelTerm(text);
+    if (term === undefined) return;
+    const onNode = avoidedByNode.getOrInsertComputed(nodeId, () => new Map<string, AvoidedTerm>());
+    const count = (onNode.get(text)?.count ?? 0) + sign;
+    if (count === 0) onNode.delete(text);
+    else onNode.set(text, { term, count });
+    if (onNode.size === 0) avoidedByNode.delete(nodeId);
+  }
+
+  return {
+    count({ key, value, negated }, nodeId) {
+      const counts = nodeId === undefined ? everywhere : byNode.get(nodeId);
+      const matching = counts?.get(value === undefined ? key : `${key}=${value}`) ?? 0;
+      return negated ? (counts?.get(anyVm) ?? 0) - matching : matching;
+    },
+    avoidedOn: (nodeId) => avoidedByNode.get(nodeId),
+    add: (neighbour) => change(neighbour, 1),
+    remove: (neighbour) => change(neighbour, -1),
+  };
+}
+
+function shift(counts: Map<string, number>, label: string, sign: 1 | -1): void {
+  const next = (counts.get(label) ?? 0) + sign;
+  if (next === 0) counts.delete(label);
+  else counts.set(label, next);
+}

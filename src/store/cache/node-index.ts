@@ -1,0 +1,128 @@
+/** Nodes by ID: registration, policy, history and heartbeat, combined to what others know of a node. */
+import type { Node, NodeRegistration } from "#model/cluster/node.ts";
+import type { NodeHistory } from "#model/cluster/node-history.ts";
+import { followHeartbeat } from "#model/cluster/silence.ts";
+import type { KeyValue } from "../kv/key-value-store.ts";
+import {
+  leaseHolderCodec,
+  type NodePolicy,
+  noNodePolicy,
+  nodeCodec,
+  nodeHistoryCodec,
+  nodePolicyCodec,
+} from "../records/node-codec.ts";
+import type { Versioned } from "../records/record-codec.ts";
+import type { NodeHeartbeat, StoreView } from "./store-view.ts";
+
+export type NodeView = Pick<
+  StoreView,
+  "registrations" | "nodeHistories" | "heartbeats" | "node" | "nodes" | "nodesToLeave" | "serverAddresses" | "policy"
+>;
+
+/** Kinds of records about nodes. */
+export type NodeRecord = "nodes" | "node-policies" | "node-history" | "live";
+
+export interface NodeIndex {
+  readonly view: NodeView;
+  /** Whether the node has changed for others. @throws BlixardError STORE_CORRUPT; then nothing has changed */
+  put(record: NodeRecord, nodeId: string, entry: KeyValue): boolean;
+  delete(record: NodeRecord, nodeId: string): boolean;
+}
+
+/** @param monotonicMs time at which heartbeats are received */
+export function createNodeIndex(monotonicMs: () => number): NodeIndex {
+  const registrations = new Map<string, Versioned<NodeRegistration>>();
+  const policies = new Map<string, NodePolicy>();
+  const nodeHistories = new Map<string, Versioned<NodeHistory>>();
+  const heartbeats = new Map<string, NodeHeartbeat>();
+  const seenAlive = new Set<string>();
+  const nodes = new Map<string, Node>();
+  const nodesToLeave = new Map<string, Node>();
+  const serverAddresses = new Map<string, string>();
+
+  /** Combines a node again after one of its records has changed. */
+  function refresh(nodeId: string): true {
+    const registration = registrations.get(nodeId)?.value;
+    const node = registration === undefined ? undefined : join(registration);
+    const mustLeave = node !== undefined && (!node.alive || node.draining || node.removed);
+    replace(nodes, nodeId, node);
+    replace(nodesToLeave, nodeId, mustLeave ? node : undefined);
+    replace(serverAddresses, nodeId, node?.server === true ? node.apiAddress : undefined);
+    return true;
+  }
+
+  function join(registration: NodeRegistration): Node {
+    const { id } = registration;
+    const { cordoned, draining, removed } = policies.get(id) ?? noNodePolicy;
+    return {
+      ...registration,
+      alive: heartbeats.has(id),
+      seenAlive: seenAlive.has(id),
+      cordoned: cordoned || draining || removed,
+      draining,
+      removed,
+    };
+  }
+
+  function setHeartbeat(nodeId: string, entry: KeyValue): boolean {
+    const { silenceLimitMs } = leaseHolderCodec.decode(entry).value;
+    const previous = heartbeats.get(nodeId);
+    const written =
+      silenceLimitMs === undefined ? undefined : followHeartbeat(previous?.written, silenceLimitMs, monotonicMs());
+    heartbeats.set(nodeId, { leaseId: entry.leaseId, revision: entry.modRevision, written });
+    seenAlive.add(nodeId);
+    // A node that stays alive has not changed.
+    return previous === undefined && refresh(nodeId);
+  }
+
+  return {
+    view: {
+      registrations,
+      nodeHistories,
+      heartbeats,
+      node: (nodeId) => nodes.get(nodeId),
+      nodes: () => [...nodes.values()],
+      nodesToLeave: () => [...nodesToLeave.values()],
+      serverAddresses: () => [...serverAddresses.values()],
+      policy: (nodeId) => policies.get(nodeId),
+    },
+    put(record, nodeId, entry) {
+      switch (record) {
+        case "nodes":
+          registrations.set(nodeId, nodeCodec.decode(entry));
+          return refresh(nodeId);
+        case "node-policies":
+          policies.set(nodeId, nodePolicyCodec.decode(entry).value);
+          return refresh(nodeId);
+        case "node-history":
+          // History records never require an action.
+          nodeHistories.set(nodeId, nodeHistoryCodec.decode(entry));
+          return false;
+        case "live":
+          return setHeartbeat(nodeId, entry);
+      }
+    },
+    delete(record, nodeId) {
+      switch (record) {
+        case "nodes":
+          registrations.delete(nodeId);
+          seenAlive.delete(nodeId);
+          return refresh(nodeId);
+        case "node-policies":
+          policies.delete(nodeId);
+          return refresh(nodeId);
+        case "node-history":
+          nodeHistories.delete(nodeId);
+          return false;
+        case "live":
+          heartbeats.delete(nodeId);
+          return refresh(nodeId);
+      }
+    },
+  };
+}
+
+function replace<T>(table: Map<string, T>, key: string, value: T | undefined): void {
+  if (value === undefined) table.delete(key);
+  else table.set(key, value);
+}

@@ -1,0 +1,34 @@
+/**
+ * Determines the node of each consensus member, from the leader's decisions, the members' reports and their addresses.
+ */
+import type { ConsensusMember } from "../kv/consensus.ts";
+import type { StoreView } from "./store-view.ts";
+
+export interface NodeMember extends ConsensusMember {
+  /** Undefined if the node is unknown. */
+  readonly nodeId: string | undefined;
+}
+
+export function assignNodes(
+  view: Pick<StoreView, "nodes" | "memberReports" | "serverParts">,
+  members: readonly ConsensusMember[],
+  ownNodeId: string,
+): readonly NodeMember[] {
+  const nodeIds = new Map<string, string>();
+  const nodeIdsByUrl = new Map<string, string>();
+  for (const { id, peerUrl } of view.nodes()) if (peerUrl !== undefined) nodeIdsByUrl.set(peerUrl, id);
+  for (const { nodeId, memberId } of view.memberReports.values()) nodeIds.set(memberId, nodeId);
+  for (const { value } of view.serverParts.values()) {
+    if (value.invitation !== undefined) nodeIds.set(value.invitation.memberId, value.nodeId);
+  }
+  return members.map((member) => ({
+    ...member,
+    nodeId: member.own ? ownNodeId : (nodeIds.get(member.id) ?? nodeIdsByUrl.get(member.peerUrl)),
+  }));
+}
+
+/** Undefined until the leader has stored it. */
+export function nodeIdOfMember(view: Pick<StoreView, "serverParts">, memberId: string): string | undefined {
+  for (const { value } of view.serverParts.values()) if (value.invitation?.memberId === memberId) return value.nodeId;
+  return undefined;
+}

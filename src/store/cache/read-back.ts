@@ -1,0 +1,21 @@
+/** Ensures that callers read their own writes. */
+import type { Clock } from "#base/clock.ts";
+import { withDeadline } from "#base/waiting.ts";
+import type { WatchCache } from "./watch-cache.ts";
+
+const TIMEOUT_MS = 1000;
+
+/**
+ * Resolves when the write is in the cache, or after a short time, so that a cache that is behind does not delay
+ * responses for long.
+ */
+export async function readBack(
+  cache: Pick<WatchCache, "waitForRevision">,
+  clock: Clock,
+  revision: bigint,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  await withDeadline(clock, TIMEOUT_MS, signal, (until) => cache.waitForRevision(revision, until)).catch(
+    () => undefined,
+  );
+}

@@ -1,0 +1,139 @@
+/** Interface for readers of the watch cache: all records, combined and indexed. */
+import type { NodeKeys, User } from "#model/access/access.ts";
+import type { MemberReport, ServerPart } from "#model/cluster/consensus.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import type { Node, NodeAllocation, NodeRegistration } from "#model/cluster/node.ts";
+import type { NodeHistory } from "#model/cluster/node-history.ts";
+import type { SeenHeartbeat } from "#model/cluster/silence.ts";
+import type { TraceRule } from "#model/telemetry/trace-rule.ts";
+import type { Vm, VmAssignment, VmIntent, VmPlacement, VmStatus } from "#model/vm/vm.ts";
+import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
+import type { Cluster } from "../records/cluster-codec.ts";
+import type { LeaseHolder, NodePolicy } from "../records/node-codec.ts";
+import type { NeighbourCounts } from "./neighbour-index.ts";
+import type { Versioned } from "../records/record-codec.ts";
+import type { SortedItems } from "./sorted-set.ts";
+
+/** Last heartbeat of a live node. */
+export interface NodeHeartbeat {
+  readonly leaseId: string | undefined;
+  /** Revision of the record. It changes with every written heartbeat. */
+  readonly revision: bigint;
+  /** Undefined: the node only renews its lease. */
+  readonly written: SeenHeartbeat | undefined;
+}
+
+export interface SeenMemberReport extends MemberReport {
+  /** Monotonic time of this node. The report's own time is by the clock of another machine. */
+  readonly seenMs: number;
+}
+
+export interface Leader extends LeaseHolder {
+  /** Identifies the term. */
+  readonly createRevision: bigint;
+}
+
+/**
+ * A view of the cache at its `revision`. It is live and free: read it synchronously, and get a new one after every
+ * `await`. The values themselves never change.
+ */
+export interface StoreView {
+  readonly revision: bigint;
+  readonly cluster: Cluster | undefined;
+
+  /** By ID, in no particular order. */
+  readonly intents: ReadonlyMap<string, Versioned<VmIntent>>;
+  readonly placements: ReadonlyMap<string, Versioned<VmPlacement>>;
+  /** IDs of VMs that were requested to be deleted. */
+  readonly deletedVmIds: ReadonlySet<string>;
+  /** VMs without a node, oldest first. */
+  readonly unplacedVms: SortedItems<VmIntent>;
+  /** Placed VMs by their labels. */
+  readonly neighbours: NeighbourCounts;
+  /**
+   * Changes when a node changes, when a VM leaves one, when one begins or stops to move, or when a VM with labels, which
+   * others may need next to them, comes to one. Then a VM may fit that did not fit before.
+   */
+  readonly roomRevision: number;
+  /** IDs of VMs that have a node and were requested to run there, but do not run yet. */
+  readonly startingVmIds: ReadonlySet<string>;
+  /** IDs of placed VMs with published ports whose numbers are fixed. */
+  readonly publishingVmIds: ReadonlySet<string>;
+  /** IDs of VMs that are placed on the node. */
+  vmIdsOnNode(nodeId: string): ReadonlySet<string>;
+  /** Intent and placement, with the status from the placement's node. */
+  vm(vmId: string): Vm | undefined;
+  vmIdByName(name: string): string | undefined;
+  /** Finds a VM by ID, otherwise by name. */
+  findVm(nameOrId: string): Vm | undefined;
+  /** In no particular order. */
+  vms(): IteratorObject<Vm>;
+  /** In the order of their names, from the first name after `after`. */
+  vmsByName(after?: string): IteratorObject<Vm>;
+
+  assignment(nodeId: string, vmId: string): Versioned<VmAssignment> | undefined;
+  /** IDs of VMs with an assignment to a node on which they are not placed, also of VMs that no longer exist. */
+  readonly strayVmIds: ReadonlySet<string>;
+  /** By VM id. */
+  assignmentsOf(nodeId: string): ReadonlyMap<string, Versioned<VmAssignment>>;
+  status(nodeId: string, vmId: string): Versioned<ReportedVmStatus> | undefined;
+  /** Whether the node has reported that it removed its copy of the VM, since the last request to do so. */
+  hasRemoved(nodeId: string, vmId: string): boolean;
+  /** Reports of VMs on nodes without a record in the store. */
+  orphans(): IteratorObject<VmStatus>;
+  /** Nodes with an assignment or a status of the VM, for `VmRepository.remove`. */
+  nodeIdsHolding(vmId: string): readonly string[];
+
+  readonly registrations: ReadonlyMap<string, Versioned<NodeRegistration>>;
+  /** By node id. */
+  readonly nodeHistories: ReadonlyMap<string, Versioned<NodeHistory>>;
+  /** Live nodes, by ID. */
+  readonly heartbeats: ReadonlyMap<string, NodeHeartbeat>;
+  /** Includes liveness and policy. */
+  node(nodeId: string): Node | undefined;
+  nodes(): readonly Node[];
+  /** Nodes that are lost, drained or removed. Usually there are few. */
+  nodesToLeave(): readonly Node[];
+  /** `host:port` of all servers. */
+  serverAddresses(): readonly string[];
+  /** Sum over all VMs placed there, in any state, because a VM keeps its resources until it is deleted. */
+  allocation(nodeId: string): NodeAllocation;
+
+  readonly images: ReadonlyMap<string, Versioned<ImageManifest>>;
+  /** IDs of VMs that use the image. */
+  imageUsers(name: string): ReadonlySet<string>;
+
+  /** By ID. Rules that have just ended may still be included. */
+  readonly traceRules: ReadonlyMap<string, TraceRule>;
+
+  /** By name. */
+  readonly users: ReadonlyMap<string, User>;
+  /** By node id. */
+  readonly nodeKeys: ReadonlyMap<string, NodeKeys>;
+  /** A revision since which `users` and `nodeKeys` have not changed. It stays the same until they do. */
+  readonly accessRevision: bigint;
+  /** Operators' settings for the node. */
+  policy(nodeId: string): NodePolicy | undefined;
+  /** By node id. */
+  readonly serverParts: ReadonlyMap<string, Versioned<ServerPart>>;
+  /** By node ID. Includes former members. */
+  readonly memberReports: ReadonlyMap<string, SeenMemberReport>;
+
+  leader(role: string): Leader | undefined;
+}
+
+/** Changes since a subscriber's last read. */
+export interface StoreChange {
+  readonly revision: bigint;
+  /** Everything may have changed: the first change, after a new listing, or if there were too many changes. */
+  readonly everything: boolean;
+  /** VMs whose intent, placement, assignment or status was changed or deleted. */
+  readonly vmIds: ReadonlySet<string>;
+  /** Nodes whose registration, policy or liveness was changed or deleted. */
+  readonly nodeIds: ReadonlySet<string>;
+  readonly images: ReadonlySet<string>;
+  readonly traceRules: boolean;
+  /** Users, their roles, or the keys of nodes. */
+  readonly access: boolean;
+  readonly leadership: boolean;
+}

@@ -1,0 +1,219 @@
+/**
+ * All records in memory, at one revision. The API lists them, the scheduler plans with them, and changes wake the
+ * control loops. The cache never writes.
+ *
+ *   listing ─► watching ─► (compacted) listing again, old content still served
+ *      ▲          │
+ *      └─ pause ◄─┘ store not reachable: old content still served
+ *
+ * After a write, readers wait for its revision (`waitForRevision`), so that they read their own writes. Subscribers get
+ * merged changes and look at the view. A slow subscriber misses intermediate states but never a change.
+ */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { backoffMs, pause } from "#base/waiting.ts";
+import { createTurns, type Turns } from "#base/turns.ts";
+import type { Logger } from "#telemetry/port.ts";
+import { createChangeFeed } from "./change-feed.ts";
+import { kindPrefix, type RecordKind, recordKinds, STORE_PREFIX } from "../kv/keys.ts";
+import { type KeyValueStore, revisionOf, type WatchBatch, type WatchEvent } from "../kv/key-value-store.ts";
+import { createRevisionGate } from "./revision-gate.ts";
+import { createStoreTables, type StoreTables, type Touched } from "./store-tables.ts";
+import type { StoreChange, StoreView } from "./store-view.ts";
+
+export interface WatchCacheOptions {
+  readonly store: KeyValueStore;
+  readonly clock: Clock;
+  /** Between 0 (inclusive) and 1. */
+  readonly random: () => number;
+  readonly logger: Logger;
+  /** Maximum number of IDs per subscriber. Above it, the change becomes "everything". Default 10,000. */
+  readonly maximumPendingIds?: number;
+}
+
+export interface WatchCache extends AsyncDisposable {
+  /** Resolves when the first listing is complete. @throws BlixardError CANCELLED, STORE_CORRUPT */
+  start(signal?: AbortSignal): Promise<void>;
+  stop(): Promise<void>;
+  /** Current revision. 0n before the first listing. */
+  readonly revision: bigint;
+  /**
+   * Time until which the view is complete, by the wall clock. Undefined: it is up to date, because the store is being
+   * followed.
+   */
+  readonly outdatedSinceMs: number | undefined;
+  /** Live and free: see `StoreView`. */
+  snapshot(): StoreView;
+  /**
+   * Resolves when the view contains this revision.
+   * @throws BlixardError CANCELLED if the signal is aborted, SHUTTING_DOWN if the cache stops
+   */
+  waitForRevision(revision: bigint, signal?: AbortSignal): Promise<void>;
+  /**
+   * Yields merged changes. The first is `everything`. Ends when the signal is aborted or the cache stops.
+   * @param nodeId only VMs whose assignment to this node has changed
+   */
+  subscribe(signal: AbortSignal, nodeId?: string): AsyncIterable<StoreChange>;
+}
+
+const DEFAULT_MAXIMUM_PENDING_IDS = 10_000;
+const RETRY = { initialMs: 100, maximumMs: 5000 };
+/**
+ * Kinds that are not cached: names of VMs are part of the intents, a retry reads its own operation, and secrets stay in
+ * the store.
+ */
+const unlistedKinds: ReadonlySet<RecordKind> = new Set(["vm-names", "operations", "authorities", "tokens"]);
+/**
+ * Lists kind by kind. For every page, etcd counts the rest of the prefix, so one long list would take quadratic time.
+ * Intents are last, so that each VM is combined only once.
+ */
+const listedPrefixes = [
+  ...recordKinds.filter((kind) => kind !== "vms" && !unlistedKinds.has(kind)).map(kindPrefix),
+  kindPrefix("vms"),
+];
+/** For each page. Many servers may list at once, after the store was away. */
+const LIST_TIMEOUT_MS = 60_000;
+
+export function createWatchCache(options: WatchCacheOptions): WatchCache {
+  const { store, clock, random, logger } = options;
+  const feed = createChangeFeed({
+    maximumPendingIds: options.maximumPendingIds ?? DEFAULT_MAXIMUM_PENDING_IDS,
+  });
+  const gate = createRevisionGate();
+  const stopping = new AbortController();
+  let tables = createStoreTables(() => clock.monotonicMs());
+  let running: Promise<void> | undefined;
+  let isFollowing = false;
+  /** Last response of the store, by the wall clock. */
+  let heardTimeMs = clock.now();
+
+  async function list(signal: AbortSignal, turns: Turns): Promise<StoreTables> {
+    const fresh = createStoreTables(() => clock.monotonicMs());
+    for await (const page of store.pages(listedPrefixes, { signal, timeoutMs: LIST_TIMEOUT_MS, collection: "all" })) {
+      for (const entry of page.entries) {
+        skipCorrupt(() => fresh.put(entry));
+        await turns.end();
+      }
+      fresh.setRevision(page.revision);
+    }
+    return fresh;
+  }
+
+  function apply(event: WatchEvent): Touched {
+    return event.kind === "delete" ? tables.delete(event.key) : skipCorrupt(() => tables.put(event.entry));
+  }
+
+  /** One unreadable record must not hide all others. */
+  function skipCorrupt(read: () => Touched): Touched {
+    try {
+      return read();
+    } catch (error) {
+      logger.error("a record in the store cannot be read and is ignored", {}, error);
+      return { kind: "nothing" };
+    }
+  }
+
+  function noteFollowing(following: boolean): void {
+    isFollowing = following;
+    if (following) heardTimeMs = clock.now();
+  }
+
+  /** Many changes take several turns, which never separate those of one transaction. */
+  async function applyBatch({ revision, events }: WatchBatch, turns: Turns): Promise<void> {
+    heardTimeMs = clock.now();
+    let touched: Touched[] = [];
+    let applied = 0n;
+    for (const event of events) {
+      const at = revisionOf(event);
+      const pause = at === applied ? undefined : turns.end();
+      if (pause !== undefined) {
+        publish(applied, touched);
+        touched = [];
+        await pause;
+      }
+      touched.push(apply(event));
+      applied = at;
+    }
+    publish(revision, touched);
+  }
+
+  function publish(revision: bigint, touched: readonly Touched[]): void {
+    tables.setRevision(revision);
+    gate.open(tables.view.revision);
+    feed.publish(tables.view.revision, touched);
+  }
+
+  /** Lists all records, then follows changes until the watch fails. */
+  async function follow(signal: AbortSignal, listed: () => void): Promise<void> {
+    const turns = createTurns(clock, signal);
+    tables = await list(signal, turns);
+    noteFollowing(true);
+    const { revision } = tables.view;
+    gate.open(revision);
+    feed.publishEverything(revision);
+    listed();
+    for await (const batch of store.watch(STORE_PREFIX, revision + 1n, signal, noteFollowing)) {
+      await applyBatch(batch, turns);
+    }
+  }
+
+  async function run(signal: AbortSignal, listed: () => void): Promise<void> {
+    for (let failures = 0; !signal.aborted;) {
+      try {
+        await follow(signal, () => {
+          failures = 0;
+          listed();
+        });
+      } catch (error) {
+        isFollowing = false;
+        if (signal.aborted) return;
+        if (isCompacted(error)) {
+          logger.info("the store's history was compacted; listing all records again");
+          continue;
+        }
+        logger.warn("the watch cache cannot follow the store; retrying", {}, error);
+        await pause(clock, backoffMs(failures++, RETRY, random), signal);
+      }
+    }
+  }
+
+  async function stop(): Promise<void> {
+    stopping.abort();
+    feed.close();
+    gate.close();
+    await running;
+  }
+
+  return {
+    async start(signal) {
+      const { promise, resolve, reject } = Promise.withResolvers<void>();
+      const abort = (): void => {
+        stopping.abort();
+        reject(new BlixardError("CANCELLED", "the start of the watch cache was cancelled"));
+      };
+      signal?.addEventListener("abort", abort, { once: true });
+      if (signal?.aborted === true) abort();
+      running ??= run(stopping.signal, resolve);
+      try {
+        await promise;
+      } finally {
+        signal?.removeEventListener("abort", abort);
+      }
+    },
+    stop,
+    get revision() {
+      return tables.view.revision;
+    },
+    get outdatedSinceMs() {
+      return isFollowing ? undefined : heardTimeMs;
+    },
+    snapshot: () => tables.view,
+    waitForRevision: (revision, signal) => gate.wait(revision, signal),
+    subscribe: (signal, nodeId) => feed.subscribe(signal, nodeId),
+    [Symbol.asyncDispose]: stop,
+  };
+}
+
+function isCompacted(error: unknown): boolean {
+  return error instanceof BlixardError && error.code === "STORE_COMPACTED";
+}

@@ -1,0 +1,66 @@
+/**
+ * Retries calls within their deadline: reads after any temporary error, writes only if the first attempt had no effect.
+ */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { backoffMs, pause } from "#base/waiting.ts";
+import { type CallFailure, classifyFailure, readError, writeError } from "./call-failure.ts";
+import type { EtcdConnection } from "./connection.ts";
+
+export interface RetryEnvironment {
+  readonly connection: EtcdConnection;
+  readonly clock: Clock;
+  readonly random: () => number;
+}
+
+export interface RetriedCall {
+  readonly kind: "read" | "write";
+  /** Description for messages: "read vms". */
+  readonly what: string;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+const BACKOFF = { initialMs: 25, maximumMs: 500 };
+/**
+ * A retried write gets at least this long, even beyond the deadline of the call. With only a millisecond left, it would
+ * be sent, but its outcome would be unknown.
+ */
+const MINIMUM_WRITE_ATTEMPT_MS = 1000;
+/** A read that blocks on one member is tried on another before its deadline. */
+const READ_ATTEMPT_MS = 2000;
+
+/** @throws BlixardError as declared by the port */
+export async function withRetry<T>(
+  environment: RetryEnvironment,
+  call: RetriedCall,
+  attempt: (timeoutMs: number) => Promise<T>,
+): Promise<T> {
+  const { connection, clock, random } = environment;
+  const deadlineMs = clock.monotonicMs() + call.timeoutMs;
+  for (let tries = 0; ; tries++) {
+    const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    const { endpoint } = connection;
+    try {
+      if (call.kind === "read") return await attempt(Math.min(leftMs, READ_ATTEMPT_MS));
+      return await attempt(tries === 0 ? leftMs : Math.max(leftMs, MINIMUM_WRITE_ATTEMPT_MS));
+    } catch (error) {
+      if (error instanceof BlixardError) throw error;
+      const failure = classifyFailure(error);
+      const wanted = failure.transient && (call.kind === "read" || failure.withoutEffect);
+      const waitMs = backoffMs(tries, BACKOFF, random);
+      const late = clock.monotonicMs() + waitMs >= deadlineMs;
+      if (!wanted || late || call.signal?.aborted === true) throw toError(call, failure);
+      connection.reportTrouble(endpoint);
+      await pause(clock, waitMs, call.signal);
+    }
+  }
+}
+
+function toError(call: RetriedCall, failure: CallFailure): BlixardError {
+  if (call.kind === "write") return writeError(call.what, failure);
+  if (call.signal?.aborted === true) {
+    return new BlixardError("CANCELLED", `${call.what} was cancelled`, { cause: failure.cause });
+  }
+  return readError(call.what, failure);
+}

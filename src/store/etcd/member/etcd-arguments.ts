@@ -1,0 +1,125 @@
+/**
+ * Command line of a supervised member, depending on its minor version. Pure.
+ *
+ * Clients always use a Unix socket. Peers also use one while the member is alone, so that no TCP port is open. In a
+ * larger cluster, peers use mutual TLS. Sockets are created in the working directory under the "host names" below,
+ * because etcd refuses absolute paths.
+ */
+import type { PeerMember } from "#model/cluster/consensus.ts";
+import type { EtcdVersion } from "./etcd-version.ts";
+import { type PeerListener, peerListenUrl, peerUrlOf } from "./peer-listener.ts";
+
+export const CLIENT_SOCKET_NAME = "localhost:2379";
+export const PEER_SOCKET_NAME = "localhost:2380";
+
+/**
+ * Timeouts for heartbeats and elections. `fast`: an election takes about a second. `slow`: for disks whose fdatasync
+ * takes longer than a heartbeat. An election takes up to twice the timeout, and must end before other nodes end their
+ * guests, 12 s after their last heartbeat. `alone`: a single member only needs these timeouts after a restart, and then
+ * leads again after 0.3 s instead of 1 to 2 s.
+ */
+export type ElectionTimers = "alone" | "fast" | "slow";
+
+const timers: Readonly<Record<ElectionTimers, { readonly heartbeatMs: number; readonly electionMs: number }>> = {
+  alone: { heartbeatMs: 20, electionMs: 200 },
+  fast: { heartbeatMs: 100, electionMs: 1000 },
+  slow: { heartbeatMs: 300, electionMs: 3000 },
+};
+
+export interface EtcdArgumentsOptions {
+  readonly version: EtcdVersion;
+  readonly memberName: string;
+  readonly dataDir: string;
+  readonly electionTimers: ElectionTimers;
+  readonly quotaBytes: number;
+  /** History to keep for watchers that fall behind. */
+  readonly compactionRetentionMs: number;
+  /** Undefined: the member is alone, and nobody can join it. */
+  readonly peers?: PeerListener | undefined;
+  /**
+   * All members of the cluster that it joins, including itself. Undefined: it starts a new cluster, or has data
+   * already.
+   */
+  readonly joins?: readonly PeerMember[] | undefined;
+  /** Makes it the only member of its cluster. Data that only the others had is lost. */
+  readonly forceNewCluster?: boolean | undefined;
+  /** OTLP/gRPC receiver on loopback, `host:port`, for the member's own spans (3.5 and newer). */
+  readonly tracing?: { readonly address: string; readonly serviceName: string };
+}
+
+export function planEtcdArguments(options: EtcdArgumentsOptions): string[] {
+  const { version, memberName, dataDir, quotaBytes, compactionRetentionMs } = options;
+  const { heartbeatMs, electionMs } = timers[options.electionTimers];
+  const clientUrl = `unix://${CLIENT_SOCKET_NAME}`;
+  const socketUrl = `unix://${PEER_SOCKET_NAME}`;
+  const { peers } = options;
+  const peerUrl = peers === undefined ? socketUrl : peerUrlOf(peers);
+  const members = options.joins ?? [{ name: memberName, peerUrl }];
+  return [
+    `--name=${memberName}`,
+    `--data-dir=${dataDir}`,
+    `--listen-client-urls=${clientUrl}`,
+    `--advertise-client-urls=${clientUrl}`,
+    `--listen-peer-urls=${peers === undefined ? socketUrl : peerListenUrl(peers)}`,
+    `--initial-advertise-peer-urls=${peerUrl}`,
+    `--initial-cluster=${members.map((member) => `${member.name}=${member.peerUrl}`).join(",")}`,
+    `--initial-cluster-state=${options.joins === undefined ? "new" : "existing"}`,
+    `--initial-cluster-token=${memberName}`,
+    ...(options.forceNewCluster === true ? ["--force-new-cluster=true"] : []),
+    ...(peers === undefined ? [] : peerTlsArguments(version, peers)),
+    `--heartbeat-interval=${heartbeatMs}`,
+    `--election-timeout=${electionMs}`,
+    `--quota-backend-bytes=${quotaBytes}`,
+    "--auto-compaction-mode=periodic",
+    `--auto-compaction-retention=${Math.ceil(compactionRetentionMs / 1000)}s`,
+    // Number of log entries in memory. Older versions keep 100,000.
+    "--snapshot-count=10000",
+    // Above the client's own limit of 1.5 MiB, so that users see the client's error.
+    "--max-request-bytes=2097152",
+    // Lets our clients detect dead connections sooner.
+    "--grpc-keepalive-min-time=1s",
+    "--log-outputs=stderr",
+    "--log-level=info",
+    ...versionArguments(version),
+    ...tracingArguments(version, options.tracing),
+  ];
+}
+
+function peerTlsArguments(version: EtcdVersion, { tls }: PeerListener): string[] {
+  // 3.6 removed the prefix, and 3.7 no longer accepts it.
+  const skipAddressCheck = `--${isAtLeast(version, 6) ? "" : "experimental-"}peer-skip-client-san-verification=true`;
+  return [
+    `--peer-trusted-ca-file=${tls.certificateAuthoritiesFile}`,
+    `--peer-cert-file=${tls.certificateFile}`,
+    `--peer-key-file=${tls.keyFile}`,
+    "--peer-client-cert-auth=true",
+    // The certificate identifies the caller. Its address proves nothing, because machines have several, and NAT changes
+    // them.
+    skipAddressCheck,
+  ];
+}
+
+function versionArguments(version: EtcdVersion): string[] {
+  // Defaults since 3.5. Without them, 3.4 would log in its old format and disturb a cluster that it rejoins.
+  return isAtLeast(version, 5) ? [] : ["--logger=zap", "--pre-vote=true"];
+}
+
+function tracingArguments(version: EtcdVersion, tracing: EtcdArgumentsOptions["tracing"]): string[] {
+  if (tracing === undefined || !isAtLeast(version, 5)) return [];
+  // 3.6 removed the prefix, and 3.7 no longer accepts it. The rate stays 0: only calls in a sampled trace are recorded.
+  const prefix = isAtLeast(version, 6) ? "--" : "--experimental-";
+  return [
+    `${prefix}enable-distributed-tracing=true`,
+    `${prefix}distributed-tracing-address=${tracing.address}`,
+    `${prefix}distributed-tracing-service-name=${tracing.serviceName}`,
+  ];
+}
+
+function isAtLeast(version: EtcdVersion, minor: number): boolean {
+  return version.major > 3 || version.minor >= minor;
+}
+
+/** On arm64, 3.4 only starts with this variable. */
+export function planEtcdEnvironment(version: EtcdVersion, architecture: string): Record<string, string> {
+  return architecture === "arm64" && !isAtLeast(version, 5) ? { ETCD_UNSUPPORTED_ARCH: "arm64" } : {};
+}

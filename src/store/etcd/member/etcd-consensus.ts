@@ -1,0 +1,80 @@
+/** Lists and changes members of the consensus through this node's own member. */
+import { BlixardError } from "#base/errors.ts";
+import type { Consensus, ConsensusMember } from "../../kv/consensus.ts";
+import { ACTIVE_PEERS, findConnectedMembers } from "./connected-members.ts";
+import type { EtcdMaintenance } from "../client/etcd-maintenance.ts";
+import type { EtcdMember, EtcdMembers } from "../client/etcd-members.ts";
+import { parseMetricsPage, readMetricsPage } from "./member-metrics-page.ts";
+import type { PeerTlsFiles } from "./peer-listener.ts";
+import type { EtcdSupervisor } from "./supervisor.ts";
+
+export interface EtcdConsensusOptions {
+  readonly maintenance: Pick<EtcdMaintenance, "status" | "checkServing">;
+  readonly members: EtcdMembers;
+  readonly supervisor: Pick<EtcdSupervisor, "openToPeers">;
+  /** Client socket of the member. */
+  readonly socketPath: string;
+  /** For other members. Undefined: the member stays alone. */
+  readonly peerTls: PeerTlsFiles | undefined;
+}
+
+export interface EtcdConsensus extends Consensus {
+  /**
+   * Whether this node's member is no longer the leader. False if no other member can lead. @throws BlixardError STORE_*
+   */
+  handOverLeadership(signal: AbortSignal): Promise<boolean>;
+}
+
+export function createEtcdConsensus(options: EtcdConsensusOptions): EtcdConsensus {
+  const { maintenance, members, supervisor, socketPath, peerTls } = options;
+
+  async function list(signal: AbortSignal, { agreed } = { agreed: true }): Promise<readonly ConsensusMember[]> {
+    // Older members return what they have applied. After this read, that includes all earlier changes.
+    if (agreed) await maintenance.checkServing(signal);
+    const [known, status, page] = await Promise.all([
+      members.list({ signal, agreed }),
+      maintenance.status(signal),
+      readMetricsPage(socketPath, signal),
+    ]);
+    const samples = parseMetricsPage(page, (name) => name === ACTIVE_PEERS);
+    const others = known.filter(({ id }) => id !== status.memberId);
+    const connected = await findConnectedMembers(others, samples, peerTls, signal);
+    return known.map((member) => {
+      const own = member.id === status.memberId;
+      const { id, learner } = member;
+      const leader = member.id === status.leaderId;
+      return { ...toPeerMember(member), id, learner, own, leader, connected: own || connected.has(id) };
+    });
+  }
+
+  async function handOverLeadership(signal: AbortSignal): Promise<boolean> {
+    const { leaderId, memberId } = await maintenance.status(signal);
+    if (leaderId !== memberId) return true;
+    const known = await list(signal, { agreed: false });
+    const successor = known.find(({ own, learner, connected }) => !own && !learner && connected);
+    if (successor !== undefined) await members.moveLeader(successor.id, { signal });
+    return successor !== undefined;
+  }
+
+  return {
+    members: list,
+    handOverLeadership,
+    async add(peerUrl, signal) {
+      await supervisor.openToPeers(signal);
+      const added = await members.addLearner(peerUrl, { signal });
+      return { memberId: added.memberId, members: added.members.map(toPeerMember) };
+    },
+    promote: (memberId, signal) => members.promote(memberId, { signal }),
+    async remove(memberId, signal) {
+      const isOwn = (await maintenance.status(signal)).memberId === memberId;
+      if (isOwn && !(await handOverLeadership(signal))) {
+        throw new BlixardError("STORE_CONFLICT", "no other member can become leader");
+      }
+      await members.remove(memberId, { signal });
+    },
+  };
+}
+
+function toPeerMember({ name, peerUrls }: EtcdMember) {
+  return { name, peerUrl: peerUrls[0] ?? "" };
+}

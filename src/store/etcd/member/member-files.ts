@@ -1,0 +1,200 @@
+/**
+ * Files of a supervised member, in addition to etcd's own data:
+ *
+ *   <dataDir>/etcd/           0700
+ *     data/                   etcd's --data-dir
+ *     member.json             its name, its cluster, and the newest etcd that has opened the data
+ *     process.json            who ran last, to end what a crashed daemon left behind
+ *     etcd.log, etcd.log.1    its log, capped
+ *     removed                 it was removed from its cluster: never start it again
+ */
+import { mkdir, readdir, readFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { PeerMember } from "#model/cluster/consensus.ts";
+import { BlixardError } from "#base/errors.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { readDirectoryIdentity } from "#process/directory-identity.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import { parseIdentity, type ProcessIdentity } from "#process/identity.ts";
+import { toStorageError } from "#process/storage-error.ts";
+import { REPAIR_HINT } from "./etcd-failure.ts";
+import { type EtcdVersion, formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "./etcd-version.ts";
+
+export interface MemberPaths {
+  readonly root: string;
+  readonly data: string;
+  readonly log: string;
+  readonly member: string;
+  readonly process: string;
+  readonly removed: string;
+}
+
+export interface MemberFile {
+  readonly name: string;
+  /** Newest etcd version that has opened the data. Undefined before the first start. */
+  readonly etcdVersion: EtcdVersion | undefined;
+  /** It was ready at least once, so its log must exist. */
+  readonly bootstrapped: boolean;
+  /** Others can join or have joined, so it listens for peers over TCP. */
+  readonly openToPeers: boolean;
+  /** In hex. ID from the cluster. Undefined before it was ready. */
+  readonly memberId: string | undefined;
+  /** All members of the cluster that it was invited to, including itself. Undefined if it started its own cluster. */
+  readonly joins: readonly PeerMember[] | undefined;
+}
+
+const MEMBER_NAME = /^[a-z0-9-]{1,64}$/;
+
+export function memberPathsIn(dataDir: string): MemberPaths {
+  const root = join(dataDir, "etcd");
+  return {
+    root,
+    data: join(root, "data"),
+    log: join(root, "etcd.log"),
+    member: join(root, "member.json"),
+    process: join(root, "process.json"),
+    removed: join(root, "removed"),
+  };
+}
+
+/** @throws BlixardError DATA_DIRECTORY_UNUSABLE, DISK_FULL */
+export async function ensureMemberDirectory(paths: MemberPaths): Promise<void> {
+  try {
+    await mkdir(paths.root, { recursive: true, mode: 0o700 });
+    await mkdir(paths.data, { recursive: true, mode: 0o700 });
+  } catch (cause) {
+    throw toDirectoryError(paths.root, cause);
+  }
+}
+
+/** Reads the member's file, or creates it with a new name. @throws BlixardError DATA_DIRECTORY_CORRUPT, … */
+export async function ensureMemberFile(paths: MemberPaths, newName: () => string): Promise<MemberFile> {
+  const existing = await readMemberFile(paths);
+  if (existing !== undefined) return existing;
+  const member: MemberFile = {
+    name: newName(),
+    etcdVersion: undefined,
+    bootstrapped: false,
+    openToPeers: false,
+    memberId: undefined,
+    joins: undefined,
+  };
+  await writeMemberFile(paths, member);
+  return member;
+}
+
+export async function writeMemberFile(paths: MemberPaths, member: MemberFile): Promise<void> {
+  const { etcdVersion, ...rest } = member;
+  const record = {
+    ...rest,
+    ...(etcdVersion === undefined ? {} : { etcdVersion: formatEtcdVersion(etcdVersion) }),
+  };
+  await replaceDurableFile(paths.member, `${JSON.stringify(record)}\n`);
+}
+
+/** Undefined if this node has no member. @throws BlixardError DATA_DIRECTORY_CORRUPT, DATA_DIRECTORY_UNUSABLE */
+export async function readMemberFile(paths: Pick<MemberPaths, "member">): Promise<MemberFile | undefined> {
+  const text = await readOptional(paths.member);
+  return text === undefined ? undefined : parseMemberFile(paths.member, text);
+}
+
+function parseMemberFile(path: string, text: string): MemberFile {
+  const { name, etcdVersion, bootstrapped, openToPeers, memberId, joins } = parseObject(text);
+  if (typeof name !== "string" || !MEMBER_NAME.test(name)) {
+    throw new BlixardError("DATA_DIRECTORY_CORRUPT", `${path} does not contain the name of a member`, {
+      hint: REPAIR_HINT,
+    });
+  }
+  return {
+    name,
+    etcdVersion: typeof etcdVersion === "string" ? parseEtcdVersion(etcdVersion) : undefined,
+    bootstrapped: bootstrapped === true,
+    openToPeers: openToPeers === true,
+    memberId: typeof memberId === "string" ? memberId : undefined,
+    joins: Array.isArray(joins) ? joins.flatMap(parsePeerMember) : undefined,
+  };
+}
+
+function parsePeerMember(value: unknown): PeerMember[] {
+  if (!isObject(value)) return [];
+  const { name, peerUrl } = value;
+  return typeof name === "string" && typeof peerUrl === "string" ? [{ name, peerUrl }] : [];
+}
+
+/**
+ * Without its log, etcd treats a data directory as new and starts with no data, or only a part. @throws BlixardError
+ * DATA_DIRECTORY_CORRUPT if a member that was ready before has lost its log
+ */
+export async function checkLogPresent(paths: MemberPaths, member: MemberFile): Promise<void> {
+  if (!member.bootstrapped) return;
+  const folder = join(paths.data, "member", "wal");
+  const names = await readdir(folder).catch(() => []);
+  if (names.some((name) => name.endsWith(".wal"))) return;
+  throw new BlixardError("DATA_DIRECTORY_CORRUPT", `the store's write-ahead log is missing (${folder})`, {
+    hint: REPAIR_HINT,
+  });
+}
+
+/** @throws BlixardError TOOL_TOO_OLD if a newer etcd has opened the data, because this cannot be undone */
+export function checkNotDowngraded(member: MemberFile, version: EtcdVersion, dataDir: string): void {
+  if (member.etcdVersion === undefined || !isOlderMinor(version, member.etcdVersion)) return;
+  const written = formatEtcdVersion(member.etcdVersion);
+  throw new BlixardError(
+    "TOOL_TOO_OLD",
+    `the store in ${dataDir} was written by etcd ${written}, and this is etcd ${formatEtcdVersion(version)}`,
+    { hint: `Use etcd ${member.etcdVersion.major}.${member.etcdVersion.minor} or newer.` },
+  );
+}
+
+/** Identity of the last process in this directory. Ignored in a copy of the directory. */
+export async function readProcessFile(paths: MemberPaths): Promise<ProcessIdentity | undefined> {
+  const text = await readOptional(paths.process);
+  if (text === undefined) return undefined;
+  const value = parseObject(text);
+  const { directory } = value;
+  return directory === undefined || directory === readDirectoryIdentity(paths.root) ? parseIdentity(value) : undefined;
+}
+
+export async function writeProcessFile(paths: MemberPaths, identity: ProcessIdentity): Promise<void> {
+  const record = { ...identity, directory: readDirectoryIdentity(paths.root) };
+  await replaceDurableFile(paths.process, `${JSON.stringify(record)}\n`);
+}
+
+export async function isMarkedRemoved(paths: MemberPaths): Promise<boolean> {
+  return (await readOptional(paths.removed)) !== undefined;
+}
+
+export async function markRemoved(paths: MemberPaths): Promise<void> {
+  await replaceDurableFile(paths.removed, "{}\n");
+}
+
+async function readOptional(path: string): Promise<string | undefined> {
+  try {
+    return await readFile(path, "utf8");
+  } catch (error) {
+    if (systemCodeOf(error) === "ENOENT") return undefined;
+    throw toDirectoryError(path, error);
+  }
+}
+
+function parseObject(text: string): Readonly<Record<string, unknown>> {
+  try {
+    const value: unknown = JSON.parse(text);
+    return isObject(value) ? value : {};
+  } catch {
+    return {};
+  }
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null;
+}
+
+/** Like `toStorageError`, but a file instead of a directory (or the reverse) means a damaged store. */
+export function toDirectoryError(path: string, cause: unknown): BlixardError {
+  const code = systemCodeOf(cause);
+  if (code === "EEXIST" || code === "ENOTDIR" || code === "EISDIR") {
+    return new BlixardError("DATA_DIRECTORY_CORRUPT", `${path} is not a store directory`, { cause, hint: REPAIR_HINT });
+  }
+  return toStorageError(cause, path);
+}

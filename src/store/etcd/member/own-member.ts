@@ -1,0 +1,44 @@
+/** Requests of the supervisor to its own member, each on a new connection. */
+import type { Logger } from "#telemetry/port.ts";
+import { createEtcdConnection, type EtcdConnection } from "../client/connection.ts";
+import type { EtcdEndpoint } from "../client/endpoint.ts";
+import { createEtcdMaintenance } from "../client/etcd-maintenance.ts";
+import { createEtcdMembers } from "../client/etcd-members.ts";
+
+/** Hex. @throws BlixardError STORE_UNAVAILABLE */
+export async function readMemberId(endpoint: EtcdEndpoint): Promise<string> {
+  const { memberId } = await withMember(endpoint, (connection) => createEtcdMaintenance(connection).status());
+  return memberId;
+}
+
+/**
+ * Updates this member's peer address in the cluster. Only a change needs a quorum.
+ * @throws BlixardError STORE_UNAVAILABLE, STORE_OUTCOME_UNKNOWN
+ */
+export async function publishPeerUrl(
+  endpoint: EtcdEndpoint,
+  peerUrl: string,
+  logger: Logger,
+  signal: AbortSignal,
+): Promise<void> {
+  await withMember(endpoint, async (connection) => {
+    const members = createEtcdMembers(connection);
+    const [known, { memberId }] = await Promise.all([
+      members.list({ signal }),
+      createEtcdMaintenance(connection).status(signal),
+    ]);
+    const own = known.find(({ id }) => id === memberId);
+    if (own?.peerUrls.length === 1 && own.peerUrls[0] === peerUrl) return;
+    await members.setPeerUrl(memberId, peerUrl, { signal });
+    logger.info(`other members can reach this one at ${peerUrl}`);
+  });
+}
+
+async function withMember<T>(endpoint: EtcdEndpoint, work: (connection: EtcdConnection) => Promise<T>): Promise<T> {
+  const connection = createEtcdConnection({ endpoints: [endpoint] });
+  try {
+    return await work(connection);
+  } finally {
+    connection.close();
+  }
+}

@@ -1,0 +1,305 @@
+/**
+ * Starts the etcd process of this node's member as its files say: alone on Unix sockets, or with a TLS listener for
+ * other members. The supervisor decides when.
+ */
+import { mkdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { pause } from "#base/waiting.ts";
+import { endProcess } from "#process/kill-ladder.ts";
+import { type ChildHandle, type ExitStatus, spawnProcess } from "#process/spawn.ts";
+import type { Logger } from "#telemetry/port.ts";
+import { createEtcdConnection } from "../client/connection.ts";
+import { isSlowDisk, measureFdatasync, percentile90, planElectionTimers } from "./disk-probe.ts";
+import type { EtcdEndpoint } from "../client/endpoint.ts";
+import {
+  CLIENT_SOCKET_NAME,
+  type EtcdArgumentsOptions,
+  PEER_SOCKET_NAME,
+  planEtcdArguments,
+  planEtcdEnvironment,
+} from "./etcd-arguments.ts";
+import { diagnoseMemberEnd, removedError } from "./etcd-failure.ts";
+import { createEtcdMaintenance } from "../client/etcd-maintenance.ts";
+import { type EtcdVersion, readEtcdVersion } from "./etcd-version.ts";
+import {
+  checkLogPresent,
+  checkNotDowngraded,
+  ensureMemberDirectory,
+  ensureMemberFile,
+  isMarkedRemoved,
+  markRemoved,
+  type MemberFile,
+  memberPathsIn,
+  type MemberPaths,
+  readProcessFile,
+  toDirectoryError,
+  writeMemberFile,
+  writeProcessFile,
+} from "./member-files.ts";
+import { openMemberLog } from "./member-log.ts";
+import { newMemberName } from "./membership.ts";
+import { publishPeerUrl, readMemberId } from "./own-member.ts";
+import { checkPeerFiles, type PeerListener, peerUrlOf, readAuthorities } from "./peer-listener.ts";
+
+export interface MemberOptions {
+  /** Absolute path of the program. */
+  readonly etcdPath: string;
+  /** Data directory of the node. The member uses `etcd/` in it. */
+  readonly dataDir: string;
+  /** Must exist, with mode 0700 and a short path. It is the member's working directory and contains its sockets. */
+  readonly runDir: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Size at which the member refuses writes. Default 4 GiB. */
+  readonly quotaBytes?: number;
+  /** History to keep for watchers that fall behind. Default 10 minutes. */
+  readonly compactionRetentionMs?: number;
+  /** Listener for other members. Without it, the member stays alone. */
+  readonly peers?: PeerListener;
+  /** See `EtcdArgumentsOptions`. Default false. */
+  readonly forceNewCluster?: boolean;
+  readonly tracing?: EtcdArgumentsOptions["tracing"];
+  /** Durations of fdatasync in ms, ascending. Default: measured. */
+  readonly measureDisk?: (directory: string) => Promise<readonly number[]>;
+}
+
+/** A member whose files are in order. Launch it again only after its last process has ended. */
+export interface PreparedMember {
+  readonly version: EtcdVersion;
+  /** Resolves when it serves requests. After an error, no process is left. @throws BlixardError why it does not serve */
+  launch(signal: AbortSignal): Promise<RunningMember>;
+  /** Why a process that had served ended by itself. */
+  explainExit(exit: ExitStatus): Promise<BlixardError>;
+  /**
+   * From the next launch on, the member listens for others. Resolves with false if it already does.
+   * @throws BlixardError CONFIG_INVALID without `peers`
+   */
+  openToPeers(): Promise<boolean>;
+  /** Tells the cluster where others reach this member. Resolves with the URL. @throws BlixardError STORE_* */
+  publishPeerUrl(signal: AbortSignal): Promise<string>;
+  /** Whether its peers' certificate authorities were replaced since the launch, which is when it reads them. */
+  hasOldAuthorities(): Promise<boolean>;
+  close(): void;
+}
+
+export interface RunningMember {
+  readonly child: ChildHandle;
+  readonly startedAtMs: number;
+}
+
+export const DEFAULT_QUOTA_BYTES = 4 * 1024 ** 3;
+const DEFAULT_RETENTION_MS = 10 * 60_000;
+const START_TIMEOUT_MS = 60_000;
+/** To reach the cluster, and to get its data and a vote. */
+const JOIN_TIMEOUT_MS = 10 * 60_000;
+const STOP_GRACE_MS = 5000;
+const POLL_MS = 25;
+
+/**
+ * Checks that this etcd can use the data, and ends the etcd of a crashed daemon.
+ * @throws BlixardError TOOL_MISSING, TOOL_TOO_OLD, DATA_DIRECTORY_*, DISK_FULL, MEMBER_REMOVED, CANCELLED
+ */
+export async function prepareMember(
+  options: MemberOptions,
+  endpoint: EtcdEndpoint,
+  signal: AbortSignal,
+): Promise<PreparedMember> {
+  const { clock, logger, runDir, dataDir } = options;
+  const paths = memberPathsIn(dataDir);
+  const version = await readEtcdVersion(options.etcdPath, signal);
+  let file = await readUsableFile(paths, version, dataDir);
+  if (file.openToPeers) requirePeers(options);
+  await endPredecessor(paths);
+  const fdatasyncMs = await measureDisk(paths, options);
+  await change({ etcdVersion: version });
+  const log = openMemberLog({ path: paths.log });
+  /** Certificate authorities that the running member trusts. */
+  let trustedPem: string | undefined;
+
+  async function change(values: Partial<MemberFile>): Promise<void> {
+    const changed = { ...file, ...values };
+    await writeMemberFile(paths, changed);
+    file = changed;
+  }
+
+  function planArguments(): string[] {
+    return planEtcdArguments({
+      version,
+      memberName: file.name,
+      dataDir: paths.data,
+      electionTimers: planElectionTimers(fdatasyncMs, file.openToPeers),
+      quotaBytes: options.quotaBytes ?? DEFAULT_QUOTA_BYTES,
+      compactionRetentionMs: options.compactionRetentionMs ?? DEFAULT_RETENTION_MS,
+      peers: file.openToPeers ? requirePeers(options) : undefined,
+      joins: file.bootstrapped ? undefined : file.joins,
+      forceNewCluster: options.forceNewCluster,
+      ...(options.tracing === undefined ? {} : { tracing: options.tracing }),
+    });
+  }
+
+  async function spawnMember(): Promise<RunningMember> {
+    await checkLogPresent(paths, file);
+    await Promise.all([CLIENT_SOCKET_NAME, PEER_SOCKET_NAME].map((name) => rm(join(runDir, name), { force: true })));
+    await mkdir(runDir, { recursive: true, mode: 0o711 });
+    trustedPem = file.openToPeers ? await readAuthorities(requirePeers(options)) : undefined;
+    const child = await spawnProcess({
+      command: options.etcdPath,
+      args: planArguments(),
+      cwd: runDir,
+      // Without our ETCD_* variables, because they would override the arguments.
+      environment: { PATH: process.env["PATH"], ...planEtcdEnvironment(version, process.arch) },
+      umask: 0o077,
+      stderr: "pipe",
+      parentDeathSignal: "TERM",
+      // Ctrl-C must only reach the daemon, which stops its member last.
+      detached: true,
+    });
+    if (child.stderr !== undefined) log.follow(child.stderr);
+    return { child, startedAtMs: clock.monotonicMs() };
+  }
+
+  async function launch(launchSignal: AbortSignal): Promise<RunningMember> {
+    const member = await spawnMember();
+    try {
+      await writeProcessFile(paths, member.child.identity);
+      await waitUntilServing(member, launchSignal);
+      if (file.openToPeers) await publish(launchSignal);
+      // From now on its log must exist, and its ID is known.
+      if (!file.bootstrapped || file.memberId === undefined) {
+        await change({ bootstrapped: true, memberId: await readMemberId(endpoint) });
+      }
+      return member;
+    } catch (error) {
+      await endMember(member);
+      throw error;
+    }
+  }
+
+  /**
+   * A member with peers waits for as long as it takes. After a power failure, there is no quorum until enough machines have
+   * booted, which can take days. If the first one gave up, there would never be one.
+   */
+  function startTimeoutMs(): number {
+    if (!file.openToPeers) return START_TIMEOUT_MS;
+    return file.bootstrapped ? Number.POSITIVE_INFINITY : JOIN_TIMEOUT_MS;
+  }
+
+  async function waitUntilServing({ child, startedAtMs }: RunningMember, launchSignal: AbortSignal): Promise<void> {
+    const timeoutMs = startTimeoutMs();
+    const connection = createEtcdConnection({ endpoints: [endpoint] });
+    const maintenance = createEtcdMaintenance(connection);
+    let exited = false;
+    const exit = child.exited.finally(() => (exited = true));
+    try {
+      for (;;) {
+        if (exited) throw await explainExit(await exit, true);
+        if (launchSignal.aborted) {
+          throw new BlixardError("CANCELLED", "the start of the consensus member was cancelled");
+        }
+        try {
+          await Promise.race([maintenance.checkServing(launchSignal), exit]);
+          if (!exited) return;
+        } catch (error) {
+          if (clock.monotonicMs() - startedAtMs > timeoutMs) {
+            throw new BlixardError("STORE_UNAVAILABLE", `the consensus member was not ready within ${timeoutMs} ms`, {
+              cause: error,
+              hint: `See its log, ${paths.log}; if it never becomes ready, its data is damaged: restore it from a backup.`,
+            });
+          }
+          await pause(clock, POLL_MS, launchSignal);
+        }
+      }
+    } finally {
+      connection.close();
+    }
+  }
+
+  async function explainExit(exit: ExitStatus, isStarting = false): Promise<BlixardError> {
+    const end = diagnoseMemberEnd(exit, log.lastLines(), paths.data, isStarting);
+    if (end.kind === "failed") return end.error;
+    // Every later start would fail in the same way.
+    await markRemoved(paths).catch((error: unknown) =>
+      logger.warn("could not record on disk that the member was removed", {}, error),
+    );
+    return removedError();
+  }
+
+  async function publish(publishSignal: AbortSignal): Promise<string> {
+    const peerUrl = peerUrlOf(requirePeers(options));
+    await publishPeerUrl(endpoint, peerUrl, logger, publishSignal);
+    return peerUrl;
+  }
+
+  return {
+    version,
+    launch,
+    explainExit: (exit) => explainExit(exit),
+    async openToPeers() {
+      const peers = requirePeers(options);
+      if (file.openToPeers) return false;
+      await checkPeerFiles(peers);
+      await change({ openToPeers: true });
+      return true;
+    },
+    publishPeerUrl: publish,
+    async hasOldAuthorities() {
+      const currentPem = trustedPem === undefined ? undefined : await readAuthorities(requirePeers(options));
+      // If the file was removed, the member must go on, because it would not start again.
+      return currentPem !== undefined && currentPem !== trustedPem;
+    },
+    close: () => log.close(),
+  };
+}
+
+/** Sends SIGTERM and, after 5 s, SIGKILL. */
+export async function endMember({ child }: RunningMember): Promise<void> {
+  await endProcess(child.identity, { graceMs: STOP_GRACE_MS, exited: child.exited });
+}
+
+async function readUsableFile(paths: MemberPaths, version: EtcdVersion, dataDir: string): Promise<MemberFile> {
+  await ensureMemberDirectory(paths);
+  if (await isMarkedRemoved(paths)) throw removedError();
+  const file = await ensureMemberFile(paths, newMemberName);
+  checkNotDowngraded(file, version, dataDir);
+  return file;
+}
+
+function requirePeers({ peers, dataDir }: MemberOptions): PeerListener {
+  if (peers !== undefined) return peers;
+  throw new BlixardError(
+    "CONFIG_INVALID",
+    `the consensus member in ${dataDir} has peers, but this node is not configured for peers`,
+    { hint: "Start the node with the configuration and the certificates that it had in its cluster." },
+  );
+}
+
+/** The member of a crashed daemon is about to exit. Two members must never use the same sockets. */
+async function endPredecessor(paths: MemberPaths): Promise<void> {
+  const identity = await readProcessFile(paths);
+  if (identity === undefined) return;
+  const outcome = await endProcess(identity, { graceMs: STOP_GRACE_MS });
+  if (outcome === "still_there") {
+    throw new BlixardError("DATA_DIRECTORY_LOCKED", `an etcd of an earlier run (pid ${identity.pid}) did not exit`, {
+      hint: `End the process with \`kill -9 ${identity.pid}\`.`,
+    });
+  }
+}
+
+async function measureDisk(paths: MemberPaths, options: MemberOptions): Promise<readonly number[]> {
+  const { clock, logger } = options;
+  const measure = options.measureDisk ?? ((directory: string) => measureFdatasync({ directory, clock }));
+  try {
+    const durations = await measure(paths.root);
+    if (isSlowDisk(durations)) {
+      logger.warn(
+        `the disk of ${paths.root} takes ${percentile90(durations).toFixed(1)} ms to sync a write: ` +
+          "every change of a VM waits for this disk",
+      );
+    }
+    return durations;
+  } catch (cause) {
+    throw toDirectoryError(paths.root, cause);
+  }
+}

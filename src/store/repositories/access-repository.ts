@@ -1,0 +1,222 @@
+/**
+ * Stores who may access the cluster: tokens, users, node keys and certificate authorities. A token and the access that
+ * it grants are written in one transaction, so a token works only once.
+ */
+import type { AccessToken, NodeKeys, User } from "#model/access/access.ts";
+import type { ClusterAuthorities } from "#model/access/authority.ts";
+import { BlixardError } from "#base/errors.ts";
+import { authoritiesKey, kindPrefix, nodeKeysKey, nodePolicyKey, tokenKey, userKey } from "../kv/keys.ts";
+import type { CallOptions, Compare, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
+import { changeOnce, type OnceChange, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
+import {
+  accessTokenCodec,
+  authoritiesCodec,
+  nodeKeysCodec,
+  type TokenAnswer,
+  tokenAnswerCodec,
+  userCodec,
+} from "../records/access-codec.ts";
+import type { RecordCodec, Versioned } from "../records/record-codec.ts";
+import { type GrantLease, withLease } from "../kv/with-lease.ts";
+import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+
+export interface StoredToken extends Versioned<AccessToken> {
+  readonly leaseId: string | undefined;
+}
+
+/** A record as it was read and its new version. `previous` undefined: the record must not exist. */
+export interface RecordChange<T, P = Versioned<T>> {
+  readonly previous: P | undefined;
+  readonly next: T;
+}
+
+export interface AccessChange {
+  readonly token?: RecordChange<AccessToken, StoredToken> & { readonly previous: StoredToken };
+  readonly user?: RecordChange<User>;
+  readonly nodeKeys?: RecordChange<NodeKeys>;
+}
+
+export interface CreateToken {
+  readonly operation: Operation;
+  /** For messages: "create user ada". */
+  readonly what: string;
+  readonly token: AccessToken;
+  /** The user that is written with the token. May throw to refuse the request. */
+  readonly plan: () => Promise<RecordChange<User> | undefined>;
+}
+
+export interface TokenCreated extends TokenAnswer {
+  readonly revision: bigint;
+}
+
+export interface AccessRepository {
+  authorities(options?: CallOptions): Promise<Versioned<ClusterAuthorities> | undefined>;
+  /** Undefined if another writer has changed the records. */
+  setAuthorities(change: RecordChange<ClusterAuthorities>, options?: CallOptions): Promise<bigint | undefined>;
+
+  /** With the user that the token is for. @throws BlixardError OPERATION_ID_REUSED, STORE_*; errors of `plan` */
+  createToken(request: CreateToken, options?: CallOptions): Promise<TokenCreated>;
+  token(id: string, options?: CallOptions): Promise<StoredToken | undefined>;
+  tokens(options?: CallOptions & { readonly limit?: number }): Promise<readonly AccessToken[]>;
+  /** @throws BlixardError TOKEN_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
+  deleteToken(operation: Operation, id: string, options?: CallOptions): Promise<bigint>;
+
+  user(name: string, options?: CallOptions): Promise<Versioned<User> | undefined>;
+  nodeKeys(nodeId: string, options?: CallOptions): Promise<Versioned<NodeKeys> | undefined>;
+  /** Writes all or nothing. Returns the revision, or undefined if a record has changed since it was read. */
+  apply(change: AccessChange, options?: CallOptions): Promise<bigint | undefined>;
+  /** Returns the revision. @throws BlixardError USER_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
+  deleteUser(operation: Operation, name: string, options?: CallOptions): Promise<bigint>;
+}
+
+export function createAccessRepository(store: KeyValueStore): AccessRepository {
+  function remove(
+    operation: Operation,
+    { what, key, notFound }: { readonly what: string; readonly key: string; readonly notFound: () => BlixardError },
+    options?: CallOptions,
+  ): Promise<bigint> {
+    const attempt: OnceChange["attempt"] = async (once) => {
+      const result = await store.transact(
+        { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), once.record] },
+        options,
+      );
+      if (result.succeeded) return result.revision;
+      throw notFound();
+    };
+    return changeOnce(store, { what, operation, attempt }, options);
+  }
+
+  async function tryCreateToken(
+    { token, plan }: CreateToken,
+    once: OncePart<TokenAnswer>,
+    grant: GrantLease,
+    options?: CallOptions,
+  ): Promise<{ value: TokenCreated } | undefined> {
+    const user = await plan();
+    const lease = await grant(token.expireTimeMs - token.createTimeMs);
+    const changes = [
+      prepare(tokenKey(token.id), accessTokenCodec, { previous: undefined, next: token }, lease.id),
+      ...(user === undefined ? [] : [prepare(userKey(user.next.name), userCodec, user)]),
+    ];
+    const answer = { token, user: user?.next };
+    const revoked = await revokedTokens(user, token.id, options);
+    const result = await store.transact(
+      {
+        compare: [once.compare, ...changes.map((change) => change.compare)],
+        success: [...changes.map((change) => change.put), ...revoked, once.record(answer)],
+      },
+      options,
+    );
+    return result.succeeded ? { value: { ...answer, revision: result.revision } } : undefined;
+  }
+
+  async function listTokens(options?: CallOptions & { readonly limit?: number }): Promise<readonly AccessToken[]> {
+    const { entries } = await store.range(kindPrefix("tokens"), options);
+    return entries.map((entry) => accessTokenCodec.decode(entry).value);
+  }
+
+  /** With the tokens of an earlier user of the same name, who was revoked, somebody could become the new one. */
+  async function revokedTokens(
+    user: RecordChange<User> | undefined,
+    ownTokenId: string | undefined,
+    options?: CallOptions,
+  ): Promise<readonly StoreOperation[]> {
+    if (user === undefined || user.previous !== undefined) return [];
+    return (await listTokens(options))
+      .filter(({ id, role, name, uses }) => {
+        const owner = uses.user?.name ?? (role === "node" ? undefined : name);
+        return id !== ownTokenId && owner === user.next.name;
+      })
+      .map(({ id }) => deleteKey(tokenKey(id)));
+  }
+
+  async function write(
+    changes: readonly PreparedChange[],
+    options?: CallOptions,
+    more: readonly StoreOperation[] = [],
+  ): Promise<bigint | undefined> {
+    const compare = changes.map((change) => change.compare);
+    const success = [...changes.map((change) => change.put), ...more];
+    const result = await store.transact({ compare, success }, options);
+    return result.succeeded ? result.revision : undefined;
+  }
+
+  return {
+    authorities: (options) => readRecord(store, authoritiesKey, authoritiesCodec, options),
+    setAuthorities: (change, options) => write([prepare(authoritiesKey, authoritiesCodec, change)], options),
+
+    createToken: (request, options) =>
+      withLease(store, options, (grant) =>
+        settleOnce<TokenAnswer, TokenCreated>(
+          store,
+          {
+            what: request.what,
+            operation: request.operation,
+            codec: tokenAnswerCodec,
+            attempt: (once) => tryCreateToken(request, once, grant, options),
+            repeat: (answer, revision) => ({ ...answer, revision }),
+          },
+          options,
+        ),
+      ),
+    async token(id, options) {
+      const entry = await store.get(tokenKey(id), options);
+      return entry && { ...accessTokenCodec.decode(entry), leaseId: entry.leaseId };
+    },
+    tokens: listTokens,
+    deleteToken: (operation, id, options) =>
+      remove(operation, { what: `revoke token ${id}`, key: tokenKey(id), notFound: () => tokenNotFound(id) }, options),
+
+    user: (name, options) => readRecord(store, userKey(name), userCodec, options),
+    nodeKeys: (nodeId, options) => readRecord(store, nodeKeysKey(nodeId), nodeKeysCodec, options),
+    async apply({ token, user, nodeKeys }, options) {
+      const changes = [
+        ...(token === undefined
+          ? []
+          : [prepare(tokenKey(token.next.id), accessTokenCodec, token, token.previous.leaseId)]),
+        ...(user === undefined ? [] : [prepare(userKey(user.next.name), userCodec, user)]),
+        ...(nodeKeys === undefined ? [] : [prepare(nodeKeysKey(nodeKeys.next.nodeId), nodeKeysCodec, nodeKeys)]),
+      ];
+      // A node that was removed begins again, also if its record is still there.
+      const isNewNode = nodeKeys !== undefined && nodeKeys.previous === undefined;
+      return write(changes, options, [
+        ...(isNewNode ? [deleteKey(nodePolicyKey(nodeKeys.next.nodeId))] : []),
+        ...(await revokedTokens(user, token?.next.id, options)),
+      ]);
+    },
+    deleteUser: (operation, name, options) =>
+      remove(
+        operation,
+        { what: `revoke user ${name}`, key: userKey(name), notFound: () => userNotFound(name) },
+        options,
+      ),
+  };
+}
+
+interface PreparedChange {
+  readonly compare: Compare;
+  readonly put: StoreOperation;
+}
+
+function prepare<T extends object>(
+  key: string,
+  codec: RecordCodec<T>,
+  { previous, next }: RecordChange<T>,
+  leaseId?: string,
+): PreparedChange {
+  return { compare: unchanged(key, previous), put: putRecord(key, codec, next, leaseId) };
+}
+
+export function tokenNotFound(id: string): BlixardError {
+  return new BlixardError("TOKEN_NOT_FOUND", `there is no token ${JSON.stringify(id.slice(0, 64))}`, {
+    field: "tokenId",
+    hint: "The token may have expired; `blixard cluster token list` shows all valid tokens.",
+  });
+}
+
+function userNotFound(name: string): BlixardError {
+  return new BlixardError("USER_NOT_FOUND", `there is no user ${name}`, {
+    field: "name",
+    hint: "`blixard access list` shows all users.",
+  });
+}

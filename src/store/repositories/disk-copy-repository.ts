@@ -1,0 +1,93 @@
+/**
+ * Copies of VMs' disks on second nodes. The leader begins them. Everything that follows is one transaction over the VM's
+ * placement and the assignment of its node, by the rules in `disk-copy.ts`.
+ */
+import { acceptsDiskCopyChange, changeDiskCopy, type DiskCopyChange, refusedDiskCopy } from "#model/vm/disk-copy.ts";
+import type { VmDiskCopy, VmPlacement } from "#model/vm/vm.ts";
+import { settle } from "../kv/compare-and-swap.ts";
+import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
+import { assignmentKey, kindPrefix, placementKey } from "../kv/keys.ts";
+import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import type { LeaderTerm } from "../kv/leader-term.ts";
+import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
+import type { Versioned } from "../records/record-codec.ts";
+import { toTwoNodeWrite, type TwoNodes } from "../writes/two-node-write.ts";
+import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+
+export interface PlannedDiskCopy extends TwoNodes {
+  readonly diskCopy: VmDiskCopy;
+}
+
+/** The VM has no copy, because no node is suitable. */
+export interface RefusedDiskCopy {
+  readonly placement: Versioned<VmPlacement>;
+  readonly reason: string;
+}
+
+export interface DiskCopyRequest {
+  readonly vmId: string;
+  /** The node that has the VM. */
+  readonly nodeId: string;
+  readonly change: DiskCopyChange;
+  readonly timeMs: number;
+}
+
+export interface DiskCopyRepository {
+  /** @throws BlixardError NOT_LEADER, STORE_* */
+  begin(term: LeaderTerm, planned: readonly PlannedDiskCopy[]): Promise<BatchOutcome>;
+  /** Stores the reasons, for users. @throws BlixardError NOT_LEADER, STORE_* */
+  refuse(term: LeaderTerm, refused: readonly RefusedDiskCopy[], timeMs: number): Promise<BatchOutcome>;
+  /** For a store that was recovered: it may lack that a copy has ended. @throws BlixardError STORE_* */
+  endAll(reason: string, timeMs: number): Promise<void>;
+  /** Whether the node may act on the change. Repeating it has no further effect. @throws BlixardError STORE_* */
+  change(request: DiskCopyRequest, options?: CallOptions): Promise<boolean>;
+}
+
+export function createDiskCopyRepository(store: KeyValueStore): DiskCopyRepository {
+  return {
+    begin: (term, planned) =>
+      applyControlWrites(
+        store,
+        term,
+        planned.values().map(({ diskCopy, ...nodes }) => toTwoNodeWrite(nodes, { diskCopy })),
+      ),
+    refuse: (term, refused, timeMs) =>
+      applyControlWrites(
+        store,
+        term,
+        refused.values().map(({ placement, reason }) => {
+          const { vmId } = placement.value;
+          const key = placementKey(vmId);
+          const next = { ...placement.value, diskCopy: refusedDiskCopy(placement.value, reason, timeMs) };
+          return { id: vmId, compare: [unchanged(key, placement)], operations: [putRecord(key, placementCodec, next)] };
+        }),
+      ),
+    async endAll(reason, timeMs) {
+      const { entries } = await store.range(kindPrefix("placements"));
+      for (const entry of entries) {
+        const { value: placement } = placementCodec.decode(entry);
+        const next = changeDiskCopy(placement, { kind: "ended", epoch: placement.epoch, reason }, timeMs);
+        if (next === placement) continue;
+        await store.transact({ compare: [], success: [putRecord(entry.key, placementCodec, next)] });
+      }
+    },
+    change: ({ vmId, nodeId, change, timeMs }, options) =>
+      settle(`change the copy of VM ${vmId}`, async () => {
+        const read = await readRecord(store, placementKey(vmId), placementCodec, options);
+        if (read === undefined) return { value: false };
+        const { value: placement } = read;
+        const isOwner = placement.nodeId === nodeId && (change.kind === "complete" || placement.epoch === change.epoch);
+        const next = isOwner ? changeDiskCopy(placement, change, timeMs) : placement;
+        if (next === placement) return { value: acceptsDiskCopyChange(placement, nodeId, change) };
+        const key = assignmentKey(nodeId, vmId);
+        const assigned = await readRecord(store, key, assignmentCodec, options);
+        const compare = [unchanged(placementKey(vmId), read), unchanged(key, assigned)];
+        const success = [putRecord(placementKey(vmId), placementCodec, next)];
+        if (assigned !== undefined) {
+          success.push(putRecord(key, assignmentCodec, { ...assigned.value, diskCopy: next.diskCopy }));
+        }
+        const { succeeded } = await store.transact({ compare, success }, options);
+        return succeeded ? { value: acceptsDiskCopyChange(next, nodeId, change) } : undefined;
+      }),
+  };
+}

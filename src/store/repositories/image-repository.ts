@@ -1,0 +1,241 @@
+/** Manifests of images. The nodes store the content; the store only knows which images exist and who uses them. */
+import { BlixardError } from "#base/errors.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import { imageNotFound } from "#model/not-found.ts";
+import { withoutSecrets } from "#model/vm/vm-spec.ts";
+import { imageDeletionKey, imageKey, imageUserPrefix, kindPrefix, parseKey, vmKey } from "../kv/keys.ts";
+import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import { digestRequest, findAnswer, type OncePart, settleOnce } from "../writes/operations.ts";
+import { imageCodec, imageDeletionCodec } from "../records/image-codec.ts";
+import type { Versioned } from "../records/record-codec.ts";
+import { vmIntentCodec } from "../records/vm-codec.ts";
+import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+
+export interface ImageWritten {
+  readonly image: Versioned<ImageManifest>;
+  /** False if an image with this name and content already existed. */
+  readonly created: boolean;
+  /**
+   * The same request was answered before. Returns the image as it was then, without the checksums of its chunks. It may
+   * have been deleted since.
+   */
+  readonly repeated: boolean;
+  readonly revision: bigint;
+}
+
+export interface DeleteImage {
+  readonly name: string;
+  readonly operationId: string;
+  readonly timeMs: number;
+}
+
+export interface ImageDeleted {
+  readonly revision: bigint;
+  /** The image that this call deleted. Undefined if the same request had deleted it before. */
+  readonly image: ImageManifest | undefined;
+}
+
+export interface TemplateRequest {
+  readonly name: string;
+  /** As the caller names it. */
+  readonly vm: string;
+}
+
+export interface ImageRepository {
+  /**
+   * Idempotent by the manifest's operation ID. If an image with the same name and digest exists, this is a success.
+   * @throws BlixardError IMAGE_NAME_TAKEN, OPERATION_ID_REUSED, STORE_*
+   */
+  create(image: ImageManifest, options?: CallOptions): Promise<ImageWritten>;
+  /** Like `create`, for a template. Each attempt to save a guest has other content, so the request identifies it. */
+  createTemplate(template: ImageManifest, request: TemplateRequest, options?: CallOptions): Promise<ImageWritten>;
+  /** The template that this request has created before. @throws BlixardError OPERATION_ID_REUSED, STORE_* */
+  createdTemplate(
+    operationId: string,
+    request: TemplateRequest,
+    options?: CallOptions,
+  ): Promise<ImageManifest | undefined>;
+  get(name: string, options?: CallOptions): Promise<Versioned<ImageManifest> | undefined>;
+  list(
+    options?: CallOptions & { readonly limit?: number; readonly startAfter?: string },
+  ): Promise<readonly Versioned<ImageManifest>[]>;
+  /** IDs of VMs that use the image. */
+  users(name: string, options?: CallOptions & { readonly limit?: number }): Promise<readonly string[]>;
+  /** Images that were deleted in the last 90 days and not imported again. */
+  deletions(options?: CallOptions): Promise<readonly Pick<ImageManifest, "name" | "digest">[]>;
+  /** Records the deletion. @throws BlixardError IMAGE_IN_USE, IMAGE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
+  delete(request: DeleteImage, options?: CallOptions): Promise<ImageDeleted>;
+}
+
+const USERS_IN_MESSAGE = 3;
+const DELETION_RETENTION_MS = 90 * 24 * 3600_000;
+/** Each deletion removes more old records than it adds, so they cannot accumulate. */
+const EXPIRED_PER_DELETION = 10;
+
+export function createImageRepository(store: KeyValueStore): ImageRepository {
+  async function users(name: string, options?: CallOptions & { readonly limit?: number }): Promise<string[]> {
+    const { entries } = await store.range(imageUserPrefix(name), options);
+    return entries.flatMap((entry) => parseKey(entry.key)?.parts[1] ?? []);
+  }
+
+  async function vmNameOf(vmId: string, options?: CallOptions): Promise<string> {
+    return (await readRecord(store, vmKey(vmId), vmIntentCodec, options))?.value.name ?? vmId;
+  }
+
+  /** Keys of old deletions that every node must know by now. */
+  async function expiredDeletions(nowMs: number, options?: CallOptions): Promise<string[]> {
+    const { entries } = await store.range(kindPrefix("image-deletions"), options);
+    return entries
+      .filter((entry) => imageDeletionCodec.decode(entry).value.timeMs < nowMs - DELETION_RETENTION_MS)
+      .slice(0, EXPIRED_PER_DELETION)
+      .map(({ key }) => key);
+  }
+
+  async function tryCreate(
+    image: ImageManifest,
+    once: OncePart<ImageManifest>,
+    options?: CallOptions,
+  ): Promise<{ value: ImageWritten } | undefined> {
+    const key = imageKey(image.name);
+    const existing = await readRecord(store, key, imageCodec, options);
+    if (existing !== undefined) checkSameImage(existing.value, image);
+    const { succeeded, revision } = await store.transact(
+      {
+        compare: [once.compare, unchanged(key, existing)],
+        success: [
+          ...(existing === undefined ? [putRecord(key, imageCodec, image)] : []),
+          deleteKey(imageDeletionKey(image.name, image.digest)),
+          once.record(withoutChunks(existing?.value ?? image)),
+        ],
+      },
+      options,
+    );
+    if (!succeeded) return undefined;
+    const written = existing ?? { value: image, modRevision: revision };
+    return { value: { image: written, created: existing === undefined, repeated: false, revision } };
+  }
+
+  async function tryDelete(
+    { name, timeMs }: DeleteImage,
+    once: OncePart<ImageManifest>,
+    options?: CallOptions,
+  ): Promise<{ value: ImageDeleted } | undefined> {
+    const key = imageKey(name);
+    const read = await readRecord(store, key, imageCodec, options);
+    if (read === undefined) throw imageNotFound(name);
+    const { value: image } = read;
+    const result = await store.transact(
+      {
+        compare: [once.compare, unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
+        success: [
+          deleteKey(key),
+          putRecord(imageDeletionKey(name, image.digest), imageDeletionCodec, { timeMs }),
+          ...(await expiredDeletions(timeMs, options)).map(deleteKey),
+          once.record(withoutChunks(image)),
+        ],
+      },
+      options,
+    );
+    if (result.succeeded) return { value: { revision: result.revision, image } };
+    const usedBy = await users(name, { ...options, limit: USERS_IN_MESSAGE + 1 });
+    if (usedBy.length > 0) throw imageInUse(name, await Promise.all(usedBy.map((vmId) => vmNameOf(vmId, options))));
+    return undefined;
+  }
+
+  function createOnce(
+    image: ImageManifest,
+    request: { readonly what: string; readonly requestDigest: string },
+    options?: CallOptions,
+  ): Promise<ImageWritten> {
+    const { operationId, createTimeMs } = image;
+    return settleOnce(
+      store,
+      {
+        what: request.what,
+        operation: { operationId, requestDigest: request.requestDigest, timeMs: createTimeMs },
+        codec: imageCodec,
+        attempt: (once) => tryCreate(image, once, options),
+        repeat: (value, revision) => ({
+          image: { value, modRevision: revision },
+          created: false,
+          repeated: true,
+          revision,
+        }),
+      },
+      options,
+    );
+  }
+
+  return {
+    create(image, options) {
+      const { name, digest } = image;
+      const requestDigest = digestRequest("import image", { name, digest });
+      return createOnce(image, { what: `import image ${name}`, requestDigest }, options);
+    },
+    createTemplate: (template, request, options) =>
+      createOnce(
+        template,
+        { what: `create template ${template.name}`, requestDigest: digestTemplate(request) },
+        options,
+      ),
+    async createdTemplate(operationId, request, options) {
+      const operation = { operationId, requestDigest: digestTemplate(request) };
+      return (await findAnswer(store, { operation, codec: imageCodec }, options))?.value;
+    },
+    get: (name, options) => readRecord(store, imageKey(name), imageCodec, options),
+    async list(options = {}) {
+      const { startAfter, ...rest } = options;
+      const { entries } = await store.range(kindPrefix("images"), {
+        ...rest,
+        ...(startAfter === undefined ? {} : { startAfter: imageKey(startAfter) }),
+      });
+      return entries.map((entry) => imageCodec.decode(entry));
+    },
+    users,
+    async deletions(options) {
+      const { entries } = await store.range(kindPrefix("image-deletions"), options);
+      return entries.flatMap(({ key }) => {
+        const [name = "", digest = ""] = parseKey(key)?.parts ?? [];
+        return name === "" ? [] : [{ name, digest }];
+      });
+    },
+    delete: ({ name, ...operation }, options) =>
+      settleOnce(
+        store,
+        {
+          what: `delete image ${name}`,
+          operation: { ...operation, requestDigest: digestRequest("delete image", { name }) },
+          codec: imageCodec,
+          attempt: (once) => tryDelete({ name, ...operation }, once, options),
+          repeat: (_image, revision) => ({ revision, image: undefined }),
+        },
+        options,
+      ),
+  };
+}
+
+function digestTemplate({ name, vm }: TemplateRequest): string {
+  return digestRequest("create template", { name, vm });
+}
+
+/** For the stored response. The checksums of a large image alone could fill a transaction; user data may be secret. */
+function withoutChunks({ guest, ...image }: ImageManifest): ImageManifest {
+  const files = image.files.map((file) => ({ ...file, chunkSha256: [] }));
+  return { ...image, files, ...(guest && { guest: { ...guest, spec: withoutSecrets(guest.spec) } }) };
+}
+
+function checkSameImage(existing: ImageManifest, wanted: ImageManifest): void {
+  if (existing.digest === wanted.digest) return;
+  throw new BlixardError("IMAGE_NAME_TAKEN", `an image named ${existing.name} with other content already exists`, {
+    field: "name",
+    hint: "Choose another name, or delete the image first.",
+  });
+}
+
+function imageInUse(name: string, vmNames: readonly string[]): BlixardError {
+  const shown = vmNames.slice(0, USERS_IN_MESSAGE).join(", ");
+  const more = vmNames.length > USERS_IN_MESSAGE ? " and others" : "";
+  return new BlixardError("IMAGE_IN_USE", `image ${name} is used by VM ${shown}${more}`, {
+    hint: "Delete these VMs first. `blixard image list` shows them all.",
+  });
+}

@@ -1,0 +1,114 @@
+/**
+ * Begins and ends migrations. Each is one transaction over the VM's placement and the assignments of both nodes, so they
+ * always agree about who has the VM.
+ */
+import { endAssignments, endMigration, type MigrationEnd } from "#model/vm/vm-migration.ts";
+import type { Vm, VmDiskCopy, VmExit, VmMigration, VmPlacement } from "#model/vm/vm.ts";
+import { settle } from "../kv/compare-and-swap.ts";
+import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
+import { assignmentKey, placementKey } from "../kv/keys.ts";
+import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import type { LeaderTerm } from "../kv/leader-term.ts";
+import { type Operation, operationIdReused, settleOnce } from "../writes/operations.ts";
+import { vmAnswerCodec } from "../records/operation-codec.ts";
+import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
+import { toTwoNodeWrite, type TwoNodes } from "../writes/two-node-write.ts";
+import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+
+export interface PlannedMigration extends TwoNodes {
+  readonly migration: VmMigration;
+  /** It ends, because the guest can only be sent without it. */
+  readonly diskCopy: VmDiskCopy | undefined;
+}
+
+export interface EndedMigration {
+  readonly vmId: string;
+  readonly epoch: number;
+  readonly end: MigrationEnd;
+  readonly timeMs: number;
+  /** Of the guest on the node that has sent it, newest first. */
+  readonly exits?: readonly VmExit[];
+  /** Only this node may end it. Undefined: the leader does. */
+  readonly senderId?: string;
+}
+
+export interface MigrationBegun {
+  readonly vm: Vm;
+  readonly revision: bigint;
+}
+
+export interface MigrationRepository {
+  /**
+   * On request of a user. `plan` decides on the current state, and may throw to refuse.
+   * @throws BlixardError OPERATION_ID_REUSED, STORE_*
+   */
+  begin(
+    operation: Operation & { readonly vm: string },
+    plan: () => PlannedMigration & { readonly answer: Vm },
+    options?: CallOptions,
+  ): Promise<MigrationBegun>;
+  /** By the leader. @throws BlixardError NOT_LEADER, STORE_* */
+  apply(term: LeaderTerm, planned: readonly PlannedMigration[]): Promise<BatchOutcome>;
+  /**
+   * The node that has the VM then, and the epoch of its placement. Undefined: the VM no longer exists. If the migration
+   * is over already, nothing changes.
+   * @throws BlixardError STORE_*
+   */
+  end(ended: EndedMigration, options?: CallOptions): Promise<Pick<VmPlacement, "nodeId" | "epoch"> | undefined>;
+}
+
+export function createMigrationRepository(store: KeyValueStore): MigrationRepository {
+  return {
+    begin: (operation, plan, options) =>
+      settleOnce<Vm, MigrationBegun>(
+        store,
+        {
+          what: `migrate VM ${operation.vm}`,
+          operation,
+          codec: vmAnswerCodec,
+          async attempt(once) {
+            const { answer, ...planned } = plan();
+            const { compare, operations } = toControlWrite(planned);
+            const result = await store.transact(
+              { compare: [once.compare, ...compare], success: [...operations, once.record(answer)] },
+              options,
+            );
+            return result.succeeded ? { value: { vm: answer, revision: result.revision } } : undefined;
+          },
+          repeat(vm, revision) {
+            const { id, name } = vm.intent;
+            if (operation.vm === id || operation.vm === name) return { vm, revision };
+            throw operationIdReused(operation.operationId, `migrate VM ${name}`);
+          },
+        },
+        options,
+      ),
+    apply: (term, planned) => applyControlWrites(store, term, planned.values().map(toControlWrite)),
+    end: ({ vmId, epoch, end, timeMs, exits = [], senderId }, options) =>
+      settle(`end the migration of VM ${vmId}`, async () => {
+        const read = await readRecord(store, placementKey(vmId), placementCodec, options);
+        if (read === undefined) return { value: undefined };
+        const { value: placement } = read;
+        const next = endMigration(placement, epoch, end, { timeMs, exits });
+        const { migration } = placement;
+        const mayEnd = senderId === undefined || senderId === migration?.fromNodeId;
+        if (next === undefined || migration === undefined || !mayEnd) return { value: placement };
+        const [from, to] = [assignmentKey(migration.fromNodeId, vmId), assignmentKey(migration.toNodeId, vmId)];
+        const [sender, receiver] = await Promise.all(
+          [from, to].map((key) => readRecord(store, key, assignmentCodec, options)),
+        );
+        const compare = [unchanged(placementKey(vmId), read), unchanged(from, sender), unchanged(to, receiver)];
+        const success = [putRecord(placementKey(vmId), placementCodec, next)];
+        if (sender !== undefined && receiver !== undefined) {
+          const ended = endAssignments({ sender: sender.value, receiver: receiver.value }, migration, end);
+          success.push(putRecord(from, assignmentCodec, ended.sender), putRecord(to, assignmentCodec, ended.receiver));
+        }
+        const { succeeded } = await store.transact({ compare, success }, options);
+        return succeeded ? { value: next } : undefined;
+      }),
+  };
+}
+
+function toControlWrite({ migration, diskCopy, ...nodes }: PlannedMigration): ControlWrite {
+  return toTwoNodeWrite(nodes, diskCopy === undefined ? { migration } : { migration, diskCopy });
+}

@@ -1,0 +1,254 @@
+/**
+ * Nodes: their own registration (`nodes`), operators' settings (`node-policies`), and whether they are alive (`live`,
+ * with one lease per node).
+ */
+import { BlixardError } from "#base/errors.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
+import { addPolicyEvent, type NodePolicyChange } from "#model/cluster/node-history.ts";
+import { nodeNotFound, nodeWasRemoved } from "#model/not-found.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { settle } from "../kv/compare-and-swap.ts";
+import {
+  leadershipKey,
+  livenessKey,
+  nodeHistoryKey,
+  nodeKey,
+  nodeKeysKey,
+  nodePolicyKey,
+  statusPrefix,
+} from "../kv/keys.ts";
+import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import { CONTROL_ROLE } from "../writes/leadership.ts";
+import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
+import { digestRequest, settleOnce } from "../writes/operations.ts";
+import {
+  leaseHolderCodec,
+  type NodeAnswer,
+  nodeAnswerCodec,
+  nodeCodec,
+  type NodePolicy,
+  nodePolicyCodec,
+  noNodePolicy,
+} from "../records/node-codec.ts";
+import { carryUnknown } from "#wire/unknown-fields.ts";
+import { withLease } from "../kv/with-lease.ts";
+import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+
+export interface RegisterNode {
+  readonly registration: NodeRegistration;
+  /** New for every start of the daemon. */
+  readonly instanceId: string;
+  /** Requested TTL. The store may grant more. */
+  readonly leaseTtlMs: number;
+}
+
+export interface NodeLease {
+  readonly leaseId: string;
+  /** Granted TTL. */
+  readonly ttlMs: number;
+  /** Revision of the registration, for `WatchCache.waitForRevision`. */
+  readonly revision: bigint;
+  /** The node writes its heartbeats to the store. */
+  readonly written: boolean;
+}
+
+export interface SilentNode {
+  readonly nodeId: string;
+  /** Number of the last heartbeat that was seen. A higher one proves that the node is alive. */
+  readonly heartbeatRevision: bigint;
+  /** Its term, if it is the leader. The term ends too. */
+  readonly term: Pick<LeaderTerm, "createRevision"> | undefined;
+}
+
+export interface ChangeNodePolicy {
+  readonly nodeId: string;
+  readonly change: NodePolicyChange;
+  readonly operationId: string;
+  readonly timeMs: number;
+  /** Who requested it, as in the audit log. */
+  readonly caller: string;
+  readonly trace: TraceContext | undefined;
+  /** May throw to refuse the change. A repeated request still gets the first response. */
+  readonly check?: (() => void) | undefined;
+}
+
+/** The node in the stored response. */
+export interface NodePolicyChanged extends NodeAnswer {
+  readonly revision: bigint;
+}
+
+export interface NodeRepository {
+  /**
+   * Registers with a new lease. The node's previous lease is revoked afterwards, so the node never looks dead in
+   * between.
+   * @throws BlixardError NODE_ID_TAKEN while the node is alive elsewhere; STORE_*
+   */
+  register(request: RegisterNode, options?: CallOptions): Promise<NodeLease>;
+  /** Resolves with the granted TTL. @throws BlixardError LEASE_LOST, then register again; STORE_UNAVAILABLE */
+  renew(leaseId: string): Promise<Pick<NodeLease, "ttlMs">>;
+  /**
+   * Writes a heartbeat. Call `renew` afterwards. False if the node does not write heartbeats.
+   * @throws BlixardError LEASE_LOST, then register again; STORE_*
+   */
+  writeHeartbeat(nodeId: string, leaseId: string): Promise<boolean>;
+  /**
+   * Marks the node as lost, so that it must register again. False if it has sent a heartbeat since, or is already lost.
+   */
+  giveUp(silent: SilentNode, options?: CallOptions): Promise<boolean>;
+  /** @throws BlixardError NODE_NOT_FOUND, OPERATION_ID_REUSED, STORE_*; errors of `check` */
+  changePolicy(request: ChangeNodePolicy, options?: CallOptions): Promise<NodePolicyChanged>;
+  /**
+   * Deletes a node that is lost and has no VMs. Undefined if it has returned.
+   * @throws BlixardError NOT_LEADER, STORE_*
+   */
+  forget(term: LeaderTerm, nodeId: string): Promise<bigint | undefined>;
+}
+
+export function createNodeRepository(store: KeyValueStore): NodeRepository {
+  /** A registration that may have been stored keeps its lease. Without it, the node's VMs would move while they run here. */
+  function register(request: RegisterNode, options?: CallOptions): Promise<NodeLease> {
+    return withLease(store, options, async (grant) => {
+      const { registration, instanceId } = request;
+      const nodeId = registration.id;
+      const lease = await grant(request.leaseTtlMs);
+      // Guests of a node without fencing are not moved, so its loss need not be detected quickly.
+      const written = registration.server && registration.fenced;
+      const holder = { nodeId, instanceId, ...(written ? { silenceLimitMs: lease.ttlMs } : {}) };
+      const { revision, previousLeaseId } = await settle(`register node ${nodeId}`, async () => {
+        const [node, liveness] = await Promise.all([
+          readRecord(store, nodeKey(nodeId), nodeCodec, options),
+          store.get(livenessKey(nodeId), options),
+        ]);
+        if (liveness !== undefined) checkLocation(registration, node?.value.location);
+        const result = await store.transact(
+          {
+            compare: [unchanged(nodeKey(nodeId), node), unchanged(livenessKey(nodeId), liveness)],
+            success: [
+              putRecord(nodeKey(nodeId), nodeCodec, carryUnknown(node?.value, registration)),
+              putRecord(livenessKey(nodeId), leaseHolderCodec, holder, lease.id),
+            ],
+          },
+          options,
+        );
+        if (!result.succeeded) return undefined;
+        return { value: { revision: result.revision, previousLeaseId: liveness?.leaseId } };
+      });
+      if (previousLeaseId !== undefined && previousLeaseId !== lease.id) {
+        await store.revokeLease(previousLeaseId, options);
+      }
+      const { ttlMs } = await lease.keepAlive();
+      return { leaseId: lease.id, ttlMs, revision, written };
+    });
+  }
+
+  return {
+    register,
+    renew: (leaseId) => store.renewLease(leaseId),
+    writeHeartbeat: (nodeId, leaseId) =>
+      settle(`write the heartbeat of ${nodeId}`, async () => {
+        const key = livenessKey(nodeId);
+        const entry = await store.get(key);
+        if (entry?.leaseId !== leaseId) throw new BlixardError("LEASE_LOST", `${nodeId} has no lease ${leaseId}`);
+        if (leaseHolderCodec.decode(entry).value.silenceLimitMs === undefined) return { value: false };
+        const { succeeded } = await store.transact({
+          compare: [unchanged(key, entry)],
+          success: [{ kind: "put", key, value: entry.value, leaseId }],
+        });
+        return succeeded ? { value: true } : undefined;
+      }),
+    async giveUp({ nodeId, heartbeatRevision, term }, options) {
+      const key = livenessKey(nodeId);
+      const office = leadershipKey(CONTROL_ROLE);
+      const { succeeded } = await store.transact(
+        {
+          compare: [
+            { kind: "modRevision", key, equals: heartbeatRevision },
+            ...(term === undefined
+              ? []
+              : [{ kind: "createRevision" as const, key: office, equals: term.createRevision }]),
+          ],
+          success: [key, ...(term === undefined ? [] : [office])].map(deleteKey),
+        },
+        options,
+      );
+      return succeeded;
+    },
+    changePolicy({ nodeId, change, caller, trace, check, ...operation }, options) {
+      const what = `${change} node ${nodeId}`;
+      const key = nodePolicyKey(nodeId);
+      return settleOnce<NodeAnswer, NodePolicyChanged>(
+        store,
+        {
+          what,
+          operation: { ...operation, requestDigest: digestRequest(what, {}) },
+          codec: nodeAnswerCodec,
+          async attempt(once) {
+            const [node, previous] = await Promise.all([
+              readRecord(store, nodeKey(nodeId), nodeCodec, options),
+              readRecord(store, key, nodePolicyCodec, options),
+            ]);
+            if (node === undefined) throw nodeNotFound(nodeId);
+            if (previous?.value.removed === true && change !== "remove") throw nodeWasRemoved(nodeId);
+            check?.();
+            const event = { change, timeMs: operation.timeMs, caller, trace };
+            const events = addPolicyEvent(previous?.value.events ?? [], event);
+            const policy = { ...noNodePolicy, ...previous?.value, ...policiesAfter[change], events };
+            const answer = { registration: node.value, policy };
+            const result = await store.transact(
+              {
+                compare: [
+                  once.compare,
+                  { kind: "exists", key: nodeKey(nodeId) },
+                  unchanged(key, previous),
+                  // Its VMs start elsewhere. Only the lease shows for certain that the node is lost.
+                  ...(change === "remove" ? [absent(livenessKey(nodeId))] : []),
+                ],
+                success: [
+                  putRecord(key, nodePolicyCodec, policy),
+                  // Its certificates are no longer accepted, wherever the machine is.
+                  ...(change === "remove" ? [deleteKey(nodeKeysKey(nodeId))] : []),
+                  once.record(answer),
+                ],
+              },
+              options,
+            );
+            return result.succeeded ? { value: { ...answer, revision: result.revision } } : undefined;
+          },
+          repeat: (answer, revision) => ({ ...answer, revision }),
+        },
+        options,
+      );
+    },
+    forget: (term, nodeId) =>
+      settle(`forget node ${nodeId}`, async () => {
+        const deletions = [
+          ...[nodeKey(nodeId), nodePolicyKey(nodeId), nodeHistoryKey(nodeId)].map(deleteKey),
+          // Its reports of orphans, which are lost with it.
+          { kind: "deletePrefix", prefix: statusPrefix(nodeId) } as const,
+        ];
+        return { value: await transactInTerm(store, term, deletions, [absent(livenessKey(nodeId))]) };
+      }),
+  };
+}
+
+/**
+ * Two machines with one identity would run the same VMs. A copy of a server has a copy of the store too, so the server
+ * itself checks this before it starts (`refuse-copy.ts`).
+ */
+function checkLocation({ id, location, server }: NodeRegistration, used: string | undefined): void {
+  if (server || used === undefined || location === undefined || used === location) return;
+  throw nodeRunsElsewhere(id);
+}
+
+export function nodeRunsElsewhere(id: string): BlixardError {
+  return new BlixardError("NODE_ID_TAKEN", `node ${id} is running on another machine or with another data directory`, {
+    hint: "If this data directory is a copy, start with an empty one and join the cluster with a new token. If the machine has just rebooted, try again in 15 seconds.",
+  });
+}
+
+const policiesAfter: Readonly<Record<NodePolicyChange, Partial<NodePolicy>>> = {
+  cordon: { cordoned: true },
+  uncordon: { cordoned: false, draining: false },
+  drain: { cordoned: true, draining: true },
+  remove: { cordoned: true, draining: true, removed: true },
+};

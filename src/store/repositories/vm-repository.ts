@@ -1,0 +1,322 @@
+/**
+ * Desired states of VMs. The API writes them (create, change), idempotently by operation ID. The leader deletes them at
+ * the end of a deletion (remove).
+ */
+import { createHash } from "node:crypto";
+import { BlixardError } from "#base/errors.ts";
+import { type ImageManifest, isContainerImage } from "#model/image/image.ts";
+import { vmNotFound } from "#model/not-found.ts";
+import { checkFitsTemplate } from "#model/image/template.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import type { Vm, VmIntent, VmOperation, VmPlacement } from "#model/vm/vm.ts";
+import type { VmSpecValues } from "#model/vm/vm-fields.ts";
+import { completeVmSpec } from "#model/vm/vm-spec.ts";
+import { rootDiskBytesOf } from "#model/cluster/vm-resources.ts";
+import { settle } from "../kv/compare-and-swap.ts";
+import { joinVm } from "#model/cluster/join-vm.ts";
+import { assignmentKey, imageKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "../kv/keys.ts";
+import type { CallOptions, KeyValueStore, TransactionResult } from "../kv/key-value-store.ts";
+import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
+import { digestRequest, type OncePart, operationIdReused, settleOnce } from "../writes/operations.ts";
+import { imageCodec } from "../records/image-codec.ts";
+import { vmAnswerCodec } from "../records/operation-codec.ts";
+import type { Versioned } from "../records/record-codec.ts";
+import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
+import { changeSettings, type IntentOperation, planIntentChange, type VmSettings } from "#model/vm/vm-intent.ts";
+import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+
+export interface CreateVm {
+  readonly name: string;
+  /** Settings that depend on the image are added here. */
+  readonly spec: VmSpecValues;
+  readonly desiredState: "running" | "stopped";
+  readonly operationId: string;
+  /** Result of `digestRequest`. Distinguishes a retry from another request with the same operation ID. */
+  readonly requestDigest: string;
+  readonly timeMs: number;
+  /** Context of the request's span: the origin of this VM. */
+  readonly trace: TraceContext | undefined;
+  /** Who requested it, as in the audit log. */
+  readonly caller: string;
+}
+
+export interface VmWritten {
+  readonly vm: Versioned<VmIntent>;
+  /** The VM in the response. A repeated request gets the first response. */
+  readonly answer: Vm;
+  /** False if nothing changed, or if the request was repeated. */
+  readonly changed: boolean;
+  /** For `WatchCache.waitForRevision`. */
+  readonly revision: bigint;
+}
+
+export interface CreateVmOptions extends CallOptions {
+  /** The image, if the caller knows it without reading the store. */
+  readonly knownImage?: Versioned<ImageManifest> | undefined;
+}
+
+export interface ChangeIntentOptions extends CallOptions {
+  /**
+   * May throw to refuse the change, depending on the current intent. A repeated request still gets the first response.
+   */
+  readonly check?: (current: VmIntent) => void;
+  /** ID of the VM, if the caller knows it without reading the store. */
+  readonly knownId?: () => string | undefined;
+  /** Converts an intent to the caller's view of the VM. Default: only the intent. */
+  readonly view?: (intent: VmIntent) => Vm;
+}
+
+export interface UpdateSettings {
+  readonly operation: VmOperation;
+  /** As in `CreateVm`. */
+  readonly requestDigest: string;
+  /** The new settings. May throw to refuse the change. */
+  readonly plan: (current: VmIntent) => VmSettings;
+  /** The placement that `plan` has seen. It must still be the same. */
+  readonly placementOf: (vmId: string) => Versioned<VmPlacement> | undefined;
+}
+
+interface PlannedChange {
+  readonly requestDigest: string;
+  readonly plan: (current: VmIntent) => VmIntent;
+  readonly placementOf?: UpdateSettings["placementOf"];
+}
+
+export interface VmRepository {
+  /** @throws BlixardError VM_NAME_TAKEN, OPERATION_ID_REUSED, IMAGE_NOT_FOUND, STORE_* */
+  create(request: CreateVm, options?: CreateVmOptions): Promise<VmWritten>;
+  get(vmId: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
+  getByName(name: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
+  /**
+   * `reference`: ID or name of the VM.
+   * @throws BlixardError VM_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_*
+   */
+  changeIntent(reference: string, operation: IntentOperation, options?: ChangeIntentOptions): Promise<VmWritten>;
+  /** As `changeIntent`. */
+  updateSettings(
+    reference: string,
+    update: UpdateSettings,
+    options?: Omit<ChangeIntentOptions, "check">,
+  ): Promise<VmWritten>;
+  /**
+   * Deletes all records of a VM in one transaction. `nodeIds`: all nodes with an assignment or a status of it.
+   * Undefined: it was already deleted, or the intent has changed since.
+   * @throws BlixardError NOT_LEADER, STORE_*
+   */
+  remove(term: LeaderTerm, vm: Versioned<VmIntent>, nodeIds: readonly string[]): Promise<bigint | undefined>;
+}
+
+/** A UUID (version 8) derived from the operation ID. */
+export function vmIdOf(operationId: string): string {
+  const hex = createHash("sha256").update(`blixard vm ${operationId}`).digest("hex");
+  const variant = ((Number.parseInt(hex.slice(16, 17), 16) & 0x3) | 0x8).toString(16);
+  return [
+    hex.slice(0, 8),
+    hex.slice(8, 12),
+    `8${hex.slice(13, 16)}`,
+    `${variant}${hex.slice(17, 20)}`,
+    hex.slice(20, 32),
+  ].join("-");
+}
+
+export function createVmRepository(store: KeyValueStore): VmRepository {
+  async function get(vmId: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined> {
+    return readRecord(store, vmKey(vmId), vmIntentCodec, options);
+  }
+
+  async function getByName(name: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined> {
+    const named = await readRecord(store, vmNameKey(name), vmNameCodec, options);
+    return named && get(named.value.vmId, options);
+  }
+
+  async function tryCreate(
+    request: CreateVm,
+    once: OncePart<Vm>,
+    image: Versioned<ImageManifest> | undefined,
+    options?: CallOptions,
+  ): Promise<{ value: VmWritten } | undefined> {
+    const vmId = vmIdOf(request.operationId);
+    const intent = newIntent(vmId, request, image?.value);
+    const answer = joinVm(intent, undefined, undefined);
+    const result = await store.transact(
+      {
+        compare: [
+          once.compare,
+          absent(vmKey(vmId)),
+          absent(vmNameKey(request.name)),
+          { kind: "modRevision", key: imageKey(request.spec.image), equals: image?.modRevision ?? -1n },
+        ],
+        success: [
+          putRecord(vmKey(vmId), vmIntentCodec, intent),
+          putRecord(vmNameKey(request.name), vmNameCodec, { vmId }),
+          putRecord(imageUserKey(request.spec.image, vmId), imageUserCodec, { vmId }),
+          once.record(answer),
+        ],
+        failure: [
+          { kind: "get", key: vmKey(vmId) },
+          { kind: "get", key: vmNameKey(request.name) },
+          { kind: "get", key: imageKey(request.spec.image) },
+        ],
+      },
+      options,
+    );
+    if (!result.succeeded) {
+      explainFailedCreate(request, result);
+      return undefined;
+    }
+    const { revision } = result;
+    return { value: { vm: { value: intent, modRevision: revision }, answer, changed: true, revision } };
+  }
+
+  async function tryChange(
+    reference: string,
+    { plan, placementOf }: PlannedChange,
+    once: OncePart<Vm>,
+    options: ChangeIntentOptions,
+  ): Promise<{ value: VmWritten } | undefined> {
+    const current = (await get(options.knownId?.() ?? reference, options)) ?? (await getByName(reference, options));
+    if (current === undefined) throw vmNotFound(reference);
+    const next = plan(current.value);
+    const changed = next !== current.value;
+    if (changed) options.check?.(current.value);
+    const answer = options.view?.(next) ?? joinVm(next, undefined, undefined);
+    const key = vmKey(next.id);
+    const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
+    const result = await store.transact(
+      {
+        compare: [once.compare, unchanged(key, current), ...placed],
+        success: [...(changed ? [putRecord(key, vmIntentCodec, next)] : []), once.record(answer)],
+      },
+      options,
+    );
+    if (!result.succeeded) return undefined;
+    const { revision } = result;
+    const vm = changed ? { value: next, modRevision: revision } : current;
+    return { value: { vm, answer, changed, revision } };
+  }
+
+  function changeVm(
+    reference: string,
+    operation: VmOperation,
+    change: PlannedChange,
+    options: ChangeIntentOptions,
+  ): Promise<VmWritten> {
+    return settleOnce(
+      store,
+      {
+        what: `${operation.kind} VM ${reference}`,
+        operation: { ...operation, requestDigest: change.requestDigest },
+        codec: vmAnswerCodec,
+        attempt: (once) => tryChange(reference, change, once, options),
+        repeat(answer, revision) {
+          const { id, name } = answer.intent;
+          if (reference === id || reference === name) return answeredBefore(answer, revision);
+          throw operationIdReused(operation.operationId, `${operation.kind} VM ${name}`);
+        },
+      },
+      options,
+    );
+  }
+
+  return {
+    create(request, options) {
+      // Only for the first attempt, because it may be out of date.
+      let image = options?.knownImage;
+      return settleOnce(
+        store,
+        {
+          what: `create VM ${request.name}`,
+          operation: request,
+          codec: vmAnswerCodec,
+          async attempt(once) {
+            const known = image ?? (await readRecord(store, imageKey(request.spec.image), imageCodec, options));
+            image = undefined;
+            return tryCreate(request, once, known, options);
+          },
+          repeat: answeredBefore,
+        },
+        options,
+      );
+    },
+    get,
+    getByName,
+    changeIntent(reference, operation, options = {}) {
+      const requestDigest = digestRequest(operation.kind, { force: operation.force });
+      const plan = (current: VmIntent): VmIntent => planIntentChange(current, operation);
+      return changeVm(reference, operation, { requestDigest, plan }, options);
+    },
+    updateSettings(reference, { operation, plan: planSettings, ...update }, options = {}) {
+      const plan = (current: VmIntent): VmIntent => changeSettings(current, planSettings(current), operation);
+      return changeVm(reference, operation, { ...update, plan }, options);
+    },
+    remove: (term, vm, nodeIds) =>
+      settle(`remove VM ${vm.value.name}`, async () => {
+        const { id, name, spec } = vm.value;
+        const keys = [
+          vmKey(id),
+          vmNameKey(name),
+          placementKey(id),
+          imageUserKey(spec.image, id),
+          ...new Set(nodeIds.flatMap((nodeId) => [assignmentKey(nodeId, id), statusKey(nodeId, id)])),
+        ];
+        return { value: await transactInTerm(store, term, keys.map(deleteKey), [unchanged(vmKey(id), vm)]) };
+      }),
+  };
+}
+
+function answeredBefore(answer: Vm, revision: bigint): VmWritten {
+  return { vm: { value: answer.intent, modRevision: revision }, answer, changed: false, revision };
+}
+
+/** Applies the rules between the settings and the image. @throws BlixardError INVALID_ARGUMENT */
+export function fitToImage(values: VmSpecValues, image: ImageManifest | undefined): VmSettings {
+  const imageDiskBytes = image === undefined ? 0 : rootDiskBytesOf(values, image);
+  const imageHasKernel = image === undefined || image.files.some(({ role }) => role === "kernel");
+  const spec = completeVmSpec(values, {
+    imageHasDisk: imageDiskBytes > 0,
+    imageHasKernel,
+    isContainerImage: image === undefined || isContainerImage(image),
+  });
+  return { spec, imageDiskBytes };
+}
+
+/** A new VM. */
+export function newIntent(id: string, request: CreateVm, image: ImageManifest | undefined): VmIntent {
+  const { name, desiredState, operationId, timeMs, trace, caller } = request;
+  if (image !== undefined) checkFitsTemplate(request.spec, image);
+  return {
+    id,
+    name,
+    ...fitToImage(request.spec, image),
+    desiredState,
+    generation: 1,
+    restartGeneration: 0,
+    force: false,
+    createTimeMs: timeMs,
+    origin: trace,
+    operations: [{ operationId, kind: "create", trace, timeMs, caller }],
+    createOperationId: operationId,
+    imageDigest: image?.digest ?? "",
+  };
+}
+
+/** Throws the reason why the VM cannot be created. Returns if the image changed in between; then retry. */
+function explainFailedCreate(request: CreateVm, { gets }: TransactionResult): void {
+  const [vmEntry, nameEntry, imageEntry] = gets;
+  // The operation's record is so old that it was deleted.
+  if (vmEntry !== undefined) {
+    throw operationIdReused(request.operationId, `create VM ${vmIntentCodec.decode(vmEntry).value.name}`);
+  }
+  if (nameEntry !== undefined) {
+    throw new BlixardError("VM_NAME_TAKEN", `a VM named ${request.name} already exists`, {
+      field: "name",
+      hint: `Choose another name, or delete the VM first: \`blixard vm delete ${request.name}\`.`,
+    });
+  }
+  if (imageEntry === undefined) {
+    throw new BlixardError("IMAGE_NOT_FOUND", `there is no image named ${request.spec.image}`, {
+      field: "spec.image",
+      hint: `\`blixard image list\` shows all images, \`blixard image catalog\` those that you can import by name. To use a container image: \`blixard image import ${request.spec.image} docker://${request.spec.image}\`.`,
+    });
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Elects one node as the leader. It holds the leadership key with a lease.
+ *
+ *   waiting ─► key free ─► in office ─► (lease lost, deadline passed, resigned) ─► waiting
+ *      ▲ watch the key         │ renews every third of the TTL
+ *      └───────────────────────┘
+ *
+ * Being the leader is only a hint. What protects the store is that every control write compares the term
+ * (`termCompare`). If a crashed daemon on the same node was the leader, its term is ended at once: only one daemon can
+ * use a data directory, so the earlier one must be dead.
+ */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { atMost, backoffMs, pause, unlessAborted } from "#base/waiting.ts";
+import type { Logger } from "#telemetry/port.ts";
+import { settle } from "../kv/compare-and-swap.ts";
+import { leadershipKey } from "../kv/keys.ts";
+import type { KeyValue, KeyValueStore, Lease } from "../kv/key-value-store.ts";
+import type { LeaderTerm } from "../kv/leader-term.ts";
+import { leaseHolderCodec } from "../records/node-codec.ts";
+import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts";
+
+export interface LeadershipOptions {
+  readonly store: KeyValueStore;
+  readonly clock: Clock;
+  /** Between 0 (inclusive) and 1. */
+  readonly random: () => number;
+  readonly logger: Logger;
+  readonly nodeId: string;
+  /** New for every start of the daemon. */
+  readonly instanceId: string;
+  /** Role of the leader, part of the key. Default `control`. */
+  readonly role?: string;
+  /** Default 15 s. The store may grant more. */
+  readonly leaseTtlMs?: number;
+}
+
+export interface Leadership extends AsyncDisposable {
+  /** The current term of this node. */
+  readonly term: LeaderTerm | undefined;
+  /**
+   * Starts to campaign. `act` runs once per term and must end soon after `term.signal` is aborted. If `act` returns or
+   * throws earlier, the term ends too.
+   */
+  start(act: (term: LeaderTerm) => Promise<void>): void;
+  /** Resigns: waits for `act`, then deletes the key. */
+  stop(): Promise<void>;
+}
+
+export const CONTROL_ROLE = "control";
+const DEFAULT_LEASE_TTL_MS = 15_000;
+const REVOKE_TIMEOUT_MS = 2_000;
+const RETRY = { initialMs: 100, maximumMs: 5000 };
+
+export function createLeadership(options: LeadershipOptions): Leadership {
+  const { store, clock, random, logger, nodeId, instanceId } = options;
+  const role = options.role ?? CONTROL_ROLE;
+  const key = leadershipKey(role);
+  const office = role === CONTROL_ROLE ? "leader" : `leader for ${role}`;
+  const leaseTtlMs = options.leaseTtlMs ?? DEFAULT_LEASE_TTL_MS;
+  const stopping = new AbortController();
+  let term: LeaderTerm | undefined;
+  let running: Promise<void> | undefined;
+
+  async function campaign(act: (term: LeaderTerm) => Promise<void>): Promise<void> {
+    const { signal } = stopping;
+    for (let failures = 0; !signal.aborted;) {
+      try {
+        const holder = await store.get(key, { signal });
+        if (holder === undefined) {
+          await takeOffice(act);
+          await pause(clock, RETRY.initialMs, signal);
+        } else if (isOwn(holder)) await endTermOf(holder);
+        else await watchUntilFree(holder, signal);
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted) return;
+        logger.warn("the leader election failed; retrying", {}, error);
+        await pause(clock, backoffMs(failures++, RETRY, random), signal);
+      }
+    }
+  }
+
+  /** This node is campaigning, so it is not the leader, and a key with its name is old. */
+  function isOwn(holder: KeyValue): boolean {
+    return leaseHolderCodec.decode(holder).value.nodeId === nodeId;
+  }
+
+  async function endTermOf(holder: KeyValue): Promise<void> {
+    if (holder.leaseId !== undefined) await store.revokeLease(holder.leaseId);
+    // Also applies to a key without a valid lease.
+    await store.transact({
+      compare: [unchanged(key, holder)],
+      success: [deleteKey(key)],
+    });
+  }
+
+  async function watchUntilFree(holder: KeyValue, signal: AbortSignal): Promise<void> {
+    try {
+      for await (const batch of store.watch(key, holder.modRevision + 1n, signal)) {
+        if (batch.events.some((event) => event.kind === "delete" && event.key === key)) return;
+      }
+    } catch (error) {
+      if (!(error instanceof BlixardError) || error.code !== "STORE_COMPACTED") throw error;
+    }
+  }
+
+  async function takeOffice(act: (term: LeaderTerm) => Promise<void>): Promise<void> {
+    const lease = await store.grantLease(leaseTtlMs, { signal: stopping.signal });
+    const grantedAtMs = clock.monotonicMs();
+    try {
+      const createRevision = await claim(lease);
+      if (createRevision !== undefined) await serve(lease, grantedAtMs, createRevision, act);
+    } finally {
+      // If the store does not answer, the lease expires.
+      const revoked = lease.revoke().catch(() => undefined);
+      await atMost(clock, REVOKE_TIMEOUT_MS, revoked);
+    }
+  }
+
+  /** Create revision of the key. Undefined if another node was faster. */
+  function claim(lease: Lease): Promise<bigint | undefined> {
+    return settle("take office", async () => {
+      const result = await store.transact({
+        compare: [absent(key)],
+        success: [putRecord(key, leaseHolderCodec, { nodeId, instanceId }, lease.id)],
+        failure: [{ kind: "get", key }],
+      });
+      if (result.succeeded) return { value: result.revision };
+      // The key is ours: the response to an earlier attempt was lost.
+      const holder = result.gets[0];
+      return { value: holder?.leaseId === lease.id ? holder.createRevision : undefined };
+    });
+  }
+
+  async function serve(
+    lease: Lease,
+    grantedAtMs: number,
+    createRevision: bigint,
+    act: (term: LeaderTerm) => Promise<void>,
+  ): Promise<void> {
+    const ended = new AbortController();
+    const signal = AbortSignal.any([ended.signal, stopping.signal]);
+    term = { nodeId, instanceId, key, createRevision, signal };
+    logger.info(`became ${office}`);
+    const acting = act(term).finally(() => ended.abort());
+    // Awaited below. Until then, an error must not count as unhandled.
+    acting.catch(() => undefined);
+    try {
+      await renewUntilLost(lease, grantedAtMs, signal);
+    } finally {
+      ended.abort();
+      term = undefined;
+      try {
+        await acting;
+      } finally {
+        logger.info(`is no longer ${office}`);
+      }
+    }
+  }
+
+  /** Resolves when the term ends, with a safety margin before other nodes may take over. */
+  async function renewUntilLost(lease: Lease, grantedAtMs: number, signal: AbortSignal): Promise<void> {
+    let confirmedAtMs = grantedAtMs;
+    let { ttlMs } = lease;
+    while (!signal.aborted) {
+      await pause(clock, ttlMs / 3, signal);
+      // Not later than this, because another node may be the leader when the lease expires.
+      const deadlineMs = confirmedAtMs + ttlMs * 0.8;
+      const sentAtMs = clock.monotonicMs();
+      if (signal.aborted) return;
+      const renewal = await renewBefore(lease, deadlineMs, signal);
+      if (renewal === undefined) return;
+      confirmedAtMs = sentAtMs;
+      ttlMs = renewal.ttlMs;
+    }
+  }
+
+  /** Undefined if the lease is lost or about to expire. */
+  async function renewBefore(
+    lease: Lease,
+    deadlineMs: number,
+    signal: AbortSignal,
+  ): Promise<{ readonly ttlMs: number } | undefined> {
+    for (let failures = 0; !signal.aborted && clock.monotonicMs() < deadlineMs; failures++) {
+      try {
+        return await unlessAborted(atMost(clock, deadlineMs - clock.monotonicMs(), lease.keepAlive()), signal);
+      } catch (error) {
+        if (signal.aborted) return undefined;
+        logger.warn("the leadership lease was not renewed", {}, error);
+        if (error instanceof BlixardError && error.code === "LEASE_LOST") return undefined;
+        await pause(clock, backoffMs(failures, RETRY, random), signal);
+      }
+    }
+    return undefined;
+  }
+
+  async function stop(): Promise<void> {
+    stopping.abort();
+    await running;
+  }
+
+  return {
+    get term() {
+      return term;
+    },
+    start(act) {
+      running ??= campaign(act);
+    },
+    stop,
+    [Symbol.asyncDispose]: stop,
+  };
+}
