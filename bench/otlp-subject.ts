@@ -10,8 +10,8 @@ import {
 } from "@opentelemetry/sdk-metrics";
 import type { SpanResource } from "#model/telemetry/recorded-span.ts";
 import type { MetricFamily } from "#telemetry/metrics/snapshot.ts";
-import { encodeMetrics, type MetricsEncoderOptions } from "#telemetry/otlp/encode-metrics.ts";
-import { ProtobufWriter } from "#telemetry/otlp/protobuf-writer.ts";
+import { encodeMetrics, type MetricsEncoderOptions } from "#telemetry/otlp/encode/encode-metrics.ts";
+import { ProtobufWriter } from "#telemetry/otlp/encode/protobuf-writer.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createFullEngine, metricName, METRICS, SERIES, valueOf, vmLabels, VMS } from "./many-series.ts";
 import { serveParent } from "./subject.ts";

@@ -2,7 +2,7 @@
 // hour or more. Run it before a release.
 //
 //   npm run test:properties                                                all property tests
-//   npm run test:properties -- src/telemetry/spool                         only those in a folder or file
+//   npm run test:properties -- src/telemetry/otlp/spool                         only those in a folder or file
 //   BLIXARD_TEST_PROPERTY_TIMES=1000 npm run test:properties -- src/store  more examples
 
 import { existsSync, globSync, readFileSync } from "node:fs";

@@ -8,15 +8,17 @@ import { describe, test } from "node:test";
 
 const repositoryDir = join(import.meta.dirname, "..");
 const MAX_LINES = 500;
+const MAX_SOURCES_IN_FOLDER = 30;
 
 const SIGNALS = ["telemetry/port.ts", "gen/telemetry"];
 
 /**
- * The folders under `src/` from the lowest layer up, with what each may import of the others. ARCHITECTURE.md describes
+ * The folders under `src/` from the lowest layer up, with what each may import besides `base`. ARCHITECTURE.md describes
  * them.
  */
 const layers: Readonly<Record<string, readonly string[]>> = {
   gen: [],
+  base: [],
   model: [],
   trace: ["model"],
   process: ["model"],
@@ -74,6 +76,7 @@ const folders = readdirSync(join(repositoryDir, "src"), { withFileTypes: true })
   .map((entry) => entry.name);
 const tracked = listTracked();
 const sources = tracked.filter((file) => /^src\/.*\.tsx?$/.test(file) && !file.startsWith("src/gen/"));
+const programSources = sources.filter((file) => !isTest(file));
 const code = tracked.filter((file) => /\.(tsx?|mjs)$/.test(file) && !file.startsWith("src/gen/"));
 
 describe("folders", () => {
@@ -101,10 +104,7 @@ describe("folders", () => {
   });
 
   test("files import only what their layer may import, including types", () => {
-    assertNone(
-      sources.filter((file) => !isTest(file)),
-      (file, text) => specifiersOf(text).filter((specifier) => !mayImport(file, specifier)),
-    );
+    assertNone(programSources, (file, text) => specifiersOf(text).filter((specifier) => !mayImport(file, specifier)));
   });
 
   test("an import that breaks the layers is found", () => {
@@ -122,11 +122,32 @@ describe("folders", () => {
     );
   });
 
-  test("model and control take clock, timers and randomness as parameters", () => {
+  test(`no folder has more than ${MAX_SOURCES_IN_FOLDER} sources besides tests`, () => {
+    const byFolder = Map.groupBy(programSources, (file) => dirname(file));
+    assert.deepEqual(
+      [...byFolder].flatMap(([folder, { length }]) => (length > MAX_SOURCES_IN_FOLDER ? `${folder}: ${length}` : [])),
+      [],
+    );
+  });
+
+  // The files beside subfolders do not count: they declare what the subfolders share, or put them together.
+  test("no subfolders import each other in a circle", () => {
+    const imports = new Map<string, Set<string>>();
+    for (const file of programSources) {
+      for (const target of importsOf(file)) {
+        const [from, to] = siblingFoldersOf(file, target) ?? [];
+        if (from !== undefined && to !== undefined) imports.set(from, (imports.get(from) ?? new Set<string>()).add(to));
+      }
+    }
+    assert.ok(imports.get("src/runtime/qemu/launch")?.has("src/runtime/qemu/host"), "subfolders are recognized");
+    assertNoCircle(imports.keys(), (folder) => imports.get(folder) ?? []);
+  });
+
+  test("base, model and control take clock, timers and randomness as parameters", () => {
     const ambient =
       /\bDate\.now\b|\bnew Date\(\)|\bset(?:Timeout|Interval|Immediate)\(|\bperformance\.now\b|\bMath\.random\b|\brandom(?:UUID|Bytes|Int)\b|["']node:timers/g;
     assertNone(
-      sources.filter((file) => ["model", "control"].includes(folderOf(file)) && !isTest(file)),
+      sources.filter((file) => ["base", "model", "control"].includes(folderOf(file)) && !isTest(file)),
       (_, text) => withoutComments(text).match(ambient) ?? [],
     );
   });
@@ -134,19 +155,7 @@ describe("folders", () => {
 
 describe("files", () => {
   test("no imports form a circle, not even of types", () => {
-    const files = new Set(code);
-    const importsOf = (file: string): string[] =>
-      specifiersOf(withoutComments(read(file)))
-        .map((specifier) => targetOf(file, specifier))
-        .filter((target) => files.has(target));
-    const done = new Set<string>();
-    const visit = (file: string, path: readonly string[]): void => {
-      assert.ok(!path.includes(file), `a circle: ${[...path.slice(path.indexOf(file)), file].join(" → ")}`);
-      if (done.has(file)) return;
-      for (const target of importsOf(file)) visit(target, [...path, file]);
-      done.add(file);
-    };
-    for (const file of code) visit(file, []);
+    assertNoCircle(code, importsOf);
   });
 
   test("names are kebab-case", () => {
@@ -243,6 +252,31 @@ function assertNone(files: string[], find: (file: string, text: string) => reado
   assert.deepEqual(findings, []);
 }
 
+function assertNoCircle(names: Iterable<string>, successorsOf: (name: string) => Iterable<string>): void {
+  const done = new Set<string>();
+  const visit = (name: string, path: readonly string[]): void => {
+    assert.ok(!path.includes(name), `a circle: ${[...path.slice(path.indexOf(name)), name].join(" → ")}`);
+    if (done.has(name)) return;
+    for (const successor of successorsOf(name)) visit(successor, [...path, name]);
+    done.add(name);
+  };
+  for (const name of names) visit(name, []);
+}
+
+function importsOf(file: string): string[] {
+  return specifiersOf(withoutComments(read(file)))
+    .map((specifier) => targetOf(file, specifier))
+    .filter((target) => code.includes(target));
+}
+
+/** The two folders at which the paths of the files part. Undefined if one file's folder contains the other file. */
+function siblingFoldersOf(one: string, other: string): [string, string] | undefined {
+  const [first, second] = [dirname(one).split("/"), dirname(other).split("/")];
+  const depth = first.findIndex((name, index) => name !== second[index]) + 1;
+  if (depth === 0 || depth > second.length) return undefined;
+  return [first.slice(0, depth).join("/"), second.slice(0, depth).join("/")];
+}
+
 /** Modules of static, dynamic and type imports, and of re-exports. */
 function specifiersOf(text: string): string[] {
   const pattern = /\b(?:from\s+|import\s*\(?\s*)["']([^"'\n]+)["']/g;
@@ -258,7 +292,7 @@ function targetOf(file: string, specifier: string): string {
 function mayImport(file: string, specifier: string): boolean {
   const folder = folderOf(file);
   if (/^(node:)?(child_process|cluster)$/.test(specifier)) return folder === "process";
-  if (specifier.startsWith("node:")) return folder !== "model";
+  if (specifier.startsWith("node:")) return !["base", "model"].includes(folder);
   if (!specifier.startsWith("#")) return true;
   return allowedFor(file).some((allowed) => specifier === `#${allowed}` || specifier.startsWith(`#${allowed}/`));
 }
@@ -266,7 +300,7 @@ function mayImport(file: string, specifier: string): boolean {
 function allowedFor(file: string): readonly string[] {
   if (file === "src/main.ts") return ["cli"];
   if (file === "src/load-bundle.ts") return ["process/run-modules.ts"];
-  const allowed = layers[folderOf(file)] ?? [];
+  const allowed = ["base", ...(layers[folderOf(file)] ?? [])];
   return commandsWithDaemon.some((command) => file === `src/cli/commands/${command}.ts`)
     ? [...allowed, "daemon"]
     : allowed;

@@ -20,7 +20,7 @@ import { createRoutes, type ServedService } from "./routes.ts";
 import { ensureTokenFile } from "./transport/bearer-token.ts";
 import { createHttpFront, type HttpFront, type HttpFrontLimits } from "./transport/http-front.ts";
 import { listenOnSocket, listenOnTcp, type Listener } from "./transport/listen.ts";
-import { type CertifiedPeer, createSocketView, createTcpView } from "./transport/listener-view.ts";
+import { type CertifiedPeer, createSocketView, createTcpView } from "./call/listener-view.ts";
 import { afterCheck, createTunnelGate, nodeIdOf, type NodeTunnels } from "./transport/node-tunnels.ts";
 import { createTlsFront, type TlsFront } from "./transport/tls-front.ts";
 

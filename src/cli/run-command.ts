@@ -47,7 +47,7 @@ export async function runCommand(
   isDone = true;
   const { exitCode, successor, failure } = outcome;
   if (trace.hasCalls) {
-    const { handInSpans } = await import("./trace/hand-in.ts");
+    const { handInSpans } = await import("./client/hand-in-spans.ts");
     const error = failure instanceof BlixardError ? { error: failure } : {};
     const spans = trace.finish({ exitCode, processId: io.processId, ...error });
     await handInSpans(node, spans, trace.context.sampled);

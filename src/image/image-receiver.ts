@@ -16,7 +16,7 @@ import { createGuestReader } from "./formats/guest-reader.ts";
 import { inspectBoot } from "./formats/inspect-boot.ts";
 import { type FileFacts, incompleteDisk, inspectFile } from "./formats/inspect-file.ts";
 import { CHUNK_SIZE_BYTES } from "./manifest.ts";
-import { openDisk, type OpenDiskOptions } from "./formats/open-disk.ts";
+import { openDisk, type OpenDiskOptions } from "./convert/open-disk.ts";
 import { findLastCluster, type ReadFileAt } from "./formats/qcow2-extent.ts";
 
 export interface ImageReceiver {

@@ -1,6 +1,6 @@
 import { Secret } from "#base/secret.ts";
 import type { AttributeValue } from "./port.ts";
-import { errorMessageOf } from "./tracing/span-error.ts";
+import { errorMessageOf } from "./error-attributes.ts";
 
 /**
  * Callers may pass values of other types than declared, or secrets by mistake. As text, they cannot fail later, while

@@ -1,5 +1,5 @@
 /** A disk for the spool that can be full, hang, or fail in the middle of a write. */
-import { systemDisk, type SpoolDisk } from "#telemetry/spool/spool-disk.ts";
+import { systemDisk, type SpoolDisk } from "#telemetry/otlp/spool/spool-disk.ts";
 
 export interface BreakingDisk extends SpoolDisk {
   /**

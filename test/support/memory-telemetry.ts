@@ -29,7 +29,7 @@ import type {
   Telemetry,
   Tracing,
 } from "#telemetry/port.ts";
-import { errorMessageOf, errorTypeOf } from "#telemetry/tracing/span-error.ts";
+import { errorMessageOf, errorTypeOf } from "#telemetry/error-attributes.ts";
 
 export interface MemoryLogRecord {
   readonly level: LogLevel;

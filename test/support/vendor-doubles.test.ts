@@ -6,7 +6,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { ExportMetricsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { AggregationTemporality } from "#gen/otlp/opentelemetry/proto/metrics/v1/metrics_pb.ts";
 import { Span_SpanKind, SpanSchema } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
-import { encodeJson } from "#telemetry/otlp/encode-json.ts";
+import { encodeJson } from "#telemetry/otlp/encode/encode-json.ts";
 import { createCanary } from "#telemetry/doctor/canary.ts";
 import { datadogMetrics, datadogSpan, startDatadogAgentDouble } from "./datadog-agent-double.ts";
 import { startGrafanaCloudDouble } from "./grafana-cloud-double.ts";

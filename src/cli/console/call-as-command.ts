@@ -10,7 +10,7 @@ import { traceOfCall } from "../client/trace-of-call.ts";
 import { exitCodeOf, exitCodes } from "../failure.ts";
 import type { CliIo } from "../io.ts";
 import { CommandTrace } from "../trace/command-trace.ts";
-import { handInSpans } from "../trace/hand-in.ts";
+import { handInSpans } from "../client/hand-in-spans.ts";
 
 /** A method of any client. The console has checked that it exists. */
 type Call<R> = (request: Message, options: CallOptions) => R;

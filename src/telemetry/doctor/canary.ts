@@ -10,9 +10,9 @@ import { timedTraceId } from "#trace/w3c-trace-context.ts";
 import type { LogRecord } from "../logging/log-record.ts";
 import type { NumberSeries } from "../metrics/snapshot.ts";
 import type { OtlpSignal } from "../otlp/destination.ts";
-import { createLogEncoding } from "../otlp/encode-logs.ts";
-import { encodeMetrics } from "../otlp/encode-metrics.ts";
-import { createSpanEncoding } from "../otlp/encode-spans.ts";
+import { createLogEncoding } from "../otlp/encode/encode-logs.ts";
+import { encodeMetrics } from "../otlp/encode/encode-metrics.ts";
+import { createSpanEncoding } from "../otlp/encode/encode-spans.ts";
 import { encodeRequest } from "../otlp/request-queue.ts";
 
 export interface Canary {

@@ -8,7 +8,7 @@
  * can be sent.
  */
 import type { Exemplar, HistogramSeries, NumberSeries, Series } from "../metrics/snapshot.ts";
-import { ProtobufWriter } from "../otlp/protobuf-writer.ts";
+import { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
 import { escapeName } from "./escaping.ts";
 import { isInside, seriesOf } from "./family-series.ts";
 import { cachedLabelNames, forEachLabel } from "./labels.ts";

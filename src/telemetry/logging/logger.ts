@@ -10,7 +10,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { plainValue } from "../plain-value.ts";
 import type { Attributes, AttributeValue, Logger, LogLevel } from "../port.ts";
-import { errorMessageOf, errorTypeOf } from "../tracing/span-error.ts";
+import { errorMessageOf, errorTypeOf } from "../error-attributes.ts";
 import type { LoggedError, LogRecord, LogSink } from "./log-record.ts";
 import { createMessageRateLimit, type MessageRateLimitOptions } from "./message-rate-limit.ts";
 

@@ -14,7 +14,7 @@ import { telemetryCollectionAge, telemetryCollectionDuration } from "#gen/teleme
 import type { Clock } from "#base/clock.ts";
 import { atMost, pause, unlessAborted } from "#base/waiting.ts";
 import type { AttributesOf, AttributeValue, MetricDescriptor, SeriesSubjects } from "../port.ts";
-import { errorTypeOf } from "../tracing/span-error.ts";
+import { errorTypeOf } from "../error-attributes.ts";
 import type { Family } from "./family.ts";
 import type { AnySeries, GaugeSeries, SeriesByInstrument } from "./series.ts";
 

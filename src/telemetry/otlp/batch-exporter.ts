@@ -15,7 +15,7 @@ import type { Clock } from "#base/clock.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { Metrics } from "../port.ts";
 import type { BatchOptions } from "../telemetry-options.ts";
-import type { RequestLimits } from "./encoded-request.ts";
+import type { RequestLimits } from "./encode/encoded-request.ts";
 import { type ItemEncoding, RequestQueue } from "./request-queue.ts";
 import type { SignalSender } from "./signal-sender.ts";
 

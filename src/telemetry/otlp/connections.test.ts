@@ -9,7 +9,7 @@ import { buildSpan } from "#test/support/spans.ts";
 import { startTestProxy } from "#test/support/test-proxy.ts";
 import type { OtlpOptions, OtlpProtocol } from "../telemetry-options.ts";
 import { resolveDestination, type Destination } from "./destination.ts";
-import { createSpanEncoding } from "./encode-spans.ts";
+import { createSpanEncoding } from "./encode/encode-spans.ts";
 import { createGrpcTransport } from "./grpc-transport.ts";
 import { encodeRequest } from "./request-queue.ts";
 import type { SendOutcome, Transport } from "./send-outcome.ts";

@@ -23,7 +23,7 @@ import type { MetricDescriptor } from "../port.ts";
 import { createSystemClock } from "../system-clock.ts";
 import type { OtlpOptions } from "../telemetry-options.ts";
 import { resolveDestination } from "./destination.ts";
-import { createSpanEncoding } from "./encode-spans.ts";
+import { createSpanEncoding } from "./encode/encode-spans.ts";
 import { createExporterSignals } from "./exporter-signals.ts";
 import { encodeRequest } from "./request-queue.ts";
 import { createSignalSender, createTransport, type SignalSender } from "./signal-sender.ts";

@@ -11,9 +11,9 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import type { Logger, Metrics } from "../port.ts";
-import { startReplay, type Replay } from "../spool/replay.ts";
-import type { SpoolPlace } from "../spool/signal-spool.ts";
-import { createSpoolFolder, type SpoolFolder } from "../spool/spool-folder.ts";
+import { startReplay, type Replay } from "./spool/replay.ts";
+import type { SpoolPlace } from "./spool/signal-spool.ts";
+import { createSpoolFolder, type SpoolFolder } from "./spool/spool-folder.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
 import type { DestinationStatus, SpoolUsage } from "./destination-status.ts";
 import { createExporterSignals, type ExporterSignals } from "./exporter-signals.ts";

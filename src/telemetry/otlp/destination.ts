@@ -13,7 +13,7 @@ import { otlpVendorOfHost } from "#model/telemetry/otlp-vendors.ts";
 import { Secret } from "#base/secret.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { OtlpOptions, OtlpProtocol } from "../telemetry-options.ts";
-import { MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encoded-request.ts";
+import { MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encode/encoded-request.ts";
 import { chooseProxy, isLoopback, type Proxy } from "./proxy.ts";
 
 export const otlpSignals = ["traces", "metrics", "logs"] as const;

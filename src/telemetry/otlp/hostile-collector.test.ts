@@ -13,7 +13,7 @@ import { startOtlpReceiver, type OtlpReceiver, type OtlpReceiverOptions } from "
 import { buildSpan } from "#test/support/spans.ts";
 import type { OtlpOptions, OtlpProtocol } from "../telemetry-options.ts";
 import { resolveDestination } from "./destination.ts";
-import { createSpanEncoding } from "./encode-spans.ts";
+import { createSpanEncoding } from "./encode/encode-spans.ts";
 import { encodeRequest } from "./request-queue.ts";
 import type { SendOutcome } from "./send-outcome.ts";
 import type { NetworkProblem } from "./network-problem.ts";

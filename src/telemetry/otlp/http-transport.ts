@@ -16,7 +16,7 @@ import { Secret } from "#base/secret.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { isForwarded, openProxy, openSocket, openTls, proxyHeaders } from "./connection.ts";
 import { redactSecrets, type HttpDestination, type OtlpSignal } from "./destination.ts";
-import { encodeJson } from "./encode-json.ts";
+import { encodeJson } from "./encode/encode-json.ts";
 import {
   MAXIMUM_RESPONSE_BYTES,
   parseExportResponse,

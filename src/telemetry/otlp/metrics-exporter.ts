@@ -15,10 +15,10 @@ import { pause } from "#base/waiting.ts";
 import type { EndedSeries, MetricFamily, MetricsReader, Series } from "../metrics/snapshot.ts";
 import type { Metrics } from "../port.ts";
 import type { MetricTemporality } from "../telemetry-options.ts";
-import { DeltaTracker } from "./delta-tracker.ts";
-import { encodeMetrics, type EncodedMetrics, type MetricsEncoderOptions } from "./encode-metrics.ts";
-import { encodedAttributesOf } from "./encode-points.ts";
-import { ProtobufWriter } from "./protobuf-writer.ts";
+import { DeltaTracker } from "./encode/delta-tracker.ts";
+import { encodeMetrics, type EncodedMetrics, type MetricsEncoderOptions } from "./encode/encode-metrics.ts";
+import { encodedAttributesOf } from "./encode/encode-points.ts";
+import { ProtobufWriter } from "./encode/protobuf-writer.ts";
 import type { SignalSender } from "./signal-sender.ts";
 
 export interface MetricsExporter {

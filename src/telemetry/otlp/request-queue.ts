@@ -6,9 +6,9 @@
  * limit.
  */
 import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
-import { writeResource, writeScope } from "./encode-common.ts";
-import { type EncodedRequest, MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encoded-request.ts";
-import { ProtobufWriter } from "./protobuf-writer.ts";
+import { writeResource, writeScope } from "./encode/encode-common.ts";
+import { type EncodedRequest, MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encode/encoded-request.ts";
+import { ProtobufWriter } from "./encode/protobuf-writer.ts";
 
 export interface ItemOrigin {
   readonly resource: SpanResource;

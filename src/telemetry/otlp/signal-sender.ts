@@ -14,7 +14,7 @@
 import type { Clock } from "#base/clock.ts";
 import { pause, type Backoff } from "#base/waiting.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
-import type { EncodedRequest } from "./encoded-request.ts";
+import type { EncodedRequest } from "./encode/encoded-request.ts";
 import type { ExporterSignals } from "./exporter-signals.ts";
 import { createGrpcTransport } from "./grpc-transport.ts";
 import { createHttpTransport } from "./http-transport.ts";

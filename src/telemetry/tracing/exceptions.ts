@@ -16,7 +16,7 @@ import type { LoggedError, LogRecord } from "../logging/log-record.ts";
 import type { LoggerRuntime } from "../logging/logger.ts";
 import type { EventDescriptor, SpanDescriptor } from "../port.ts";
 import type { ExceptionSignal } from "../telemetry-options.ts";
-import { errorMessageOf, errorTypeOf } from "./span-error.ts";
+import { errorMessageOf, errorTypeOf } from "../error-attributes.ts";
 
 export interface ExceptionsOptions {
   /** Default `logs`. While no logs are exported, also span events. */

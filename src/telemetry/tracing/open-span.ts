@@ -15,7 +15,7 @@ import { plainValue } from "../plain-value.ts";
 import type { Attributes, ManualSpan, SpanDescriptor, SpanLink } from "../port.ts";
 import type { SpanLimits } from "../telemetry-options.ts";
 import { EXCEPTION_EVENT, type Exceptions } from "./exceptions.ts";
-import { errorMessageOf, errorTypeOf } from "./span-error.ts";
+import { errorMessageOf, errorTypeOf } from "../error-attributes.ts";
 
 export interface OpenSpanOptions {
   readonly descriptor: SpanDescriptor;

@@ -66,7 +66,7 @@ describe("the data for cloud-init", () => {
   });
 
   it("contains scripts for any shell, with the agent only for guests that should run it", () => {
-    const agent = readFileSync(join(import.meta.dirname, "../../../images/demo/agent"), "utf8");
+    const agent = readFileSync(join(import.meta.dirname, "../../../../images/demo/agent"), "utf8");
     for (const [options, hasAgent] of [
       [vm, false],
       [{ ...vm, agent }, true],

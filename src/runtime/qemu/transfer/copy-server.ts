@@ -8,12 +8,12 @@ import type { Duplex } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
 import { listenInChild } from "#process/child-listener.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import { findTool, toolEnvironment } from "#process/find-tool.ts";
+import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { CopyRequest } from "../../runtime.ts";
 import { copyExport } from "./mirror-disks.ts";
 import { writeVmDescription } from "../disks/vm-description.ts";
-import type { LaunchHost } from "../machine/launch-host.ts";
+import type { Confinement } from "../host/confinement.ts";
 import type { QemuDisk } from "../plan/qemu-arguments.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 import { ensureDisks, withStorageErrors } from "../disks/vm-disks.ts";
@@ -35,9 +35,14 @@ interface KeptCopy {
   readonly servers: Map<number, Promise<ChildHandle>>;
 }
 
+interface CopyHost {
+  readonly confinement: Confinement;
+  readonly tools: FindToolOptions;
+}
+
 const QEMU_DESCRIPTORS = { listener: 3, base: 4 };
 
-export function createKeptCopies(vmsDir: string, host: () => LaunchHost): KeptCopies {
+export function createKeptCopies(vmsDir: string, host: () => CopyHost): KeptCopies {
   const copies = new Map<string, KeptCopy>();
 
   async function end(vmId: string): Promise<void> {
@@ -109,7 +114,7 @@ async function serveDisk(
   disk: QemuDisk,
   index: number,
   directory: VmDirectory,
-  { confinement, tools }: LaunchHost,
+  { confinement, tools }: CopyHost,
   onConnected: (connection: Duplex) => void,
 ): Promise<ChildHandle> {
   const program = findTool("qemu-storage-daemon", tools);

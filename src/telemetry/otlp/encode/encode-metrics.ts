@@ -9,9 +9,9 @@
  * specification requires.
  */
 import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
-import type { EndedSeries, Exemplar, HistogramSeries, MetricFamily, Series } from "../metrics/snapshot.ts";
-import type { MetricDescriptor } from "../port.ts";
-import type { HistogramAggregation } from "../telemetry-options.ts";
+import type { EndedSeries, Exemplar, HistogramSeries, MetricFamily, Series } from "../../metrics/snapshot.ts";
+import type { MetricDescriptor } from "../../port.ts";
+import type { HistogramAggregation } from "../../telemetry-options.ts";
 import {
   isExponential,
   type DeltaTracker,

@@ -2,12 +2,12 @@
  * Turns a disk in any supported format into one that QEMU can start: decompresses it, finds it in an archive, and
  * converts it if necessary.
  */
-import { isTarArchive, readArchivedDisk } from "../convert/archived-disk.ts";
-import { type ByteReader, createByteReader } from "./byte-reader.ts";
-import { convertDisk, type ConvertOptions, FOREIGN_HEADER_BYTES, recognizeForeignDisk } from "../convert/convert-disk.ts";
+import { isTarArchive, readArchivedDisk } from "./archived-disk.ts";
+import { type ByteReader, createByteReader } from "../formats/byte-reader.ts";
+import { convertDisk, type ConvertOptions, FOREIGN_HEADER_BYTES, recognizeForeignDisk } from "./convert-disk.ts";
 import { isOciArchive } from "#model/image/oci-archive.ts";
-import { convertOciArchive } from "../convert/convert-oci.ts";
-import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "../convert/decompress.ts";
+import { convertOciArchive } from "./convert-oci.ts";
+import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
 import { MAXIMUM_FILE_BYTES } from "../image-header.ts";
 
 export type OpenDiskOptions = Omit<ConvertOptions, "maximumBytes">;

@@ -2,7 +2,7 @@
  * Subtracts base-2 exponential buckets with different scales. Pure. Decreasing the scale by one merges two neighbours:
  * bucket i becomes i >> 1. Source: OpenTelemetry metrics data model, "ExponentialHistogram", "perfect subsetting".
  */
-import type { ExponentialBuckets } from "../metrics/snapshot.ts";
+import type { ExponentialBuckets } from "../../metrics/snapshot.ts";
 
 export type BucketDifference = Pick<ExponentialBuckets, "scale" | "zeroCount" | "positiveOffset" | "positiveCounts">;
 

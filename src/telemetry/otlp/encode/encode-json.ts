@@ -9,7 +9,7 @@ import { fromBinary, toJson, type DescMessage, type JsonObject, type JsonValue }
 import { ExportLogsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/logs/v1/logs_service_pb.ts";
 import { ExportMetricsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
-import type { OtlpSignal } from "./destination.ts";
+import type { OtlpSignal } from "../destination.ts";
 
 const REQUEST_SCHEMA = {
   traces: ExportTraceServiceRequestSchema,

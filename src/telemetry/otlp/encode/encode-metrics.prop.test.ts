@@ -5,9 +5,9 @@ import fc from "fast-check";
 import { ExportMetricsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { collectPoints, type ReceivedPoint } from "#test/support/otlp-collect.ts";
 import { checkMetrics } from "#test/support/otlp-checks.ts";
-import type { EndedSeries, Exemplar, ExponentialBuckets, MetricFamily, Series } from "../metrics/snapshot.ts";
-import type { MetricDescriptor } from "../port.ts";
-import type { HistogramAggregation } from "../telemetry-options.ts";
+import type { EndedSeries, Exemplar, ExponentialBuckets, MetricFamily, Series } from "../../metrics/snapshot.ts";
+import type { MetricDescriptor } from "../../port.ts";
+import type { HistogramAggregation } from "../../telemetry-options.ts";
 import { encodeMetrics, type EncodedMetrics } from "./encode-metrics.ts";
 
 const NOW_MS = 1_800_000_000_000;

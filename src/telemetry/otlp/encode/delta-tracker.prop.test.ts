@@ -8,13 +8,13 @@ import { createManualClock, type ManualClock } from "#test/support/manual-clock.
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { collectPoints, type ReceivedPoint } from "#test/support/otlp-collect.ts";
 import { checkMetrics } from "#test/support/otlp-checks.ts";
-import { createMetricsEngine, type MetricsEngine } from "../metrics/metrics-engine.ts";
-import type { HistogramSeries, MetricsSource, NumberSeries } from "../metrics/snapshot.ts";
-import type { MetricTemporality, HistogramAggregation } from "../telemetry-options.ts";
+import { createMetricsEngine, type MetricsEngine } from "../../metrics/metrics-engine.ts";
+import type { HistogramSeries, MetricsSource, NumberSeries } from "../../metrics/snapshot.ts";
+import type { MetricTemporality, HistogramAggregation } from "../../telemetry-options.ts";
 import { DeltaTracker } from "./delta-tracker.ts";
 import type { EncodedRequest } from "./encoded-request.ts";
-import { createMetricsExporter, type MetricsExporter } from "./metrics-exporter.ts";
-import type { SignalSender } from "./signal-sender.ts";
+import { createMetricsExporter, type MetricsExporter } from "../metrics-exporter.ts";
+import type { SignalSender } from "../signal-sender.ts";
 
 const name = { type: "string", requirement: "required" } as const;
 const base = { prometheusName: "", unit: "{thing}", brief: "Things.", attributes: { name } } as const;

@@ -8,7 +8,7 @@ import type { Span } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 import { spanKinds, type RecordedSpan, type SpanAttributes, type SpanAttributeValue } from "#model/telemetry/recorded-span.ts";
 import { createSpanEncoding } from "./encode-spans.ts";
 import type { EncodedRequest, RequestLimits } from "./encoded-request.ts";
-import { RequestQueue } from "./request-queue.ts";
+import { RequestQueue } from "../request-queue.ts";
 
 const id = (bytes: number): fc.Arbitrary<string> =>
   fc

@@ -1,6 +1,6 @@
 /** Encodes data points of metrics. Field numbers: opentelemetry/proto/metrics/v1. */
-import type { Exemplar, ExponentialBuckets, Series } from "../metrics/snapshot.ts";
-import type { MetricDescriptor } from "../port.ts";
+import type { Exemplar, ExponentialBuckets, Series } from "../../metrics/snapshot.ts";
+import type { MetricDescriptor } from "../../port.ts";
 import { writeAttribute } from "./encode-common.ts";
 import type { ProtobufWriter } from "./protobuf-writer.ts";
 

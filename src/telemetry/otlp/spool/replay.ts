@@ -8,8 +8,8 @@
  */
 import type { Clock } from "#base/clock.ts";
 import type { Backoff } from "#base/waiting.ts";
-import { retryDelayMs } from "../otlp/send-outcome.ts";
-import type { SignalSender } from "../otlp/signal-sender.ts";
+import { retryDelayMs } from "../send-outcome.ts";
+import type { SignalSender } from "../signal-sender.ts";
 import type { SpoolFolder, SpooledRequest } from "./spool-folder.ts";
 
 export interface ReplayOptions {

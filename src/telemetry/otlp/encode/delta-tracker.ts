@@ -11,9 +11,9 @@
  *
  * Series that begin and end between two exports are never seen and not sent.
  */
-import type { MetricDescriptor } from "../port.ts";
-import type { HistogramAggregation, MetricTemporality } from "../telemetry-options.ts";
-import type { HistogramSeries, MetricFamily, NumberSeries, Series } from "../metrics/snapshot.ts";
+import type { MetricDescriptor } from "../../port.ts";
+import type { HistogramAggregation, MetricTemporality } from "../../telemetry-options.ts";
+import type { HistogramSeries, MetricFamily, NumberSeries, Series } from "../../metrics/snapshot.ts";
 import { addBuckets, emptyBuckets, subtractBuckets, type BucketDifference } from "./exponential-difference.ts";
 
 /** Source: OTLP metrics exporter specification, OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE. */

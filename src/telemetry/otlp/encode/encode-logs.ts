@@ -1,10 +1,10 @@
 /** Log records in OTLP export requests. Field numbers: opentelemetry/proto/logs/v1. */
 import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
-import type { LogRecord } from "../logging/log-record.ts";
-import type { LogLevel } from "../port.ts";
+import type { LogRecord } from "../../logging/log-record.ts";
+import type { LogLevel } from "../../port.ts";
 import { writeAnyValue, writeAttribute, writeAttributes } from "./encode-common.ts";
 import type { ProtobufWriter } from "./protobuf-writer.ts";
-import type { ItemEncoding } from "./request-queue.ts";
+import type { ItemEncoding } from "../request-queue.ts";
 
 /** SeverityNumber: the first of the four numbers of each level. */
 const SEVERITY_NUMBER: Readonly<Record<LogLevel, number>> = { debug: 5, info: 9, warn: 13, error: 17 };

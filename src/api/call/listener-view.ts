@@ -3,11 +3,11 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { Secret } from "#base/secret.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
-import type { ListenerView } from "../call/dispatcher.ts";
-import { isAuthorized } from "./bearer-token.ts";
-import type { HttpRequest } from "./http-front.ts";
-import { CALLER_HEADER, parseForwardedCaller } from "../call/forwarded-caller.ts";
-import { refuseCaller, refuseRequest, type GuardPolicy } from "./request-guard.ts";
+import type { ListenerView } from "./dispatcher.ts";
+import { isAuthorized } from "../transport/bearer-token.ts";
+import type { HttpRequest } from "../transport/http-front.ts";
+import { CALLER_HEADER, parseForwardedCaller } from "./forwarded-caller.ts";
+import { refuseCaller, refuseRequest, type GuardPolicy } from "../transport/request-guard.ts";
 
 /** Anyone who can open the socket has full access. */
 export function createSocketView(): ListenerView {

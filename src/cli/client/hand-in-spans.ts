@@ -11,9 +11,9 @@ import {
   type Span,
   TelemetryService,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import type { NodeConnection } from "../client/node-connection.ts";
+import type { NodeConnection } from "./node-connection.ts";
 import { version } from "../version.ts";
-import type { FinishedSpan } from "./command-trace.ts";
+import type { FinishedSpan } from "../trace/command-trace.ts";
 
 const TIMEOUT_MS = 200;
 const SERVICE_NAME = "blixard-cli";

@@ -7,10 +7,10 @@ import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/c
 import { readOtlpJson } from "#test/support/otlp-json.ts";
 import { createRandom, randomMessage } from "#test/support/random-message.ts";
 import { buildSpan } from "#test/support/spans.ts";
-import type { OtlpSignal } from "./destination.ts";
+import type { OtlpSignal } from "../destination.ts";
 import { encodeJson } from "./encode-json.ts";
 import { createSpanEncoding } from "./encode-spans.ts";
-import { encodeRequest } from "./request-queue.ts";
+import { encodeRequest } from "../request-queue.ts";
 
 const schemas: Readonly<Record<OtlpSignal, DescMessage>> = {
   traces: ExportTraceServiceRequestSchema,

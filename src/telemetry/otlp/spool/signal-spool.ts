@@ -8,9 +8,9 @@ import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { telemetrySpoolDropped } from "#gen/telemetry/metrics.ts";
 import { Secret } from "#base/secret.ts";
-import type { Destination, OtlpSignal } from "../otlp/destination.ts";
-import type { SpoolUsage } from "../otlp/destination-status.ts";
-import type { Logger, Metrics } from "../port.ts";
+import type { Destination, OtlpSignal } from "../destination.ts";
+import type { SpoolUsage } from "../destination-status.ts";
+import type { Logger, Metrics } from "../../port.ts";
 import { createSpoolFolder, MAXIMUM_AGE_MS, type SpoolFolder } from "./spool-folder.ts";
 import type { SpoolDisk } from "./spool-disk.ts";
 

@@ -13,8 +13,8 @@
 import { join } from "node:path";
 import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
 import { unlessAborted } from "#base/waiting.ts";
-import type { EncodedRequest } from "../otlp/encoded-request.ts";
-import type { SpoolUsage } from "../otlp/destination-status.ts";
+import type { EncodedRequest } from "../encode/encoded-request.ts";
+import type { SpoolUsage } from "../destination-status.ts";
 import { createDiskQueue } from "./disk-queue.ts";
 import type { SpoolDisk } from "./spool-disk.ts";
 import { isIntact, parseSpooledFile, spaceOf, type SpooledFile, spooledFileOf } from "./spooled-file.ts";

@@ -3,7 +3,7 @@ import type { RecordedSpan, RecordedSpanEvent, RecordedSpanLink, SpanKind } from
 import { writeAttributes } from "./encode-common.ts";
 import type { ProtobufWriter } from "./protobuf-writer.ts";
 import { RepeatedAttributes } from "./repeated-attributes.ts";
-import type { ItemEncoding } from "./request-queue.ts";
+import type { ItemEncoding } from "../request-queue.ts";
 
 const KIND_NUMBER: Readonly<Record<SpanKind, number>> = { internal: 1, server: 2, client: 3, producer: 4, consumer: 5 };
 const STATUS_NUMBER = { unset: 0, ok: 1, error: 2 } as const;
