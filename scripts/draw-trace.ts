@@ -1,6 +1,6 @@
 // Draws the trace in the README:
 //
-//   blixard vm trace NAME -o json | node_modules/.bin/node scripts/draw-trace.ts > docs/images/trace.svg
+//   blixard vm trace NAME -o json | node_modules/.bin/node scripts/draw-trace.ts > docs/pictures/trace.svg
 //
 // It shows the tree of `blixard vm trace` on a linear time axis, as plain SVG for light and dark pages.
 

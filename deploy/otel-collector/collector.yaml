@@ -33,7 +33,7 @@ receivers:
           #   - targets: [blixard:9090]
           #     labels: { job: <service.namespace>/<service.name>, instance: <service.instance.id> }
           # These labels make scraped metrics equal to pushed ones. Any node returns this list for all nodes:
-          # docs/integrations/prometheus.md.
+          # docs/how-to/integrations/prometheus.md.
           file_sd_configs:
             - files: [/etc/otelcol/scraped-nodes/*.yaml, /etc/otelcol/scraped-nodes/*.json]
 

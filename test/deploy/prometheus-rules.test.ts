@@ -16,7 +16,7 @@ import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 
 const repositoryDir = join(import.meta.dirname, "../..");
 const prometheusDir = join(repositoryDir, "deploy/prometheus");
-const runbooksDir = join(repositoryDir, "docs/runbooks");
+const runbooksDir = join(repositoryDir, "docs/how-to/runbooks");
 
 interface Rule {
   readonly record?: string;
@@ -235,7 +235,7 @@ describe("every alert", () => {
         assert.match(labels["severity"] ?? "", /^(?:critical|warning|info)$/);
         assert.deepEqual(Object.keys(annotations), ["summary", "description", "run", "runbook_url"]);
         assert.match(annotations["summary"] ?? "", /\$labels\./, "whom it is about");
-        assert.equal(annotations["runbook_url"], `{{ $externalLabels.runbook_base }}docs/runbooks/${runbookOf(name)}`);
+        assert.equal(annotations["runbook_url"], `{{ $externalLabels.runbook_base }}docs/how-to/runbooks/${runbookOf(name)}`);
       }
     });
 

@@ -31,7 +31,7 @@ const repositoryDir = resolve(import.meta.dirname, "../..");
 const documents = [
   "README.md",
   "CONTRIBUTING.md",
-  ...["docs", "docs/cluster", "docs/integrations"].flatMap((folder) =>
+  ...["docs", "docs/cluster", "docs/how-to/integrations"].flatMap((folder) =>
     readdirSync(join(repositoryDir, folder))
       .filter((name) => name.endsWith(".md"))
       .map((name) => `${folder}/${name}`),

@@ -66,7 +66,7 @@ after(async () => {
 });
 
 /**
- * The configuration from docs/integrations/prometheus.md with TLS, a password and two nodes, and two more labels for
+ * The configuration from docs/how-to/integrations/prometheus.md with TLS, a password and two nodes, and two more labels for
  * the test.
  */
 function discovering(): Promise<Prometheus> {

@@ -113,7 +113,7 @@ test("commands run in the demo image without a key, and files are copied there",
   assert.equal((await run("ssh", "traced", "--", "cat /notes")).stdout, "kept");
 });
 
-// The commands of docs/getting-started.md also restart one.
+// The commands of docs/tutorials/getting-started.md also restart one.
 test("a guest can be paused, resumed, stopped gracefully and started", async () => {
   const act = async (verb: string): Promise<VmJson> =>
     (await node.json<{ vm: VmJson }>(["vm", verb, "traced", "--wait"])).vm;

@@ -1,5 +1,5 @@
 /**
- * Tests the configurations for vendors in the guide and in docs/integrations, in a network where the vendors' host
+ * Tests the configurations for vendors in the guide and in docs/how-to/integrations, in a network where the vendors' host
  * names lead to simulated services (`test/support/*-double.ts`).
  */
 import assert from "node:assert/strict";

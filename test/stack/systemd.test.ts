@@ -273,7 +273,7 @@ async function followRunbooks(
   return problems;
 }
 
-/** Installs as in docs/install.md, with this machine's QEMU, etcd and passt. */
+/** Installs as in docs/how-to/install.md, with this machine's QEMU, etcd and passt. */
 async function install(machine: SystemdMachine): Promise<void> {
   const modules = machine.path("/usr/local/lib/node_modules");
   await mkdir(join(modules, "blixard"), { recursive: true });

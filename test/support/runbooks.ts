@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseSnippets } from "#test/docs/markdown.ts";
 
-const runbooksDir = join(import.meta.dirname, "../../docs/runbooks");
+const runbooksDir = join(import.meta.dirname, "../../docs/how-to/runbooks");
 
 export interface Runbook {
   /** The name of its file. */

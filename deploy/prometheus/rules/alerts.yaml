@@ -15,7 +15,7 @@ groups:
           summary: '{{ $labels.job }} cannot lose another voter'
           description: '{{ if lt $value 0.0 }}The quorum is lost{{ else }}The quorum is lost if one more voter fails{{ end }}. Without a quorum, nothing can be created or changed. Guests that cannot start on another node keep running.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/quorum-at-risk.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/quorum-at-risk.md'
 
       - alert: BlixardNoLeader
         expr: |
@@ -26,7 +26,7 @@ groups:
           summary: 'The store member on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} has no leader'
           description: 'Nothing can be created or changed through this node. Guests that cannot start on another node keep running.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/no-leader.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/no-leader.md'
 
       - alert: BlixardLeaderFlapping
         expr: |
@@ -36,7 +36,7 @@ groups:
           summary: '{{ $labels.job }} changed its leader {{ $value | printf "%.0f" }} times in 15 minutes'
           description: 'Writes stop during each election. Usual causes are a slow disk, a slow network or a lack of CPU time.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/leader-flapping.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/leader-flapping.md'
 
       - alert: BlixardStoreUnreachable
         expr: |
@@ -47,7 +47,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} cannot reach its store'
           description: 'Nothing can be created or changed through this node. Guests that cannot start on another node keep running.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/store-unreachable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/store-unreachable.md'
 
       - alert: BlixardFsyncSlow
         expr: |
@@ -60,7 +60,7 @@ groups:
           summary: 'The disk of the store on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is slow'
           description: 'The 99th percentile of fsyncs is {{ $value | humanizeDuration }}. Every change waits for an fsync; above one second, the leader changes.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/fsync-slow.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/fsync-slow.md'
 
       - alert: BlixardProposalsFailing
         expr: |
@@ -70,7 +70,7 @@ groups:
           summary: 'Raft proposals fail on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }}'
           description: '{{ $value | printf "%.0f" }} proposals failed in 15 minutes. Usual causes are a lost leader or a lost quorum.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/proposals-failing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/proposals-failing.md'
 
       - alert: BlixardStoreNearLimit
         expr: |
@@ -81,7 +81,7 @@ groups:
           summary: 'The store on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is {{ $value | humanizePercentage }} full'
           description: 'At the limit, every write fails with STORE_FULL. The node then deletes old history, which does not help if live data fills the store.'
           run: blixard cluster status
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/store-near-limit.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/store-near-limit.md'
 
       - alert: BlixardPeerUnreachable
         expr: |
@@ -92,7 +92,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} cannot reach {{ $value }} of the other nodes'
           description: 'Calls to these nodes fail. If other nodes can reach them, this node is disconnected.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/peer-unreachable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/peer-unreachable.md'
 
       # Only if all others agree, because a node with a wrong clock sees every other clock differ.
       - alert: BlixardNodeClockWrong
@@ -104,7 +104,7 @@ groups:
           summary: 'The clock of {{ $labels.blixard_peer_node_id }} differs by {{ $value | humanizeDuration }} from the other nodes'
           description: 'Certificates and tokens can be refused, and events appear in the wrong order.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/node-clock-wrong.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-clock-wrong.md'
   - name: blixard-vms
     rules:
       - alert: BlixardVmDown
@@ -116,7 +116,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is down'
           description: 'It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one.'
           run: blixard vm get {{ $labels.blixard_vm_name }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/vm-down.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-down.md'
 
       # This series exists only while the guest is halted.
       - alert: BlixardVmDiskFault
@@ -128,7 +128,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is paused: {{ if eq $labels.blixard_vm_disk_fault "disk_full" }}the disk of its host is full{{ else }}its host cannot write to its disks{{ end }}'
           description: 'The guest continues automatically when its host can write again. It loses no data.'
           run: blixard vm get {{ $labels.blixard_vm_name }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/vm-disk-fault.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-fault.md'
 
       # Only the leader of the control loops reports it, and another one may take over.
       - alert: BlixardVmDiskCopyMissing
@@ -140,7 +140,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }} has no complete copy of its disks on a second node'
           description: 'If its node is lost, it cannot start elsewhere.'
           run: blixard vm get {{ $labels.blixard_vm_name }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/vm-disk-copy-missing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-copy-missing.md'
 
       # The node waits 1, 2, 4, … 300 s between restarts. The first condition detects new loops, the second old ones, and
       # each holds until the other applies. Eight minutes cover the longest wait, a slow boot and a missed scrape.
@@ -157,7 +157,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} keeps crashing'
           description: 'It was restarted {{ $value | printf "%.0f" }} times within minutes. The node waits longer before each restart, up to five minutes.'
           run: blixard vm get {{ $labels.blixard_vm_name }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/vm-crash-looping.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-crash-looping.md'
 
       - alert: BlixardVmRecoverySlow
         expr: |
@@ -169,7 +169,7 @@ groups:
           summary: 'Guests on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} recover slowly'
           description: 'The 90th percentile from the exit of a guest until it is ready again is {{ $value | humanizeDuration }}.'
           run: blixard vm list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/vm-recovery-slow.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-recovery-slow.md'
 
       - alert: BlixardVmUnresponsive
         expr: |
@@ -180,7 +180,7 @@ groups:
           summary: 'VM {{ $labels.blixard_vm_name }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} does not respond'
           description: 'Its hypervisor has not responded to the node for {{ $value | humanizeDuration }}. Its other metrics are as old.'
           run: blixard vm get {{ $labels.blixard_vm_name }}
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/vm-unresponsive.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-unresponsive.md'
 
       - alert: BlixardPlacementFailing
         expr: |
@@ -193,7 +193,7 @@ groups:
           summary: 'No node has room for a VM of {{ $labels.job }}'
           description: 'The oldest pending VM has been waiting for {{ $value | humanizeDuration }}.'
           run: blixard vm list --state pending
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/placement-failing.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/placement-failing.md'
   - name: blixard-nodes
     rules:
       # A scraped node is missing at once; with remote write, it takes five minutes (Prometheus's lookback).
@@ -206,7 +206,7 @@ groups:
           summary: 'Node {{ or $labels.blixard_node_id $labels.instance }} is lost'
           description: 'Prometheus gets no metrics from it: it is down, unreachable or missing from discovery. Its guests may still run.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/node-lost.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-lost.md'
 
       - alert: BlixardKvmUnusable
         expr: |
@@ -217,7 +217,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} runs guests without KVM'
           description: 'They are emulated and several times slower. If this is intended, set accelerator = "tcg".'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/kvm-unusable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/kvm-unusable.md'
 
       - alert: BlixardNodeMemoryPressure
         expr: |
@@ -228,7 +228,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is short of memory'
           description: 'Its processes wait for memory {{ $value | humanizePercentage }} of the time. If memory runs out, the kernel kills a process, most likely a guest.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/node-memory-pressure.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-memory-pressure.md'
 
       - alert: BlixardNodeDiskPressure
         expr: |
@@ -239,7 +239,7 @@ groups:
           summary: 'The disks of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} are overloaded'
           description: 'All its processes, including guests and the store, are blocked on disk I/O {{ $value | humanizePercentage }} of the time.'
           run: blixard node list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/node-disk-pressure.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-disk-pressure.md'
 
       - alert: BlixardNodeDiskFilling
         expr: |
@@ -250,7 +250,7 @@ groups:
           summary: '{{ $labels.system_filesystem_mountpoint }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is {{ $value | humanizePercentage }} full'
           description: 'If the disk is full, image imports, VM starts and the store fail, and output of guests is lost.'
           run: blixard image list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/node-disk-filling.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-disk-filling.md'
 
       - alert: BlixardGuardianLost
         expr: |
@@ -263,7 +263,7 @@ groups:
           summary: 'The guardian of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is or was down'
           description: 'If the guardian exits, its guests end too. The node starts a new one and restarts guests according to their restart policies.'
           run: blixard vm list
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/guardian-lost.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/guardian-lost.md'
 
       - alert: BlixardCertificateExpiring
         expr: |
@@ -274,7 +274,7 @@ groups:
           summary: 'A certificate of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} ({{ $labels.blixard_certificate_role }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
           description: 'Connections fail after that. The metrics listener reloads new files within ten seconds; all others need a restart of the node.'
           run: blixard config show
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/certificate-expiring.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/certificate-expiring.md'
 
       - alert: BlixardCertificateExpiring
         expr: |
@@ -285,7 +285,7 @@ groups:
           summary: 'A certificate of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} ({{ $labels.blixard_certificate_role }}) {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}'
           description: 'Connections fail after that. The metrics listener reloads new files within ten seconds; all others need a restart of the node.'
           run: blixard config show
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/certificate-expiring.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/certificate-expiring.md'
   - name: blixard-telemetry
     rules:
       # One loss is enough to fire, except for metrics: they are cumulative, so the next point replaces a lost one.
@@ -302,7 +302,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} loses telemetry ({{ $labels.kind }})'
           description: '{{ $value | printf "%.0f" }} items were lost in ten minutes.'
           run: blixard telemetry doctor
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/telemetry-dropping.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/telemetry-dropping.md'
 
       - alert: BlixardTelemetryDestinationUnreachable
         expr: |
@@ -313,7 +313,7 @@ groups:
           summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} cannot deliver {{ $labels.blixard_telemetry_signal }} to {{ $labels.blixard_telemetry_destination }}'
           description: 'Traces and logs are buffered on disk, up to the limit of the spool, and delivered later. Metrics have a gap.'
           run: blixard telemetry doctor
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/telemetry-destination-unreachable.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/telemetry-destination-unreachable.md'
 
       - alert: BlixardCardinalityNearBudget
         expr: |
@@ -331,7 +331,7 @@ groups:
           summary: '{{ $labels.blixard_telemetry_metric }} of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is near its limit of series'
           description: 'Above the limit, new series are combined into one with otel_metric_overflow="true".'
           run: blixard telemetry cardinality
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/cardinality-near-budget.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/cardinality-near-budget.md'
 
       - alert: BlixardMetricsStale
         expr: |
@@ -342,4 +342,4 @@ groups:
           summary: 'Metrics of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} are old ({{ $labels.blixard_telemetry_group }})'
           description: 'This group was last updated {{ $value | humanizeDuration }} ago. Dashboards and alerts use the old values.'
           run: blixard telemetry doctor
-          runbook_url: '{{ $externalLabels.runbook_base }}docs/runbooks/metrics-stale.md'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/metrics-stale.md'

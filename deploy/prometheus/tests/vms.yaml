@@ -40,13 +40,13 @@ tests:
               summary: VM web on node-1 is down
               description: "It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one."
               run: blixard vm get web
-              runbook_url: docs/runbooks/vm-down.md
+              runbook_url: docs/how-to/runbooks/vm-down.md
           - exp_labels: { job: c/blixard, instance: n2, blixard_vm_id: "0191", blixard_vm_name: api, severity: warning }
             exp_annotations:
               summary: VM api on node-2 is down
               description: "It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one."
               run: blixard vm get api
-              runbook_url: docs/runbooks/vm-down.md
+              runbook_url: docs/how-to/runbooks/vm-down.md
 
   - name: "a VM that always recovers within two minutes, and one whose node is gone, cause no alert"
     interval: 15s
@@ -105,13 +105,13 @@ tests:
               summary: "VM web on node-1 is paused: the disk of its host is full"
               description: "The guest continues automatically when its host can write again. It loses no data."
               run: blixard vm get web
-              runbook_url: docs/runbooks/vm-disk-fault.md
+              runbook_url: docs/how-to/runbooks/vm-disk-fault.md
           - exp_labels: { job: c/blixard, instance: n1, blixard_vm_id: "0191", blixard_vm_name: api, blixard_vm_disk_fault: disk_error, severity: warning }
             exp_annotations:
               summary: "VM api on node-1 is paused: its host cannot write to its disks"
               description: "The guest continues automatically when its host can write again. It loses no data."
               run: blixard vm get api
-              runbook_url: docs/runbooks/vm-disk-fault.md
+              runbook_url: docs/how-to/runbooks/vm-disk-fault.md
 
   - name: "a disk that fails for half a minute causes no alert"
     interval: 15s
@@ -156,7 +156,7 @@ tests:
               summary: "VM db has no complete copy of its disks on a second node"
               description: "If its node is lost, it cannot start elsewhere."
               run: blixard vm get db
-              runbook_url: docs/runbooks/vm-disk-copy-missing.md
+              runbook_url: docs/how-to/runbooks/vm-disk-copy-missing.md
 
   - name: "a first copy of the disks that takes almost an hour causes no alert"
     interval: 1m
@@ -211,7 +211,7 @@ tests:
               summary: VM web on node-1 keeps crashing
               description: It was restarted 5 times within minutes. The node waits longer before each restart, up to five minutes.
               run: blixard vm get web
-              runbook_url: docs/runbooks/vm-crash-looping.md
+              runbook_url: docs/how-to/runbooks/vm-crash-looping.md
 
   - name: "a restart loop of a new VM that has three restarts at the first scrape, until it is deleted"
     interval: 15s
@@ -530,7 +530,7 @@ tests:
               summary: VM web on node-1 does not respond
               description: Its hypervisor has not responded to the node for 3m 45s. Its other metrics are as old.
               run: blixard vm get web
-              runbook_url: docs/runbooks/vm-unresponsive.md
+              runbook_url: docs/how-to/runbooks/vm-unresponsive.md
 
   - name: "a hypervisor that was slow once causes no alert"
     interval: 15s
