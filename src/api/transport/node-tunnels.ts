@@ -51,7 +51,7 @@ export function createTunnelGate(): TunnelGate {
   return {
     admit(tunnels, encrypted, raw, holder) {
       encrypted.on("error", () => undefined);
-      // Node.js crashes if the TCP connection is reset during the event (`findings/node-26-reset-in-handshake.sh`).
+      // Node.js 26 crashed when tunnels were opened within this event, so they wait for the next turn.
       setImmediate(() => afterCheck(holder, () => open(tunnels, encrypted, raw, holder)));
     },
     recheck() {
