@@ -25,7 +25,10 @@ import { createMemberExitReporter } from "#store/etcd/member/member-signals.ts";
 import { DEFAULT_QUOTA_BYTES } from "#store/etcd/member/prepare-member.ts";
 import { createSpaceKeeper } from "#store/etcd/member/space-keeper.ts";
 import { createEtcdSupervisor, type EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
-import { createInstrumentedKeyValueStore, createWatchResumeCounter } from "#store/etcd/client/instrumented-key-value-store.ts";
+import {
+  createInstrumentedKeyValueStore,
+  createWatchResumeCounter,
+} from "#store/etcd/client/instrumented-key-value-store.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createLeadership } from "#store/writes/leadership.ts";
 import { createMemberReporter } from "#store/repositories/member-reporter.ts";

@@ -65,7 +65,7 @@ test("nodes are upgraded one by one without restarting guests, although one mach
       );
   }));
 
-/** The steps of docs/how-to/operating.md. */
+/** The steps of docs/how-to/operate.md. */
 async function upgrade({ node }: ClusterMachine, launcher: string): Promise<void> {
   await node.endDaemon();
   node.launcher = launcher;

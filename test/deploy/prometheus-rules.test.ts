@@ -235,7 +235,10 @@ describe("every alert", () => {
         assert.match(labels["severity"] ?? "", /^(?:critical|warning|info)$/);
         assert.deepEqual(Object.keys(annotations), ["summary", "description", "run", "runbook_url"]);
         assert.match(annotations["summary"] ?? "", /\$labels\./, "whom it is about");
-        assert.equal(annotations["runbook_url"], `{{ $externalLabels.runbook_base }}docs/how-to/runbooks/${runbookOf(name)}`);
+        assert.equal(
+          annotations["runbook_url"],
+          `{{ $externalLabels.runbook_base }}docs/how-to/runbooks/${runbookOf(name)}`,
+        );
       }
     });
 

@@ -14,7 +14,7 @@
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -31,12 +31,9 @@ const repositoryDir = resolve(import.meta.dirname, "../..");
 const documents = [
   "README.md",
   "CONTRIBUTING.md",
-  ...["docs", "docs/cluster", "docs/how-to/integrations"].flatMap((folder) =>
-    readdirSync(join(repositoryDir, folder))
-      .filter((name) => name.endsWith(".md"))
-      .map((name) => `${folder}/${name}`),
-  ),
+  ...globSync("docs/{tutorials,how-to,how-to/integrations,explanation}/*.md", { cwd: repositoryDir }).toSorted(),
   "docs/reference/api.md",
+  "docs/reference/node.md",
 ].filter((document) => readFileSync(join(repositoryDir, document), "utf8").includes("```"));
 
 let shared: DocumentSession | undefined;

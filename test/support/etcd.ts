@@ -8,7 +8,11 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createEtcdConnection, type EtcdConnection } from "#store/etcd/client/connection.ts";
 import type { EtcdEndpoint } from "#store/etcd/client/endpoint.ts";
 import { createEtcdKeyValueStore, type EtcdKeyValueStoreOptions } from "#store/etcd/client/etcd-key-value-store.ts";
-import { createEtcdSupervisor, type EtcdSupervisor, type EtcdSupervisorOptions } from "#store/etcd/member/supervisor.ts";
+import {
+  createEtcdSupervisor,
+  type EtcdSupervisor,
+  type EtcdSupervisorOptions,
+} from "#store/etcd/member/supervisor.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 

@@ -5,7 +5,13 @@ import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import { endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
 import { bootTimeoutOf } from "../state/guest-timeouts.ts";
-import { launchBegan, machineLaunched, machinePaused, machineResumed, stopBegan } from "../state/machine-observation.ts";
+import {
+  launchBegan,
+  machineLaunched,
+  machinePaused,
+  machineResumed,
+  stopBegan,
+} from "../state/machine-observation.ts";
 import { continueGuest, keepCopy, migrate, receive } from "./move-steps.ts";
 import type { VmAction } from "../state/plan-vm-step.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";

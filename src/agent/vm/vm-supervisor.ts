@@ -26,7 +26,14 @@ import { supersedes, planVmStep, type VmAction, type VmGoal } from "../state/pla
 import type { VmEnvironment } from "./vm-environment.ts";
 import { guestEnded } from "../state/guest-end.ts";
 import { machineReported, machineStopped } from "../state/machine-observation.ts";
-import { acknowledge, requestsLost, stepFailed, vmKept, type VmObservation, vmRemoved } from "../state/vm-observation.ts";
+import {
+  acknowledge,
+  requestsLost,
+  stepFailed,
+  vmKept,
+  type VmObservation,
+  vmRemoved,
+} from "../state/vm-observation.ts";
 import { ownTrace } from "./vm-operation.ts";
 import type { StepContext, SupervisedVm } from "./step-context.ts";
 import { createVmImage } from "./vm-image.ts";

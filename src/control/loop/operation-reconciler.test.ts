@@ -3,7 +3,11 @@ import { test } from "node:test";
 import { createTurns } from "#base/turns.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
-import { createOperationRepository, OPERATION_RETENTION_MS, type OperationRepository } from "#store/writes/operations.ts";
+import {
+  createOperationRepository,
+  OPERATION_RETENTION_MS,
+  type OperationRepository,
+} from "#store/writes/operations.ts";
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";

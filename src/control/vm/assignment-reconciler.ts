@@ -14,7 +14,11 @@ import { flatMapInTurns } from "#base/turns.ts";
 import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { keptDisk } from "#model/vm/vm-spec.ts";
-import type { AssignmentRepository, AssignmentWithdrawal, AssignmentWrite } from "#store/repositories/assignment-repository.ts";
+import type {
+  AssignmentRepository,
+  AssignmentWithdrawal,
+  AssignmentWrite,
+} from "#store/repositories/assignment-repository.ts";
 import type { MigrationRepository } from "#store/repositories/migration-repository.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

@@ -23,7 +23,12 @@ import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import { digestRequest } from "#store/writes/operations.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
-import { type ChangeIntentOptions, type VmRepository, vmIdOf, type VmWritten } from "#store/repositories/vm-repository.ts";
+import {
+  type ChangeIntentOptions,
+  type VmRepository,
+  vmIdOf,
+  type VmWritten,
+} from "#store/repositories/vm-repository.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
 import { type ChangeKind, checkOperation, stateConflict } from "./operation-legality.ts";

@@ -1,6 +1,6 @@
 /**
  * The consensus port: lists the members, and changes them one at a time for the leader of the control loops.
- * `etcd/etcd-consensus.ts` implements it through this node's own member.
+ * `etcd/member/etcd-consensus.ts` implements it through this node's own member.
  */
 import type { PeerMember } from "#model/cluster/consensus.ts";
 

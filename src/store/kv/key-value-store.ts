@@ -1,6 +1,6 @@
 /**
  * The store port: a key-value store with revisions, compare-and-swap transactions, watches and leases, like etcd.
- * `etcd/etcd-key-value-store.ts` implements it. The in-memory store of unit tests passes the same contract tests.
+ * `etcd/client/etcd-key-value-store.ts` implements it. The in-memory store of unit tests passes the same contract tests.
  * Repositories know keys and records; code above them never sees a key.
  */
 

@@ -5,7 +5,12 @@ import fc from "fast-check";
 import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { AnyValue, KeyValue } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
 import type { Span } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
-import { spanKinds, type RecordedSpan, type SpanAttributes, type SpanAttributeValue } from "#model/telemetry/recorded-span.ts";
+import {
+  spanKinds,
+  type RecordedSpan,
+  type SpanAttributes,
+  type SpanAttributeValue,
+} from "#model/telemetry/recorded-span.ts";
 import { createSpanEncoding } from "./encode-spans.ts";
 import type { EncodedRequest, RequestLimits } from "./encoded-request.ts";
 import { RequestQueue } from "../request-queue.ts";
