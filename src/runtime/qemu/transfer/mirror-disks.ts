@@ -1,5 +1,5 @@
 /**
- * Copies the disks of a guest to another host while it runs, and keeps them equal by QEMU's mirror (kept-copies.ts is
+ * Copies the disks of a guest to another host while it runs, and keeps them equal by QEMU's mirror (copy-server.ts is
  * the other half).
  *
  *   begin ─► QEMU copies everything; the guest's writes go to both hosts ─► complete ─► end: the guest writes here alone
