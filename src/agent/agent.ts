@@ -27,7 +27,7 @@ import type {
   RuntimeCapabilities,
 } from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { AgentRegistration, ControlPlane, GuestReceivers, Heartbeat } from "./control-plane.ts";
+import type { AgentRegistration, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { createAssignedVms } from "./assigned-vms.ts";
 import { createFencing } from "./node/fencing.ts";
 import { createHeartbeats } from "./node/heartbeat.ts";
@@ -59,7 +59,7 @@ export interface AgentOptions {
   readonly onGrant?: (grant: LeaseGrant) => void;
   /** Called before a guest starts, with the ports that it will listen on, because this node may still forward them. */
   readonly freePorts?: VmEnvironment["freePorts"];
-  readonly receivers: GuestReceivers;
+  readonly peerNodes: PeerNodes;
 }
 
 export interface Agent {
@@ -90,8 +90,8 @@ export interface Agent {
    * @throws BlixardError VM_NOT_ON_NODE if this node does not expect it (yet); what the launch throws
    */
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
-  /** Connections of that node to this machine. @throws BlixardError VM_NOT_ON_NODE */
-  openArrival(vmId: string, fromNodeId: string, channel: number): Promise<Duplex>;
+  /** Connections of another node to the machine for its guest, or to the copy of its disks. @throws BlixardError VM_NOT_ON_NODE */
+  openChannel(vmId: string, fromNodeId: string, channel: number): Promise<Duplex>;
 }
 
 export interface AgentVm {
@@ -143,7 +143,7 @@ export function createAgent(options: AgentOptions): Agent {
     resolveImage: (name) => controlPlane.resolveImage(name),
     endMigration: (vmId, epoch, end) => controlPlane.endMigration(vmId, epoch, end),
     changeDiskCopy: (vmId, change) => controlPlane.changeDiskCopy(vmId, change),
-    receivers: options.receivers,
+    peerNodes: options.peerNodes,
     reporter,
     clock,
     newInstanceId: options.newInstanceId,
@@ -234,7 +234,7 @@ export function createAgent(options: AgentOptions): Agent {
     openConsole: async (vmId, signal) => requireMachine(vmId).console(signal),
     openSsh: async (vmId, signal) => requireActiveMachine(vmId).ssh(signal),
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),
-    async openArrival(vmId, fromNodeId, channel) {
+    async openChannel(vmId, fromNodeId, channel) {
       const { assignment, machine } = requireVm(vmId);
       const copy = assignment === undefined ? undefined : diskCopyOfKeeper(assignment);
       if (copy?.fromNodeId === fromNodeId) return runtime.openCopy(vmId, channel);

@@ -8,7 +8,7 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { PortRoute } from "#model/vm/port-route.ts";
-import type { ConnectArrival, GuestState } from "#runtime/runtime.ts";
+import type { ConnectChannel, GuestState } from "#runtime/runtime.ts";
 import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import type { VmAssignment, VmMigration, VmStatus } from "#model/vm/vm.ts";
 
@@ -69,10 +69,10 @@ export interface ControlPlane {
   watchPortRoutes(signal: AbortSignal): AsyncIterable<readonly PortRoute[]>;
 }
 
-/** Other nodes, which receive guests of this one. */
-export interface GuestReceivers {
+/** Other nodes, which receive guests of this one and copies of their disks. */
+export interface PeerNodes {
   /** Resolves when the node has a machine for the guest. @throws BlixardError VM_NOT_ON_NODE if it does not expect it yet */
-  prepare(vmId: string, migration: VmMigration, state: GuestState, signal: AbortSignal): Promise<void>;
+  prepareMigration(vmId: string, migration: VmMigration, state: GuestState, signal: AbortSignal): Promise<void>;
   /** Connections to that machine, or to a copy of the VM's disks. */
-  connect(vmId: string, route: Pick<VmMigration, "toNodeId" | "toAddress">): ConnectArrival;
+  connect(vmId: string, route: Pick<VmMigration, "toNodeId" | "toAddress">): ConnectChannel;
 }

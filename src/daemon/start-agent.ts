@@ -10,7 +10,7 @@ import { observeVmUsage } from "#agent/vm/vm-usage-metrics.ts";
 import { currentUserId } from "#config/paths.ts";
 import { createImageStore, type ImageStore } from "#image/image-store.ts";
 import { createChunkFetcher } from "#peer/chunk-fetcher.ts";
-import { createGuestReceivers } from "#peer/guest-tunnel.ts";
+import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import { measureDiskUsage } from "#process/disk-usage.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { readBootId, readUptimeSeconds } from "#process/identity.ts";
@@ -48,7 +48,7 @@ export async function startAgent(
     images,
     controlPlane: cluster.controlPlane,
     onGrant: (grant) => cluster.follow(grant),
-    receivers: createGuestReceivers(cluster.peers),
+    peerNodes: createPeerNodes(cluster.peers),
     freePorts: async (wanted) => ports?.makeWay(wanted),
     clock,
     readUptimeMs: () => readUptimeSeconds() * 1000,

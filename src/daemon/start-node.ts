@@ -254,8 +254,8 @@ function describeParts({ storeKind }: ClusterSide, runtime: StartedRuntime) {
 }
 
 /** Connections over which other nodes send their guests. */
-function acceptGuests(agent: Pick<Agent, "openArrival">, lifecycle: Lifecycle): NodeTunnels {
-  const target = createGuestTarget((vmId, nodeId, channel) => agent.openArrival(vmId, nodeId, channel));
+function acceptGuests(agent: Pick<Agent, "openChannel">, lifecycle: Lifecycle): NodeTunnels {
+  const target = createGuestTarget((vmId, nodeId, channel) => agent.openChannel(vmId, nodeId, channel));
   lifecycle.started({ name: "arriving guests", stop: async () => target.stop(), stopTimeoutMs: 1_000 });
   return target;
 }

@@ -2,11 +2,11 @@
  * Carries the memory and the disks of a guest that moves to another node, and writes to copies of disks there. Each
  * connection of the hypervisor has its own TLS connection to the API's port there, as with published ports:
  *
- *   hypervisor ─► socket of the runtime ═══ TLS ═══► arrivals ─► the waiting hypervisor, or a copy of a disk
+ *   hypervisor ─► socket of the runtime ═══ TLS ═══► the agent ─► the waiting hypervisor, or a copy of a disk
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import type { GuestReceivers } from "#agent/control-plane.ts";
+import type { PeerNodes } from "#agent/control-plane.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
@@ -22,9 +22,9 @@ const PREPARATION_TIMEOUT_MS = 30 * 60_000;
 /** One for each disk that is copied here, and a few for guests that arrive. */
 const MAXIMUM_CONNECTIONS = 4_096;
 
-export function createGuestReceivers(peers: Pick<PeerConnections, "client" | "openTunnel">): GuestReceivers {
+export function createPeerNodes(peers: Pick<PeerConnections, "client" | "openTunnel">): PeerNodes {
   return {
-    async prepare(vmId, { toAddress, epoch }, { machine, bootMs }, signal) {
+    async prepareMigration(vmId, { toAddress, epoch }, { machine, bootMs }, signal) {
       const request = {
         vmId,
         epoch: BigInt(epoch),
@@ -45,9 +45,9 @@ export function createGuestReceivers(peers: Pick<PeerConnections, "client" | "op
   };
 }
 
-/** @param openArrival must refuse nodes from which the VM does not come */
+/** @param openChannel must refuse nodes from which the VM does not come */
 export function createGuestTarget(
-  openArrival: (vmId: string, fromNodeId: string, channel: number) => Promise<Duplex>,
+  openChannel: (vmId: string, fromNodeId: string, channel: number) => Promise<Duplex>,
 ): TunnelListener & { readonly isCheckedOnce: boolean } {
   const listener = acceptTunnels({
     protocol: GUEST_TUNNEL_PROTOCOL,
@@ -55,7 +55,7 @@ export function createGuestTarget(
     async open(encrypted, nodeId) {
       const target = await readGreeting(encrypted);
       if (target === undefined) throw new BlixardError("INVALID_ARGUMENT", "the connection does not name a VM");
-      const near = await openArrival(target.vmId, nodeId, target.channel);
+      const near = await openChannel(target.vmId, nodeId, target.channel);
       return { socket: near as Socket, reset: () => void near.destroy() };
     },
   });

@@ -54,7 +54,7 @@ export interface CopyRequest extends Pick<LaunchRequest, "vmId" | "vmName" | "sp
 export type GuestState = Pick<SavedGuest, "machine" | "bootMs">;
 
 /** Opens a connection to another host: 0 for the memory of a guest that moves, then one for each disk. */
-export type ConnectArrival = (channel: number) => Promise<Duplex>;
+export type ConnectChannel = (channel: number) => Promise<Duplex>;
 
 export interface Runtime {
   readonly driver: RuntimeDriver;
@@ -190,7 +190,7 @@ export interface MachineMigration {
    * until `resume`. If this fails, it runs on. Resolves with the time since when it is halted.
    * @throws BlixardError HYPERVISOR_FAILED, HYPERVISOR_UNRESPONSIVE; the signal's reason
    */
-  send(connect: ConnectArrival, signal: AbortSignal): Promise<number>;
+  send(connect: ConnectChannel, signal: AbortSignal): Promise<number>;
   /** The other end of these connections. @throws if the machine waits for no guest */
   openArrival(channel: number): Promise<Duplex>;
   /** Runs the guest that has arrived. */
@@ -206,7 +206,7 @@ export interface MachineDiskCopy {
    * host has it. An earlier daemon may have begun this copy.
    * @throws BlixardError HYPERVISOR_FAILED, NODE_UNREACHABLE; the signal's reason. Writes may wait until `end`
    */
-  begin(epoch: number, connect: ConnectArrival, signal: AbortSignal): Promise<void>;
+  begin(epoch: number, connect: ConnectChannel, signal: AbortSignal): Promise<void>;
   /** Rejects when the other host has not confirmed a write for too long, or when the signal is aborted. */
   keep(signal: AbortSignal): Promise<never>;
   /** The guest continues without the copy, which is incomplete from then on. */

@@ -3,7 +3,7 @@ import type { MaterializedImage } from "#model/image/image.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { LaunchRequest, Machine, RecoveredMachine, Runtime } from "#runtime/runtime.ts";
 import { createSimulatedRuntime, type SimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
-import { createFakeControlPlane, type FakeControlPlane, noReceivers } from "#test/support/agent-fixtures.ts";
+import { createFakeControlPlane, type FakeControlPlane, noPeerNodes } from "#test/support/agent-fixtures.ts";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
@@ -85,7 +85,7 @@ export function createAgentBench(
       },
     },
     controlPlane,
-    receivers: noReceivers,
+    peerNodes: noPeerNodes,
     clock,
     readUptimeMs: () => clock.monotonicMs(),
     random: () => 0.5,

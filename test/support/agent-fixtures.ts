@@ -1,5 +1,5 @@
 /** A control plane in memory for an agent. The test sets the assignments and reads the reports. */
-import type { AssignmentEvent, ControlPlane, GuestReceivers } from "#agent/control-plane.ts";
+import type { AssignmentEvent, ControlPlane, PeerNodes } from "#agent/control-plane.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
@@ -206,7 +206,7 @@ export function aMachine(script: MachineScript): Machine {
 }
 
 /** A node without others. */
-export const noReceivers: GuestReceivers = {
-  prepare: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
+export const noPeerNodes: PeerNodes = {
+  prepareMigration: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   connect: () => () => Promise.reject(new Error("not asked for here")),
 };

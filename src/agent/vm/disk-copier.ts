@@ -38,7 +38,7 @@ const RETRY = { initialMs: 50, maximumMs: 2_000 };
 
 /** @param stopped aborted when the daemon stops. The copy continues with the next one */
 export function createDiskCopier(environment: VmEnvironment, stopped: AbortSignal): DiskCopier {
-  const { clock, receivers, vmTelemetry } = environment;
+  const { clock, peerNodes, vmTelemetry } = environment;
   const { telemetry } = vmTelemetry;
   let assignment: VmAssignment | undefined;
   let machine: Machine | undefined;
@@ -97,7 +97,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     const attributes = { ...vmTelemetry.identify(current.assignment), "blixard.vm.target_node": copy.toNodeId };
     const name = current.assignment.vmName;
     try {
-      const connect = receivers.connect(target.vmId, copy);
+      const connect = peerNodes.connect(target.vmId, copy);
       await telemetry.tracing.span(vmCopy, { attributes, ...ownTrace(current.assignment) }, () =>
         target.diskCopy.begin(copy.epoch, connect, signal),
       );

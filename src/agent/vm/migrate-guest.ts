@@ -22,7 +22,7 @@ export async function sendGuest(
   mayMove: boolean,
   signal: AbortSignal,
 ): Promise<MigrationEnd> {
-  const { receivers, vmTelemetry } = environment;
+  const { peerNodes, vmTelemetry } = environment;
   const { vmId, migration } = assignment;
   if (migration === undefined) return calledOff(new BlixardError("INTERNAL", "the VM has no other node"));
   const { telemetry } = vmTelemetry;
@@ -43,7 +43,7 @@ export async function sendGuest(
         throw new BlixardError("VM_STATE_CONFLICT", message);
       }
       await prepareReceiver(environment, vmId, migration, state, signal);
-      return machine.migration.send(receivers.connect(vmId, migration), signal);
+      return machine.migration.send(peerNodes.connect(vmId, migration), signal);
     });
     return { kind: "arrived", haltTimeMs };
   } catch (error) {
@@ -60,7 +60,7 @@ function calledOff(error: unknown): MigrationEnd {
 }
 
 async function prepareReceiver(
-  { clock, receivers }: VmEnvironment,
+  { clock, peerNodes }: VmEnvironment,
   vmId: string,
   migration: VmMigration,
   state: GuestState,
@@ -70,7 +70,7 @@ async function prepareReceiver(
   for (let failures = 0; ; failures++) {
     signal.throwIfAborted();
     try {
-      return await receivers.prepare(vmId, migration, state, signal);
+      return await peerNodes.prepareMigration(vmId, migration, state, signal);
     } catch (error) {
       const isEarly = toBlixardError(error).code === "VM_NOT_ON_NODE" && clock.monotonicMs() < untilMs;
       if (!isEarly) throw error;

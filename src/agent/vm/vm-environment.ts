@@ -3,7 +3,7 @@ import type { Clock } from "#base/clock.ts";
 import type { Accelerator, RuntimeDriver } from "#model/vm/vm.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
-import type { ControlPlane, GuestReceivers } from "../control-plane.ts";
+import type { ControlPlane, PeerNodes } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
 import type { LaunchGate } from "../node/launch-gate.ts";
 import type { StatusReporter } from "../node/status-reporter.ts";
@@ -17,7 +17,7 @@ export interface VmEnvironment {
   readonly resolveImage: ControlPlane["resolveImage"];
   readonly endMigration: ControlPlane["endMigration"];
   readonly changeDiskCopy: ControlPlane["changeDiskCopy"];
-  readonly receivers: GuestReceivers;
+  readonly peerNodes: PeerNodes;
   readonly reporter: StatusReporter;
   readonly clock: Clock;
   /** A new ID for each run of a guest. */

@@ -25,7 +25,7 @@ import { watchBridges } from "./network/bridge-watch.ts";
 import { createEndedGuests } from "./machine/ended-guests.ts";
 import { createEgressGuard } from "./network/egress-guard.ts";
 import { createGuardianLink } from "./monitor/guardian-link.ts";
-import { createKeptCopies } from "./transfer/copy-server.ts";
+import { createCopyServer } from "./transfer/copy-server.ts";
 import { listKeptVmIds, readKeptVm } from "./disks/vm-description.ts";
 import { launchVm } from "./launch/launch.ts";
 import type { LaunchHost } from "./machine/launch-host.ts";
@@ -72,7 +72,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
   const runDir = resolve(options.runDir);
   const vmsDir = join(dataDir, "vms");
   const ended = createEndedGuests(tools, telemetry);
-  const copies = createKeptCopies(vmsDir, startedHost);
+  const copies = createCopyServer(vmsDir, startedHost);
   const egressGuard =
     options.egressToHost === true ? undefined : createEgressGuard({ tools, isRoot, clock, logger: telemetry.logger });
   const machines = createQemuMachines({

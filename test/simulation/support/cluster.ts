@@ -90,8 +90,8 @@ export async function createSimulatedCluster(options: {
         clock: wall,
         random: random.next,
         telemetry,
-        receivers: {
-          async prepare(vmId, { toNodeId, epoch }, state, signal) {
+        peerNodes: {
+          async prepareMigration(vmId, { toNodeId, epoch }, state, signal) {
             await own.delay(random.between(0, 20), signal);
             const to = members.find((member) => member.id === toNodeId)?.node;
             if (to === undefined || clock.now() < faults.outageUntilMs) {
@@ -104,7 +104,7 @@ export async function createSimulatedCluster(options: {
             async (channel) => {
               const to = members.find((member) => member.id === toNodeId)?.node;
               if (to === undefined || clock.now() < faults.outageUntilMs) throw new Error(`${toNodeId} is away`);
-              return current.settle(to.agent.openArrival(vmId, id, channel));
+              return current.settle(to.agent.openChannel(vmId, id, channel));
             },
         },
       });

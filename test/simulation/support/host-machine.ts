@@ -3,7 +3,7 @@ import { PassThrough } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
-import type { ConnectArrival, Machine, MachineDiskCopy, MachineMigration, MachineUsage } from "#runtime/runtime.ts";
+import type { ConnectChannel, Machine, MachineDiskCopy, MachineMigration, MachineUsage } from "#runtime/runtime.ts";
 import { aSavedMachine } from "#test/support/store-fixtures.ts";
 import type { HostGuest, World } from "./host-guest.ts";
 import type { Life } from "./life.ts";
@@ -90,7 +90,7 @@ function migrationOf(guest: HostGuest, world: World, life: Life): MachineMigrati
 
 function diskCopyOf(guest: HostGuest, { random, writes, clock: hostClock }: World, life: Life): MachineDiskCopy {
   const clock = life.clock(hostClock);
-  let connect: ConnectArrival = () => Promise.reject(new Error("nothing is copied"));
+  let connect: ConnectChannel = () => Promise.reject(new Error("nothing is copied"));
   return {
     async begin(_epoch, connectCopy, signal) {
       connect = connectCopy;

@@ -1,5 +1,5 @@
 /** One daemon with the parts of a real one, on a faulty store and a simulated host. */
-import type { GuestReceivers } from "#agent/control-plane.ts";
+import type { PeerNodes } from "#agent/control-plane.ts";
 import { createAgent, type Agent } from "#agent/agent.ts";
 import { createAdmission, type Admission } from "#control/vm/vm-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
@@ -26,7 +26,7 @@ import { createStatusRepository } from "#store/repositories/status-repository.ts
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { noReceivers } from "#test/support/agent-fixtures.ts";
+import { noPeerNodes } from "#test/support/agent-fixtures.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 
 export interface SimulatedNodeOptions {
@@ -41,7 +41,7 @@ export interface SimulatedNodeOptions {
   /** As other nodes know it. */
   readonly hypervisor?: Partial<Pick<NodeRegistration, "accelerator" | "hypervisorVersion">>;
   /** Other nodes, to which guests can move. Default: none. */
-  readonly receivers?: GuestReceivers;
+  readonly peerNodes?: PeerNodes;
   readonly materialize?: (manifest: ImageManifest, signal: AbortSignal) => Promise<MaterializedImage>;
 }
 
@@ -107,7 +107,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
       clock,
       cache,
     }),
-    receivers: options.receivers ?? noReceivers,
+    peerNodes: options.peerNodes ?? noPeerNodes,
     clock,
     readUptimeMs: () => clock.monotonicMs(),
     random,

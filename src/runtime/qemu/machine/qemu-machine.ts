@@ -16,7 +16,7 @@ import { createMachineEvents } from "../../machine-events.ts";
 import type { Machine } from "../../runtime.ts";
 import { createAgentLink } from "../guest/agent-link.ts";
 import { planVmExit } from "./exit-cause.ts";
-import { createDiskCopy } from "../transfer/mirror-disks.ts";
+import { createDiskMirror } from "../transfer/mirror-disks.ts";
 import { createGuestPause, hasRoom, type HaltedWork } from "../guest/guest-pause.ts";
 import { createGuestMigration } from "../transfer/guest-migration.ts";
 import type { GuestPlace } from "../monitor/guest-socket.ts";
@@ -263,7 +263,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
 
     snapshots: createMachineSnapshots({ execute, openChannel, note, clock, lifetime: lifetime.signal }),
     migration,
-    diskCopy: createDiskCopy({ ...options, execute, diskCount: note.disks.length, lifetime: lifetime.signal }),
+    diskCopy: createDiskMirror({ ...options, execute, diskCount: note.disks.length, lifetime: lifetime.signal }),
     pause: pause.pause,
     resume: pause.resume,
     shutdown: end.shutdown,

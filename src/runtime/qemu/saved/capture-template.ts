@@ -18,7 +18,7 @@ import type { ImageFileRole } from "#model/image/image.ts";
 import { succeeds } from "#base/waiting.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import type { GuestSave } from "../../runtime.ts";
-import { discardCopy, untilCopied } from "../transfer/block-jobs.ts";
+import { cancelBlockJob, awaitBlockJob } from "../transfer/block-jobs.ts";
 import { type Execute, loadState, saveState } from "../monitor/state-stream.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
@@ -95,7 +95,7 @@ export async function discardSave(
   clock: Clock,
 ): Promise<void> {
   if (!(await succeeds(stat(directory.save)))) return;
-  if (machine !== undefined) await discardCopy({ execute: machine.execute, clock }, COPY, COPY);
+  if (machine !== undefined) await cancelBlockJob({ execute: machine.execute, clock }, COPY, COPY);
   await rm(join(directory.guest, COPY), { force: true });
   await rm(directory.save, { recursive: true, force: true });
 }
@@ -137,7 +137,7 @@ async function saveStream({ machine, directory, host, signal }: SaveOptions, { p
     await machine.whileFrozen(async () => {
       if (hasDisk) {
         // An earlier daemon may have ended while it saved the guest.
-        await discardCopy({ execute, clock }, COPY, COPY);
+        await cancelBlockJob({ execute, clock }, COPY, COPY);
         await startDiskCopy(execute, copyPath, user);
       }
       await saveState({
@@ -152,12 +152,12 @@ async function saveStream({ machine, directory, host, signal }: SaveOptions, { p
       });
     });
     if (hasDisk) {
-      await untilCopied({ execute, clock, signal }, COPY, "concluded");
+      await awaitBlockJob({ execute, clock, signal }, COPY, "concluded");
       await execute("blockdev-del", { "node-name": COPY });
       await rename(copyPath, join(directory.save, COPY));
     }
   } catch (error) {
-    if (hasDisk) await discardCopy({ execute, clock }, COPY, COPY);
+    if (hasDisk) await cancelBlockJob({ execute, clock }, COPY, COPY);
     throw explainAgent(machine.note.vmName, error);
   } finally {
     if (hasDisk) await rm(copyPath, { force: true });

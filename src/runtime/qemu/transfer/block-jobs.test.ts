@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { startBareQemu } from "#test/support/bare-qemu.ts";
-import { discardCopy, untilCopied } from "./block-jobs.ts";
+import { cancelBlockJob, awaitBlockJob } from "./block-jobs.ts";
 
 test("a disk can be copied again if the daemon ended while it was copied", async (context) => {
   const { execute, directory } = await startBareQemu(context);
@@ -24,8 +24,8 @@ test("a disk can be copied again if the daemon ended while it was copied", async
   await copy(1);
   await assert.rejects(copy(0), /copy/);
 
-  await discardCopy(options, "copy", "copy");
-  await discardCopy(options, "copy", "copy");
+  await cancelBlockJob(options, "copy", "copy");
+  await cancelBlockJob(options, "copy", "copy");
   await copy(0);
-  await untilCopied(options, "copy", "concluded");
+  await awaitBlockJob(options, "copy", "concluded");
 });

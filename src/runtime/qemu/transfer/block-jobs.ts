@@ -6,7 +6,7 @@ import { pause, succeeds } from "#base/waiting.ts";
 import type { GuestPlace } from "../monitor/guest-socket.ts";
 import type { Execute } from "../monitor/state-stream.ts";
 
-export interface CopyOptions {
+export interface BlockJobOptions {
   readonly execute: Execute;
   readonly clock: Clock;
   readonly signal?: AbortSignal;
@@ -31,8 +31,8 @@ export async function syncModeOf(index: number, { basePath }: Pick<GuestPlace, "
  * @param wanted `ready`: the copy is equal, and stays so. `concluded`: it has ended
  * @throws BlixardError HYPERVISOR_FAILED if the copy failed; the signal's reason
  */
-export async function untilCopied(
-  { execute, clock, signal, pollMs = POLL_MS }: CopyOptions,
+export async function awaitBlockJob(
+  { execute, clock, signal, pollMs = POLL_MS }: BlockJobOptions,
   id: string,
   wanted: "ready" | "concluded",
 ): Promise<void> {
@@ -50,8 +50,8 @@ export async function untilCopied(
 }
 
 /** Ends a copy that is not needed. It may be one of an earlier daemon, or may not exist. */
-export async function discardCopy({ execute, clock }: CopyOptions, id: string, target: string): Promise<void> {
+export async function cancelBlockJob({ execute, clock }: BlockJobOptions, id: string, target: string): Promise<void> {
   await succeeds(execute("block-job-cancel", { device: id, force: true }));
-  await untilCopied({ execute, clock }, id, "concluded").catch(() => undefined);
+  await awaitBlockJob({ execute, clock }, id, "concluded").catch(() => undefined);
   await succeeds(execute("blockdev-del", { "node-name": target }));
 }

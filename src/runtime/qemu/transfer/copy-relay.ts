@@ -6,7 +6,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
-import type { ConnectArrival } from "../../runtime.ts";
+import type { ConnectChannel } from "../../runtime.ts";
 import { type GuestFolder, listenToGuest } from "../monitor/guest-socket.ts";
 import { type NbdMessage, type NbdReader, readNbdClient, readNbdServer } from "./nbd-stream.ts";
 
@@ -17,7 +17,7 @@ export interface CopyRelay extends AsyncDisposable {
 
 export interface CopyRelayOptions extends GuestFolder {
   readonly diskCount: number;
-  readonly connect: ConnectArrival;
+  readonly connect: ConnectChannel;
   readonly clock: Clock;
 }
 

@@ -18,7 +18,7 @@ import type { QemuDisk } from "../plan/qemu-arguments.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 import { ensureDisks, withStorageErrors } from "../disks/vm-disks.ts";
 
-export interface KeptCopies {
+export interface CopyServer {
   /** As `Runtime.keepCopy`. */
   keep(request: CopyRequest, signal: AbortSignal): Promise<void>;
   /** As `Runtime.openCopy`. */
@@ -28,7 +28,7 @@ export interface KeptCopies {
   stop(): Promise<void>;
 }
 
-interface KeptCopy {
+interface ServedCopy {
   readonly request: CopyRequest;
   readonly disks: readonly QemuDisk[];
   /** The process of each disk. */
@@ -42,8 +42,8 @@ interface CopyHost {
 
 const QEMU_DESCRIPTORS = { listener: 3, base: 4 };
 
-export function createKeptCopies(vmsDir: string, host: () => CopyHost): KeptCopies {
-  const copies = new Map<string, KeptCopy>();
+export function createCopyServer(vmsDir: string, host: () => CopyHost): CopyServer {
+  const copies = new Map<string, ServedCopy>();
 
   async function end(vmId: string): Promise<void> {
     const copy = copies.get(vmId);

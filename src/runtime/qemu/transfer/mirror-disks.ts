@@ -10,14 +10,14 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { atMost, pause, succeeds } from "#base/waiting.ts";
-import type { ConnectArrival, MachineDiskCopy } from "../../runtime.ts";
+import type { ConnectChannel, MachineDiskCopy } from "../../runtime.ts";
 import { type CopyRelay, copySocket, openCopyRelay } from "./copy-relay.ts";
 import type { GuestPlace } from "../monitor/guest-socket.ts";
 import type { Execute } from "../monitor/state-stream.ts";
 import { syncModeOf } from "./block-jobs.ts";
 import { copiedDiskNode, diskNode } from "../plan/qemu-arguments.ts";
 
-export interface DiskCopyOptions {
+export interface DiskMirrorOptions {
   readonly place: GuestPlace;
   readonly execute: Execute;
   readonly diskCount: number;
@@ -47,7 +47,7 @@ const PREPARATION_MS = 30 * 60_000;
 /** Never: after that, QEMU would continue without the copy although others rely on it. */
 const RECONNECT_SECONDS = 2 ** 31 - 1;
 
-export function createDiskCopy({ place, execute, diskCount, clock, lifetime }: DiskCopyOptions): MachineDiskCopy {
+export function createDiskMirror({ place, execute, diskCount, clock, lifetime }: DiskMirrorOptions): MachineDiskCopy {
   let relay: CopyRelay | undefined;
   let currentEpoch = 0;
 
@@ -160,7 +160,7 @@ export function createDiskCopy({ place, execute, diskCount, clock, lifetime }: D
 }
 
 /** Resolves when the other host serves this disk. */
-async function awaitServer(connect: ConnectArrival, channel: number, clock: Clock, signal: AbortSignal): Promise<void> {
+async function awaitServer(connect: ConnectChannel, channel: number, clock: Clock, signal: AbortSignal): Promise<void> {
   const untilMs = clock.monotonicMs() + PREPARATION_MS;
   while (clock.monotonicMs() < untilMs) {
     signal.throwIfAborted();

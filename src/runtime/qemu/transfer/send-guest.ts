@@ -10,10 +10,10 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, withContext } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import type { ConnectArrival } from "../../runtime.ts";
+import type { ConnectChannel } from "../../runtime.ts";
 import { type GuestPlace, listenToGuest } from "../monitor/guest-socket.ts";
 import type { HaltedWork } from "../guest/guest-pause.ts";
-import { discardCopy, syncModeOf, untilCopied } from "./block-jobs.ts";
+import { cancelBlockJob, syncModeOf, awaitBlockJob } from "./block-jobs.ts";
 import type { Execute } from "../monitor/state-stream.ts";
 import { diskNode } from "../plan/qemu-arguments.ts";
 
@@ -24,7 +24,7 @@ export interface SendGuestOptions extends GuestPlace {
   /** The guest must be halted before its memory is sent. */
   readonly haltsFirst: boolean;
   readonly diskCount: number;
-  readonly connect: ConnectArrival;
+  readonly connect: ConnectChannel;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -56,7 +56,7 @@ export async function sendGuest(options: SendGuestOptions): Promise<number> {
         throw withContext(error, `${disk} could not be copied to the other host`);
       });
     }
-    for (const disk of disks) await untilCopied(options, disk, "ready");
+    for (const disk of disks) await awaitBlockJob(options, disk, "ready");
     let haltTimeMs = 0;
     await whileLeaving(async () => {
       haltTimeMs = await sendMemory(options, relay, disks);
@@ -132,7 +132,7 @@ async function mirrorDisk({ execute, ...place }: SendGuestOptions, disk: string,
 }
 
 async function discardCopies(options: SendGuestOptions, disks: readonly string[]): Promise<void> {
-  for (const disk of disks) await discardCopy(options, disk, targetOf(disk));
+  for (const disk of disks) await cancelBlockJob(options, disk, targetOf(disk));
 }
 
 // --- Memory
@@ -187,6 +187,6 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
 async function finishDisk(options: SendGuestOptions, disk: string): Promise<void> {
   const { execute } = options;
   await execute("block-job-cancel", { device: disk });
-  await untilCopied({ ...options, pollMs: POLL_MS }, disk, "concluded");
+  await awaitBlockJob({ ...options, pollMs: POLL_MS }, disk, "concluded");
   await execute("blockdev-del", { "node-name": targetOf(disk) });
 }
