@@ -11,6 +11,7 @@ const MAX_LINES = 500;
 const MAX_SOURCES_IN_FOLDER = 30;
 
 const SIGNALS = ["telemetry/port.ts", "gen/telemetry"];
+const PORTS_OF_NODE = ["runtime/runtime.ts", "agent/control-plane.ts", "agent/machines.ts"];
 
 /**
  * The folders under `src/` from the lowest layer up, with what each may import besides `base`. ARCHITECTURE.md describes
@@ -33,8 +34,20 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   trust: ["model", "process"],
   agent: ["model", "runtime", "image", ...SIGNALS],
   control: ["model", "store", "trust", "agent/control-plane.ts", ...SIGNALS],
-  peer: ["model", "wire", "image", "trust", "runtime/runtime.ts", "agent/control-plane.ts", ...SIGNALS, "gen/api"],
-  api: ["model", "trace", "wire", "store", "trust", "agent", "control", "peer", ...SIGNALS, "gen/api", "gen/grpc"],
+  peer: ["model", "wire", "image", "trust", ...PORTS_OF_NODE, ...SIGNALS, "gen/api"],
+  api: [
+    "model",
+    "trace",
+    "wire",
+    "store",
+    "trust",
+    ...PORTS_OF_NODE,
+    "control",
+    "peer",
+    ...SIGNALS,
+    "gen/api",
+    "gen/grpc",
+  ],
   daemon: [
     "gen",
     "model",

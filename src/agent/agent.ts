@@ -14,24 +14,15 @@ import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { backoffMs, pause, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
-import type {
-  GuestSave,
-  GuestState,
-  LogChunk,
-  Machine,
-  MachineConsole,
-  ReadLogOptions,
-  Runtime,
-  RuntimeCapabilities,
-} from "#runtime/runtime.ts";
+import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { createAssignedVms } from "./assigned-vms.ts";
 import { createFencing } from "./node/fencing.ts";
 import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
+import type { Machines } from "./machines.ts";
 import { createLaunchGate } from "./node/launch-gate.ts";
 import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
@@ -62,7 +53,7 @@ export interface AgentOptions {
   readonly peerNodes: PeerNodes;
 }
 
-export interface Agent {
+export interface Agent extends Machines {
   /**
    * Resolves when machines of an earlier daemon are supervised and the first assignments have been applied.
    * @throws BlixardError when the runtime or the control plane cannot be used; the reason of `signal`
@@ -73,18 +64,6 @@ export interface Agent {
   /** VMs of this node and their allocated resources. */
   readonly vms: readonly AgentVm[];
   readonly lastHeartbeat: Heartbeat | undefined;
-  /** Serial log. @throws BlixardError VM_NOT_ON_NODE */
-  readLog(vmId: string, options: ReadLogOptions, signal: AbortSignal): AsyncIterable<LogChunk>;
-  /** @throws BlixardError VM_NOT_ON_NODE, VM_STATE_CONFLICT when no guest runs, GUEST_CHANNEL_UNAVAILABLE */
-  openConsole(vmId: string, signal: AbortSignal): Promise<MachineConsole>;
-  /** Connects to the guest's ssh server. @throws BlixardError as `openConsole` */
-  openSsh(vmId: string, signal: AbortSignal): Promise<MachineConsole>;
-  /** For a template. @throws BlixardError VM_NOT_ON_NODE, and as `Runtime.save` */
-  saveGuest(vmId: string, signal: AbortSignal): Promise<GuestSave>;
-  /** Oldest first. @throws BlixardError VM_NOT_ON_NODE */
-  listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
-  /** @throws BlixardError VM_NOT_ON_NODE, SNAPSHOT_UNSUPPORTED, and as `Runtime.changeSnapshots` */
-  changeSnapshots(vmId: string, change: SnapshotChange): Promise<VmSnapshot>;
   /**
    * Resolves when there is a machine for the guest that another node will send.
    * @throws BlixardError VM_NOT_ON_NODE if this node does not expect it (yet); what the launch throws

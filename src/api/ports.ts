@@ -3,51 +3,14 @@
  * the recorder etc., which match structurally.
  */
 import type { MemberReport } from "#model/cluster/consensus.ts";
-import type { DiskFirmware, ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
+import type { DiskFirmware, ImageManifest, SavedGuest } from "#model/image/image.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
-
-/** Guests on this node: the agent. */
-export interface LocalMachines {
-  /** The stored serial log and, with `follow`, new output. @throws BlixardError VM_NOT_ON_NODE */
-  readLog(
-    vmId: string,
-    options: { readonly follow: boolean; readonly tailBytes: number; readonly tailLines?: number | undefined },
-    signal: AbortSignal,
-  ): AsyncIterable<{ readonly data: Uint8Array; readonly skippedBytes: number }>;
-  /** @throws BlixardError VM_NOT_ON_NODE, VM_STATE_CONFLICT, GUEST_CHANNEL_UNAVAILABLE */
-  openConsole(vmId: string, signal: AbortSignal): Promise<LocalConsole>;
-  /** Connects to the guest's SSH server, without using its network. @throws BlixardError like `openConsole` */
-  openSsh(vmId: string, signal: AbortSignal): Promise<LocalConsole>;
-  /**
-   * Saves a running guest for a template.
-   * @throws BlixardError VM_NOT_ON_NODE, VM_STATE_CONFLICT, TEMPLATE_UNSUPPORTED, HYPERVISOR_FAILED, DISK_FULL
-   */
-  saveGuest(vmId: string, signal: AbortSignal): Promise<LocalGuestSave>;
-  /** Oldest first. @throws BlixardError VM_NOT_ON_NODE */
-  listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
-  /** @throws BlixardError VM_NOT_ON_NODE, VM_STATE_CONFLICT, SNAPSHOT_*, OPERATION_ID_REUSED, DISK_FULL */
-  changeSnapshots(vmId: string, change: SnapshotChange): Promise<VmSnapshot>;
-}
+import type { GuestSave, GuestState } from "#runtime/runtime.ts";
 
 /** Receives guests that other nodes send to this one. */
 export interface GuestReceiver {
   /** @throws BlixardError VM_NOT_ON_NODE if the guest is not expected, VM_STATE_CONFLICT, HYPERVISOR_FAILED, DISK_FULL */
-  receiveGuest(vmId: string, epoch: number, state: Pick<SavedGuest, "machine" | "bootMs">): Promise<void>;
-}
-
-/** What was saved is removed when it is disposed of. */
-export interface LocalGuestSave extends AsyncDisposable {
-  readonly guest: Pick<SavedGuest, "machine" | "bootMs">;
-  readonly files: readonly Pick<ImageFile, "role" | "sizeBytes">[];
-  /** The files one after the other, in pieces of at most 1 MiB. */
-  readonly data: AsyncIterable<Uint8Array>;
-}
-
-export interface LocalConsole extends AsyncDisposable {
-  readonly output: AsyncIterable<Uint8Array>;
-  /** @throws BlixardError GUEST_CHANNEL_UNAVAILABLE if the guest has ended */
-  write(data: Uint8Array): Promise<void>;
+  receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
 }
 
 /** Chunks of images on this node. */
@@ -80,7 +43,7 @@ export interface TemplateInput {
   /** Image of the VM that was saved. */
   readonly base: ImageManifest;
   readonly guest: SavedGuest;
-  readonly files: LocalGuestSave["files"];
+  readonly files: GuestSave["files"];
 }
 
 export interface ImageHeaderInput {

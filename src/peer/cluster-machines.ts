@@ -6,21 +6,12 @@ import {
   type SaveGuestResponse,
 } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import type { Machines } from "#agent/machines.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { savedMachineFromMessage } from "#wire/template-codec.ts";
 import { vmSnapshotFromMessage } from "#wire/vm-snapshot-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
-
-export interface Machines {
-  readLog(vmId: string, options: ReadLogOptions, signal: AbortSignal): AsyncIterable<LogChunk>;
-  openConsole(vmId: string, signal: AbortSignal): Promise<MachineConsole>;
-  openSsh(vmId: string, signal: AbortSignal): Promise<MachineConsole>;
-  saveGuest(vmId: string, signal: AbortSignal): Promise<GuestSave>;
-  listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
-  changeSnapshots(vmId: string, change: SnapshotChange): Promise<VmSnapshot>;
-}
 
 export interface ClusterMachinesOptions {
   readonly local: Machines;

@@ -17,7 +17,8 @@ import {
   Http2SessionManager,
 } from "@connectrpc/connect-node";
 import { status } from "@grpc/grpc-js";
-import type { LocalConsole, LocalMachines } from "#api/ports.ts";
+import type { Machines } from "#agent/machines.ts";
+import type { MachineConsole } from "#runtime/runtime.ts";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { Health, HealthCheckResponse_ServingStatus as Serving } from "#gen/grpc/grpc/health/v1/health_pb.ts";
@@ -264,12 +265,12 @@ function ask(
   });
 }
 
-interface FakeConsole extends LocalConsole {
+interface FakeConsole extends MachineConsole {
   disposed: boolean;
 }
 
 /** Guests that greet and echo. */
-function machinesWith(consoles: FakeConsole[]): LocalMachines {
+function machinesWith(consoles: FakeConsole[]): Machines {
   return {
     ...noMachines,
     openConsole(_vmId, signal) {

@@ -28,7 +28,7 @@ import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { OPERATION_RETENTION_MS } from "#store/writes/operations.ts";
 import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
-import type { LocalMachines } from "#api/ports.ts";
+import type { Machines } from "#agent/machines.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type ApiFixture, noMachines, startApi } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
@@ -347,7 +347,7 @@ async function start(context: TestContext): Promise<Caller> {
 }
 
 /** Each guest that is saved differs from the one before. */
-function savableMachines(): LocalMachines {
+function savableMachines(): Machines {
   let saved = 0;
   const machine: SavedMachine = {
     hypervisorVersion: "7.2",

@@ -14,14 +14,8 @@ import {
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { createApiServices } from "#api/api-services.ts";
 import type { LogLevelControl } from "#api/handlers/log-level-handler.ts";
-import type {
-  CardinalityReader,
-  ConsensusReader,
-  GuestReceiver,
-  LocalMachines,
-  TelemetryDoctor,
-  TraceReader,
-} from "#api/ports.ts";
+import type { Machines } from "#agent/machines.ts";
+import type { CardinalityReader, ConsensusReader, GuestReceiver, TelemetryDoctor, TraceReader } from "#api/ports.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
 import { createCertificatePrincipal } from "#control/access/certificate-principal.ts";
@@ -86,7 +80,7 @@ export interface ApiFixtureOptions {
   /** Default: the store is being followed. */
   readonly outdatedSinceMs?: () => number | undefined;
   readonly limits?: Partial<ApiLimits>;
-  readonly machines?: LocalMachines;
+  readonly machines?: Machines;
   readonly propagators?: readonly PropagatorName[];
   readonly doctor?: TelemetryDoctor;
   readonly cardinality?: CardinalityReader;
@@ -95,7 +89,7 @@ export interface ApiFixtureOptions {
   readonly trust?: boolean;
 }
 
-export const noMachines: LocalMachines & GuestReceiver = {
+export const noMachines: Machines & GuestReceiver = {
   readLog: () => {
     throw new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node");
   },

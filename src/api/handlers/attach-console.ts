@@ -1,7 +1,7 @@
 /** Connects a guest's serial console to a bidirectional stream. */
 import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
-import type { LocalConsole } from "../ports.ts";
+import type { MachineConsole } from "#runtime/runtime.ts";
 
 const MAXIMUM_INPUT_BYTES = 64 * 1024;
 
@@ -14,7 +14,7 @@ interface ConsoleRequest {
 export async function* attachConsole(
   requests: AsyncIterable<ConsoleRequest>,
   signal: AbortSignal,
-  open: (vm: string, signal: AbortSignal) => Promise<LocalConsole>,
+  open: (vm: string, signal: AbortSignal) => Promise<MachineConsole>,
 ): AsyncGenerator<{ output: Uint8Array }> {
   const input = requests[Symbol.asyncIterator]();
   const first = await input.next();
@@ -43,7 +43,7 @@ export async function* attachConsole(
 }
 
 /** Ends when the caller closes its side. The output continues. */
-async function forwardInput(input: AsyncIterator<ConsoleRequest>, console: LocalConsole): Promise<void> {
+async function forwardInput(input: AsyncIterator<ConsoleRequest>, console: MachineConsole): Promise<void> {
   for (;;) {
     const next = await input.next();
     if (next.done === true) return;

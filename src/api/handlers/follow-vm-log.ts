@@ -6,13 +6,13 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { LocalMachines } from "../ports.ts";
+import type { Machines } from "#agent/machines.ts";
 
 export interface FollowVmLogOptions {
   readonly vmId: string;
   /** How much of the stored log comes first. */
   readonly tail: { readonly tailBytes: number; readonly tailLines?: number };
-  readonly machines: Pick<LocalMachines, "readLog">;
+  readonly machines: Pick<Machines, "readLog">;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
   readonly clock: Clock;
 }
@@ -20,7 +20,7 @@ export interface FollowVmLogOptions {
 /** A node learns about a VM a moment after it was placed there. */
 const RETRY_MS = 200;
 
-/** @throws BlixardError as `LocalMachines.readLog` */
+/** @throws BlixardError as `Machines.readLog` */
 export async function* followVmLog(
   { vmId, tail, machines, cache, clock }: FollowVmLogOptions,
   signal: AbortSignal,

@@ -10,11 +10,12 @@ import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
-import type { ChunkReader, GuestReceiver, LocalMachines, TraceReader } from "../ports.ts";
+import type { Machines } from "#agent/machines.ts";
+import type { ChunkReader, GuestReceiver, TraceReader } from "../ports.ts";
 import { attachConsole } from "./attach-console.ts";
 
 export interface MachineHandlerOptions {
-  readonly machines: LocalMachines & GuestReceiver;
+  readonly machines: Machines & GuestReceiver;
   readonly traces: Pick<TraceReader, "trace">;
   readonly images: ChunkReader;
   readonly controlLoops: () => readonly LoopPass[];

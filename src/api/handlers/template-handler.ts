@@ -10,13 +10,14 @@ import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { templateToMessage } from "#wire/template-codec.ts";
-import type { ImageKeeper, LocalMachines } from "../ports.ts";
+import type { Machines } from "#agent/machines.ts";
+import type { ImageKeeper } from "../ports.ts";
 import { findVm } from "#store/cache/find.ts";
 import { parsePageRequest, selectPage } from "./pages.ts";
 import { imageUsers, registerImage } from "./register-image.ts";
 
 export interface TemplateHandlerOptions {
-  readonly machines: LocalMachines;
+  readonly machines: Machines;
   readonly images: ImageKeeper;
   readonly manifests: Pick<ImageRepository, "createTemplate" | "createdTemplate">;
   readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;

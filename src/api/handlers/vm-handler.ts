@@ -15,7 +15,7 @@ import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { estimateVmBytes, vmToMessage } from "#wire/vm-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
 import { callerOf } from "../call/call.ts";
-import type { LocalMachines } from "../ports.ts";
+import type { Machines } from "#agent/machines.ts";
 import { attachConsole } from "./attach-console.ts";
 import { findVm } from "#store/cache/find.ts";
 import { followVmLog } from "./follow-vm-log.ts";
@@ -27,7 +27,7 @@ export interface VmHandlerOptions {
   readonly admission: Pick<Admission, "createVm" | "changeVm" | "updateVm">;
   readonly migrations: Migrations;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
-  readonly machines: LocalMachines;
+  readonly machines: Machines;
   readonly clock: Clock;
   readonly newOperationId: () => string;
 }

@@ -1,0 +1,21 @@
+/**
+ * What the API needs from the node of a VM. The agent implements it for the VMs of its own node, and
+ * `peer/cluster-machines.ts` for those of any node. Every method throws VM_NOT_ON_NODE if the VM is not there.
+ */
+import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import type { GuestSave, LogChunk, MachineConsole, ReadLogOptions } from "#runtime/runtime.ts";
+
+export interface Machines {
+  /** The stored serial log and, with `follow`, new output. */
+  readLog(vmId: string, options: ReadLogOptions, signal: AbortSignal): AsyncIterable<LogChunk>;
+  /** @throws BlixardError VM_STATE_CONFLICT if no guest runs, GUEST_CHANNEL_UNAVAILABLE */
+  openConsole(vmId: string, signal: AbortSignal): Promise<MachineConsole>;
+  /** Connects to the guest's SSH server, without using its network. @throws BlixardError as `openConsole` */
+  openSsh(vmId: string, signal: AbortSignal): Promise<MachineConsole>;
+  /** Saves a running guest for a template. @throws BlixardError as `Runtime.save` */
+  saveGuest(vmId: string, signal: AbortSignal): Promise<GuestSave>;
+  /** Oldest first. */
+  listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
+  /** @throws BlixardError SNAPSHOT_UNSUPPORTED, and as `Runtime.changeSnapshots` */
+  changeSnapshots(vmId: string, change: SnapshotChange): Promise<VmSnapshot>;
+}
