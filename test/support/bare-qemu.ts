@@ -6,8 +6,7 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { findTool } from "#process/find-tool.ts";
 import { spawnProcess } from "#process/spawn.ts";
-import type { Execute } from "#runtime/qemu/monitor/state-stream.ts";
-import { connectQmp } from "#runtime/qemu/monitor/qmp-client.ts";
+import { connectQmp, type Execute } from "#runtime/qemu/monitor/qmp-client.ts";
 import { testTools } from "./qemu-scene.ts";
 
 export async function startBareQemu(

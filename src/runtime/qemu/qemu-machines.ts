@@ -18,7 +18,7 @@ import { type InstanceNote, parseInstanceNote } from "./plan/instance-note.ts";
 import { createQemuMachine, type QemuMachine } from "./machine/qemu-machine.ts";
 import { readReadiness } from "./guest/readiness-file.ts";
 import { connectAgain } from "./monitor/stay-connected.ts";
-import { leaveSavedState } from "./saved/resume-source.ts";
+import { invalidateResumeSource } from "./saved/resume-source.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
 
 export interface QemuMachinesOptions {
@@ -70,7 +70,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       logDir: directory.root,
       readinessPath: directory.readiness,
       place: { directory: directory.guest, user: userOf(report.vmId), basePath: directory.base },
-      beforeRunning: () => leaveSavedState(directory, note),
+      beforeRunning: () => invalidateResumeSource(directory, note),
       client: currentClient,
       session,
       clock,

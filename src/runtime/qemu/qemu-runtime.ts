@@ -33,7 +33,7 @@ import { type HostOptions, prepareHost } from "./launch/prepare-host.ts";
 import type { QemuMachine } from "./machine/qemu-machine.ts";
 import { createQemuMachines } from "./qemu-machines.ts";
 import { createRenewalQueue } from "./guest/renewal-queue.ts";
-import { discardSave, type SavedFiles, saveGuest } from "./saved/capture-template.ts";
+import { discardCapture, type TemplateFiles, captureTemplate } from "./saved/capture-template.ts";
 import { openSnapshotDisks, readSnapshotRecord } from "./saved/snapshot-disks.ts";
 import { stayConnected } from "./monitor/stay-connected.ts";
 import { isSuspended, suspendGuest } from "./saved/suspended-guest.ts";
@@ -59,7 +59,7 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
 
 export interface QemuRuntime extends Runtime {
   launch(request: LaunchRequest, signal: AbortSignal): Promise<QemuMachine>;
-  save(vmId: string, signal: AbortSignal): Promise<SavedFiles>;
+  save(vmId: string, signal: AbortSignal): Promise<TemplateFiles>;
   readonly vmsDir: string;
   /** After the start. */
   host(): Promise<LaunchHost>;
@@ -161,7 +161,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       for (const { vmId } of recovered) {
         void inOrder(vmId, () => recoverSnapshots(vmId));
         // If this fails, the next template of the guest or its removal does it.
-        void succeeds(saves(vmId, () => discardSave(machines.find(vmId), vmDirectoryOf(vmsDir, vmId), clock)));
+        void succeeds(saves(vmId, () => discardCapture(machines.find(vmId), vmDirectoryOf(vmsDir, vmId), clock)));
       }
       return recovered;
     },
@@ -201,7 +201,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       const directory = vmDirectoryOf(vmsDir, vmId);
       const end = await takeTurn(saves, vmId, signal);
       try {
-        const saved = await saveGuest({
+        const saved = await captureTemplate({
           machine: machines.require(vmId),
           directory,
           host: await currentHost(),

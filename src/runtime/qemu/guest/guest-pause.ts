@@ -13,8 +13,7 @@ import { atMost, pause, succeeds } from "#base/waiting.ts";
 import type { DiskFault, MachineEvent } from "../../runtime.ts";
 import { findDiskFault, parseDiskFault } from "../disks/disk-fault.ts";
 import type { GuestAgent } from "./guest-agent.ts";
-import type { Execute } from "../monitor/state-stream.ts";
-import type { QmpEvent } from "../monitor/qmp-client.ts";
+import type { Execute, QmpEvent } from "../monitor/qmp-client.ts";
 
 export interface GuestPause {
   /** Paused, or being saved. */

@@ -9,7 +9,7 @@ import type { ReadinessSource } from "#model/vm/vm.ts";
 import type { GuestBoot, MachineEvent } from "../../runtime.ts";
 import { watchBootSector } from "./boot-sector.ts";
 import { bestReadiness, decideReadiness } from "./guest-readiness.ts";
-import type { Execute } from "../monitor/state-stream.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { waitForPort } from "./port-watch.ts";
 import { QEMU_AGENT_CHANNEL, sshChannels } from "../plan/qemu-arguments.ts";

@@ -18,7 +18,7 @@ import { readVmDescription, writeVmDescription } from "../disks/vm-description.t
 import type { LaunchHost } from "../machine/launch-host.ts";
 import { hasEgress, hostnameOf, type MadeParts, needsAgent, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
-import { findSavedState } from "../saved/resume-source.ts";
+import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
 import { forgetSuspension } from "../saved/suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
@@ -158,7 +158,7 @@ async function startMachine(
   signal: AbortSignal,
 ): Promise<QemuMachine> {
   const { tracing } = host.telemetry;
-  const saved = await findSavedState(request, directory, host);
+  const saved = await findResumeSource(request, directory, host);
   // It boots from the disks of a template, or arrives with its own. So it will never continue from the template.
   const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
   if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");

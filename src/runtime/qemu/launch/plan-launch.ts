@@ -19,7 +19,7 @@ import {
   type QemuPlan,
 } from "../plan/qemu-arguments.ts";
 import { planContinuation, savedMachineOf } from "../plan/machine-compatibility.ts";
-import type { SavedState } from "../saved/resume-source.ts";
+import type { ResumeSource } from "../saved/resume-source.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import type { VmNetworkPlan } from "../network/vm-network.ts";
@@ -31,7 +31,7 @@ export interface MadeParts {
 
 interface MachineParts extends MadeParts {
   /** Undefined: the guest boots. */
-  readonly saved: SavedState | undefined;
+  readonly saved: ResumeSource | undefined;
 }
 
 export interface LaunchPlan {

@@ -2,7 +2,7 @@
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
-import type { Execute } from "../monitor/state-stream.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { diskNode, QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
 import { thawFileSystems, whileFileSystemsFrozen } from "../guest/qemu-guest-agent.ts";

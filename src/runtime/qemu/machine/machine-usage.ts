@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { readProcessStat } from "#process/identity.ts";
 import type { DiskUsage, MachineUsage } from "../../runtime.ts";
-import type { Execute } from "../monitor/state-stream.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
 import { isDiskNode } from "../plan/qemu-arguments.ts";
 
 // USER_HZ, which is constant for programs, and the page size of x86-64.

@@ -19,16 +19,16 @@ import { planVmExit } from "./exit-cause.ts";
 import { createDiskMirror } from "../transfer/mirror-disks.ts";
 import { createGuestPause, hasRoom, type HaltedWork } from "../guest/guest-pause.ts";
 import { createGuestMigration } from "../transfer/guest-migration.ts";
-import type { GuestPlace } from "../monitor/guest-socket.ts";
+import type { GuestPlace } from "../monitor/qemu-socket.ts";
 import { createGuestSsh } from "../guest/guest-ssh.ts";
-import { endTransfer, type Execute, loadState } from "../monitor/state-stream.ts";
+import { settleRunState, loadState } from "../monitor/state-stream.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { createMachineEnd } from "./machine-end.ts";
 import { createMachineSnapshots, type MachineSnapshots } from "./machine-snapshots.ts";
 import { readMachineUsage } from "./machine-usage.ts";
 import { diskNode, stateAddress } from "../plan/qemu-arguments.ts";
 import { createHypervisorLink } from "../monitor/hypervisor-link.ts";
-import type { QmpEvent } from "../monitor/qmp-client.ts";
+import type { Execute, QmpEvent } from "../monitor/qmp-client.ts";
 import { awaitGuest } from "../transfer/receive-guest.ts";
 import type { Readiness } from "../guest/readiness-file.ts";
 import { createReadinessWatch } from "../guest/readiness-watch.ts";
@@ -223,7 +223,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     begin,
     renewed: agent.renewed,
     async resumeWatch(known) {
-      const status = await endTransfer({ execute, clock, signal: lifetime.signal });
+      const status = await settleRunState({ execute, clock, signal: lifetime.signal });
       const isRestored = saved === undefined || known !== undefined || status === "running";
       // Its guest belongs to another host. Or it has just arrived, and now boots from its disks.
       if (saved === "arriving" && !isRestored) return void (await end.kill("start_failed"));

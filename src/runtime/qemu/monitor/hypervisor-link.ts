@@ -2,8 +2,7 @@
 import type { Duplex } from "node:stream";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { Execute } from "./state-stream.ts";
-import { connectQmp, type QmpClient, type QmpEvent } from "./qmp-client.ts";
+import { connectQmp, type Execute, type QmpClient, type QmpEvent } from "./qmp-client.ts";
 import type { ConnectedGuest } from "./stay-connected.ts";
 
 export interface HypervisorLink extends Pick<ConnectedGuest, "disconnect" | "disconnected"> {

@@ -12,12 +12,14 @@ export interface QmpEvent {
   readonly data: Readonly<Record<string, unknown>>;
 }
 
+/**
+ * Sends a command to the monitor, and returns its result.
+ * @throws BlixardError HYPERVISOR_UNRESPONSIVE if there is no reply, HYPERVISOR_FAILED if QEMU refuses
+ */
+export type Execute = (command: string, args?: Readonly<Record<string, unknown>>) => Promise<unknown>;
+
 export interface QmpClient {
-  /**
-   * @returns the result of the command
-   * @throws BlixardError HYPERVISOR_UNRESPONSIVE if there is no reply, HYPERVISOR_FAILED if QEMU refuses
-   */
-  execute(command: string, args?: Readonly<Record<string, unknown>>): Promise<unknown>;
+  readonly execute: Execute;
 }
 
 export interface QmpClientOptions {

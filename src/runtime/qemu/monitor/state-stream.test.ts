@@ -4,7 +4,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { startBareQemu } from "#test/support/bare-qemu.ts";
-import { endTransfer, type Execute } from "./state-stream.ts";
+import { settleRunState } from "./state-stream.ts";
+import type { Execute } from "./qmp-client.ts";
 
 test("a guest can run again if the daemon ended when the guest was about to leave", async (context) => {
   const { execute, directory } = await startBareQemu(context);
@@ -16,7 +17,7 @@ test("a guest can run again if the daemon ended when the guest was about to leav
   while ((await statusOf(execute, "query-migrate")) !== "pre-switchover") await clock.delay(5);
   await assert.rejects(execute("cont"), /not finalized/);
 
-  await endTransfer({ execute, clock, signal: context.signal });
+  await settleRunState({ execute, clock, signal: context.signal });
   await execute("cont");
   assert.equal(await statusOf(execute, "query-status"), "running");
 });

@@ -9,10 +9,8 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import type { GuestUser } from "../host/confinement.ts";
-import { listenToGuest } from "./guest-socket.ts";
-import type { QmpClient } from "./qmp-client.ts";
-
-export type Execute = QmpClient["execute"];
+import { listenToQemu } from "./qemu-socket.ts";
+import type { Execute } from "./qmp-client.ts";
 
 interface StateOptions {
   readonly execute: Execute;
@@ -31,6 +29,8 @@ export interface SaveStateOptions extends StateOptions {
   readonly maximumBytes: number;
 }
 
+// Device state is small; it includes the contents of ROMs and of video memory.
+export const MAXIMUM_DEVICE_BYTES = 256 * 2 ** 20;
 const SOCKET = "state.sock";
 const POLL_MS = 2;
 
@@ -64,7 +64,7 @@ export async function loadState(options: StateOptions & { readonly uri: string }
  * If an earlier daemon ended just before the guest left this host, QEMU still waits for it, and the guest cannot run.
  * @returns the guest's state afterwards
  */
-export async function endTransfer({
+export async function settleRunState({
   execute,
   clock,
   signal,
@@ -108,7 +108,7 @@ interface Receiver extends AsyncDisposable {
 async function receiveState(options: SaveStateOptions): Promise<Receiver> {
   const { path, maximumBytes } = options;
   const received = Promise.withResolvers<void>();
-  const listener = await listenToGuest(options, [SOCKET], (socket) => {
+  const listener = await listenToQemu(options, [SOCKET], (socket) => {
     const target = createWriteStream(path, { mode: 0o600 });
     pipeline(socket, limitBytes(maximumBytes), target).then(received.resolve, received.reject);
   });

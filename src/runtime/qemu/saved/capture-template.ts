@@ -19,7 +19,7 @@ import { succeeds } from "#base/waiting.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import type { GuestSave } from "../../runtime.ts";
 import { cancelBlockJob, awaitBlockJob } from "../transfer/block-jobs.ts";
-import { type Execute, loadState, saveState } from "../monitor/state-stream.ts";
+import { loadState, MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
@@ -32,36 +32,34 @@ import {
   stateAddress,
 } from "../plan/qemu-arguments.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
-import { connectQmp } from "../monitor/qmp-client.ts";
+import { connectQmp, type Execute } from "../monitor/qmp-client.ts";
 import { untilQuiet } from "../guest/quiet-guest.ts";
 import { findDifferences, planContinuation, savedMachineOf } from "../plan/machine-compatibility.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
 import { createLooseTap } from "../network/vm-network.ts";
 
-export interface SaveOptions {
+export interface CaptureOptions {
   readonly machine: QemuMachine;
   readonly directory: VmDirectory;
   readonly host: LaunchHost;
   readonly signal: AbortSignal;
 }
 
-// Device state is small; it includes the contents of ROMs and of video memory.
-export const MAXIMUM_DEVICE_BYTES = 256 * 2 ** 20;
 const MEMORY = "memory";
 const COPY = "copy";
 const MAXIMUM_PIECE_BYTES = 2 ** 20;
 /** On a busy machine, a new QEMU needs longer until it answers. */
 const NEW_QEMU_TIMEOUT_MS = 60_000;
 
-export interface SavedFiles extends GuestSave {
+export interface TemplateFiles extends GuestSave {
   readonly files: readonly (GuestSave["files"][number] & { readonly path: string })[];
 }
 
 /** @throws BlixardError VM_STATE_CONFLICT, TEMPLATE_UNSUPPORTED, HYPERVISOR_FAILED, DISK_FULL; the signal's reason */
-export async function saveGuest(options: SaveOptions): Promise<SavedFiles> {
+export async function captureTemplate(options: CaptureOptions): Promise<TemplateFiles> {
   const { machine, directory, host, signal } = options;
-  const saved = requireSavable(options);
+  const saved = requireCapturable(options);
   await untilQuiet(() => readCpuSeconds(machine.pid), host.clock, signal);
   const dispose = (): Promise<void> => rm(directory.save, { recursive: true, force: true });
   try {
@@ -89,7 +87,7 @@ export async function saveGuest(options: SaveOptions): Promise<SavedFiles> {
  * Removes what an earlier daemon left that ended while it saved the guest: files as large as its memory and its disk.
  * @param machine undefined: it has ended
  */
-export async function discardSave(
+export async function discardCapture(
   machine: Pick<QemuMachine, "execute"> | undefined,
   directory: VmDirectory,
   clock: Clock,
@@ -100,7 +98,7 @@ export async function discardSave(
   await rm(directory.save, { recursive: true, force: true });
 }
 
-function requireSavable({ machine: { note }, host }: SaveOptions): InstanceMachine {
+function requireCapturable({ machine: { note }, host }: CaptureOptions): InstanceMachine {
   const { machine, expectsAgent, vmName } = note;
   if (!expectsAgent) {
     throw new BlixardError("TEMPLATE_UNSUPPORTED", `the guest of VM ${vmName} has no agent`, {
@@ -127,7 +125,10 @@ function requireSavable({ machine: { note }, host }: SaveOptions): InstanceMachi
 
 // --- The guest's own QEMU
 
-async function saveStream({ machine, directory, host, signal }: SaveOptions, { plan }: InstanceMachine): Promise<void> {
+async function saveStream(
+  { machine, directory, host, signal }: CaptureOptions,
+  { plan }: InstanceMachine,
+): Promise<void> {
   const user = host.confinement.userOf(machine.vmId);
   const hasDisk = plan.disks.length > 0;
   const copyPath = join(directory.guest, COPY);
@@ -198,7 +199,7 @@ async function startDiskCopy(
 // --- The second QEMU
 
 async function shareMemory(
-  { machine, directory, host, signal }: SaveOptions,
+  { machine, directory, host, signal }: CaptureOptions,
   { plan, saved }: InstanceMachine,
 ): Promise<void> {
   const user = host.confinement.userOf(machine.vmId);

@@ -8,7 +8,7 @@ import type { Clock } from "#base/clock.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
-import type { SavedFiles } from "./capture-template.ts";
+import type { TemplateFiles } from "./capture-template.ts";
 import { findDifferences } from "../plan/machine-compatibility.ts";
 import type { Suspension } from "./suspended-guest.ts";
 
@@ -25,7 +25,7 @@ export interface PreparedGuestStore {
   /** Undefined if there is none, if its state was changed, or if it cannot continue on this machine. */
   find(key: string, offered: SavedMachine): Promise<FoundGuest | undefined>;
   /** Takes the files. Those that were not used for the longest time make room for them. */
-  keep(key: string, saved: SavedFiles): Promise<void>;
+  keep(key: string, saved: TemplateFiles): Promise<void>;
 }
 
 export function createPreparedGuestStore(directory: string, clock: Clock): PreparedGuestStore {

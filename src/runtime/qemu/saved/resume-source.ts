@@ -13,17 +13,17 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
 
 /** A state that the guest continues from, instead of a boot. */
-export interface SavedState extends Suspension {
+export interface ResumeSource extends Suspension {
   readonly memory: "private" | "state" | "arriving";
   readonly devicesPath: string | undefined;
 }
 
 /** Undefined: the guest boots. */
-export async function findSavedState(
+export async function findResumeSource(
   request: LaunchRequest,
   directory: VmDirectory,
   host: LaunchHost,
-): Promise<SavedState | undefined> {
+): Promise<ResumeSource | undefined> {
   if (request.arriving !== undefined) return acceptGuest(request.vmName, request.arriving, host);
   const suspension = await readSuspension(directory);
   if (suspension === undefined) return findTemplate(request, directory, host);
@@ -41,7 +41,7 @@ export async function findSavedState(
  * Call this before the guest runs. It then writes to its disks, so that no saved memory matches them any more. Durable.
  * Before that, a start may fail, and the next one continues from the template, too.
  */
-export async function leaveSavedState(
+export async function invalidateResumeSource(
   directory: VmDirectory,
   { machine }: Pick<InstanceNote, "machine">,
 ): Promise<void> {
@@ -51,7 +51,7 @@ export async function leaveSavedState(
 }
 
 /** The guest comes from another host, where it still runs. */
-function acceptGuest(vmName: string, arriving: GuestState, host: LaunchHost): SavedState {
+function acceptGuest(vmName: string, arriving: GuestState, host: LaunchHost): ResumeSource {
   const differences = findDifferences(arriving.machine, savedMachineOf(host, arriving.machine));
   if (differences.length === 0) return { ...arriving, memory: "arriving", devicesPath: undefined };
   throw new BlixardError(
@@ -68,7 +68,7 @@ async function findTemplate(
   { image, spec, vmId, vmName }: LaunchRequest,
   directory: VmDirectory,
   host: LaunchHost,
-): Promise<SavedState | undefined> {
+): Promise<ResumeSource | undefined> {
   const { guest } = image;
   if (guest === undefined || (await stat(directory.continued).catch(() => undefined)) !== undefined) return undefined;
   // They were changed before the first start, so the VM boots from the template's disk.

@@ -3,8 +3,8 @@ import { stat } from "node:fs/promises";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import type { GuestPlace } from "../monitor/guest-socket.ts";
-import type { Execute } from "../monitor/state-stream.ts";
+import type { GuestPlace } from "../monitor/qemu-socket.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
 
 export interface BlockJobOptions {
   readonly execute: Execute;

@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { copySocket, openCopyRelay } from "./copy-relay.ts";
-import { connectToGuest } from "../monitor/guest-socket.ts";
+import { connectToQemu } from "../monitor/qemu-socket.ts";
 
 const GREETING = Buffer.alloc(18);
 const FLUSH = Buffer.from(`25609513000000030000000000000001${"00".repeat(12)}`, "hex");
@@ -29,7 +29,7 @@ test("a write that the other host refuses is never reported to QEMU, and counts 
   try {
     await using relay = await openCopyRelay({ directory, user: undefined, diskCount: 1, connect, clock });
     const open = async (): Promise<{ readonly socket: Socket; readonly seen: () => string }> => {
-      const socket = await connectToGuest(directory, copySocket(1));
+      const socket = await connectToQemu(directory, copySocket(1));
       let seen = Buffer.alloc(0);
       socket.on("data", (part: Buffer) => (seen = Buffer.concat([seen, part]))).on("error", () => undefined);
       socket.write(Buffer.alloc(4));

@@ -7,7 +7,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import type { ConnectChannel } from "../../runtime.ts";
-import { type GuestFolder, listenToGuest } from "../monitor/guest-socket.ts";
+import { type QemuDirectory, listenToQemu } from "../monitor/qemu-socket.ts";
 import { type NbdMessage, type NbdReader, readNbdClient, readNbdServer } from "./nbd-stream.ts";
 
 export interface CopyRelay extends AsyncDisposable {
@@ -15,7 +15,7 @@ export interface CopyRelay extends AsyncDisposable {
   readonly waitingMs: number;
 }
 
-export interface CopyRelayOptions extends GuestFolder {
+export interface CopyRelayOptions extends QemuDirectory {
   readonly diskCount: number;
   readonly connect: ConnectChannel;
   readonly clock: Clock;
@@ -89,7 +89,7 @@ export async function openCopyRelay({ connect, clock, diskCount, ...place }: Cop
   }
 
   const names = disks.map((_, index) => copySocket(index + 1));
-  const listeners = await listenToGuest(place, names, (near, index) => {
+  const listeners = await listenToQemu(place, names, (near, index) => {
     const waiting = disks[index];
     if (waiting !== undefined) void carry(near, index + 1, waiting);
   });

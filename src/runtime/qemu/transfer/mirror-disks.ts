@@ -12,8 +12,8 @@ import { BlixardError } from "#base/errors.ts";
 import { atMost, pause, succeeds } from "#base/waiting.ts";
 import type { ConnectChannel, MachineDiskCopy } from "../../runtime.ts";
 import { type CopyRelay, copySocket, openCopyRelay } from "./copy-relay.ts";
-import type { GuestPlace } from "../monitor/guest-socket.ts";
-import type { Execute } from "../monitor/state-stream.ts";
+import type { GuestPlace } from "../monitor/qemu-socket.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
 import { syncModeOf } from "./block-jobs.ts";
 import { copiedDiskNode, diskNode } from "../plan/qemu-arguments.ts";
 

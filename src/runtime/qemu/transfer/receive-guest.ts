@@ -3,8 +3,8 @@ import { chown, mkdir, rm } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import type { GuestUser } from "../host/confinement.ts";
-import { connectToGuest } from "../monitor/guest-socket.ts";
-import type { Execute } from "../monitor/state-stream.ts";
+import { connectToQemu } from "../monitor/qemu-socket.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
 import { diskNode } from "../plan/qemu-arguments.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
 
@@ -43,5 +43,5 @@ export async function finishArrival(execute: Execute, guestDirectory: string, di
 }
 
 export async function openArrival(guestDirectory: string, channel: number): Promise<Socket> {
-  return connectToGuest(join(guestDirectory, DIRECTORY), channel === 0 ? MEMORY : DISKS);
+  return connectToQemu(join(guestDirectory, DIRECTORY), channel === 0 ? MEMORY : DISKS);
 }

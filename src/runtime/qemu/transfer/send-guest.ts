@@ -11,10 +11,10 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, withContext } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
 import type { ConnectChannel } from "../../runtime.ts";
-import { type GuestPlace, listenToGuest } from "../monitor/guest-socket.ts";
+import { type GuestPlace, listenToQemu } from "../monitor/qemu-socket.ts";
 import type { HaltedWork } from "../guest/guest-pause.ts";
 import { cancelBlockJob, syncModeOf, awaitBlockJob } from "./block-jobs.ts";
-import type { Execute } from "../monitor/state-stream.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
 import { diskNode } from "../plan/qemu-arguments.ts";
 
 export interface SendGuestOptions extends GuestPlace {
@@ -99,7 +99,7 @@ async function openRelay({ connect, clock, diskCount, ...place }: SendGuestOptio
   }
 
   const names = Array.from({ length: diskCount + 1 }, (_, channel) => socketName(channel));
-  const listeners = await listenToGuest(place, names, (near, channel) => void carry(near, channel));
+  const listeners = await listenToQemu(place, names, (near, channel) => void carry(near, channel));
   const reset = (): void => {
     for (const end of open) end.destroy();
   };

@@ -7,14 +7,14 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import type { GuestUser } from "../host/confinement.ts";
 
-export interface GuestFolder {
+export interface QemuDirectory {
   /** QEMU's working directory. */
   readonly directory: string;
   /** User of QEMU. Undefined: the node's own user. */
   readonly user: GuestUser | undefined;
 }
 
-export interface GuestPlace extends GuestFolder {
+export interface GuestPlace extends QemuDirectory {
   /** Exists if the first disk is an overlay over a file of this host alone. */
   readonly basePath: string;
 }
@@ -23,8 +23,8 @@ export interface GuestPlace extends GuestFolder {
  * Creates a socket for each name. QEMU can connect until the result is disposed of.
  * @param onConnection `index`: of the name
  */
-export async function listenToGuest(
-  folder: GuestFolder,
+export async function listenToQemu(
+  folder: QemuDirectory,
   names: readonly string[],
   onConnection: (socket: Socket, index: number) => void,
 ): Promise<AsyncDisposable> {
@@ -40,7 +40,7 @@ export async function listenToGuest(
   return opening.move();
 }
 
-async function listen(server: Server, { directory, user }: GuestFolder, name: string): Promise<void> {
+async function listen(server: Server, { directory, user }: QemuDirectory, name: string): Promise<void> {
   const socketPath = join(directory, name);
   await rm(socketPath, { force: true });
   await using handle = await open(directory, "r");
@@ -54,7 +54,7 @@ async function listen(server: Server, { directory, user }: GuestFolder, name: st
 }
 
 /** Connects to a socket of QEMU. */
-export async function connectToGuest(directory: string, name: string): Promise<Socket> {
+export async function connectToQemu(directory: string, name: string): Promise<Socket> {
   await using handle = await open(directory, "r");
   return await new Promise<Socket>((resolve, reject) => {
     const socket = connect({ path: `/proc/self/fd/${handle.fd}/${name}`, allowHalfOpen: true });
