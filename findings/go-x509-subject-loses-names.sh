@@ -1,7 +1,7 @@
 #!/bin/sh
 # A certificate authority in Go loses parts of the subject that a request contains.
 #
-# Seen with Go 1.26.8 and OpenSSL 3.0. It is natural to write `Subject: request.Subject` in the template of a new
+# Seen with Go 1.19.8 (Debian 12) and 1.26.8. It is natural to write `Subject: request.Subject` in the template of a new
 # certificate. But `pkix.Name` is written from its nine fields only. The e-mail address, the user id and the domain
 # components of the request are missing in the certificate, and two organizational units become one name with two parts.
 # So servers that compare subjects, as databases do for client certificates, do not know the client. There is no error,
@@ -13,6 +13,10 @@ set -eu
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
+apt-get download --quiet=2 --option APT::Sandbox::User=root golang-1.19-go=1.19.8-2 golang-1.19-src=1.19.8-2
+for package in *.deb; do dpkg-deb --extract "$package" debian; done
+export GOROOT="$folder/debian/usr/lib/go-1.19" GOCACHE="$folder/cache"
+export PATH="$GOROOT/bin:$PATH"
 
 cat > main.go <<'PROGRAM'
 package main

@@ -12,6 +12,9 @@ set -eu
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
+apt-get download --quiet=2 --option APT::Sandbox::User=root fdisk=2.38.1-5+deb12u4 libfdisk1=2.38.1-5+deb12u4
+for package in *.deb; do dpkg-deb --extract "$package" .; done
+export PATH="$folder/sbin:$folder/usr/sbin:$PATH" LD_LIBRARY_PATH="$folder/usr/lib/x86_64-linux-gnu"
 
 truncate --size 64M small.img
 echo size=20M | sfdisk --quiet --label gpt small.img
