@@ -1,0 +1,54 @@
+# CONTRIBUTING.md describes the steps of a release.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
+
+  package:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: node:24-bookworm
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: npm run setup
+      - name: Check the tag, and take the notes from the changelog
+        run: |
+          mkdir release
+          node_modules/.bin/node scripts/release-notes.ts "$GITHUB_REF_NAME" > release/notes.md
+      - name: Build the package
+        run: |
+          npm pack --pack-destination release
+          cd release && sha256sum -- *.tgz > SHA256SUMS
+      - name: Install it as users do
+        run: |
+          npm install --global --prefix /usr/local ./release/*.tgz
+          blixard --version | grep --fixed-strings "${GITHUB_REF_NAME#v}"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: release/
+
+  publish:
+    needs: [test, package]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md ./*.tgz SHA256SUMS
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
