@@ -17,6 +17,16 @@ test("the repository's documents are found", () => {
   assert.ok(documents.includes("README.md") && documents.includes("docs/reference/cli.md"), listed.stderr);
 });
 
+test("the index of the documentation lists every page", () => {
+  const linked = ["docs", "docs/how-to/integrations", "docs/how-to/runbooks"].flatMap((folder) =>
+    localLinks(readFileSync(join(repositoryDir, folder, "README.md"), "utf8")).map((link) => join(folder, link)),
+  );
+  assert.deepEqual(
+    documents.filter((name) => name.startsWith("docs/") && name !== "docs/README.md" && !linked.includes(name)),
+    [],
+  );
+});
+
 for (const document of documents) {
   test(`every link and path in ${document} leads somewhere`, () => {
     const markdown = readFileSync(join(repositoryDir, document), "utf8");
