@@ -20,12 +20,13 @@ const INTRODUCTION = `# Command line
 
 | exit code | meaning |
 |---|---|
-| 0 | success |
+| 0 | the command has done all of its work |
 | 1 | the node refused the request; change the request |
 | 2 | wrong usage or configuration: fix the command line, the file, or the machine that the node runs on |
 | 3 | internal error, or the node is unreachable; the same command may succeed later |
 | 4 | \`--wait\` timed out; the operation continues |
 | 130 | interrupted |
+| 141 | the reader of the output ended first, as in \`blixard vm logs web -f \\| head\`; no error is printed |
 
 **Traces.** A command that changes something starts a trace that continues in the node and in the guest. When the command ends, it sends its spans to the node. If \`TRACEPARENT\` and \`TRACESTATE\` are set, the command continues that trace.
 `;

@@ -6,9 +6,17 @@ import type { Style } from "./output/style.ts";
 
 /**
  * 0 success · 1 request refused · 2 usage or configuration · 3 internal error, or node unreachable · 4 timed out while
- * waiting · 130 interrupted.
+ * waiting · 130 interrupted · 141 nobody reads the output. The last two are those of a shell for SIGINT and SIGPIPE.
  */
-export const exitCodes = { done: 0, yourFault: 1, usage: 2, ourFault: 3, timedOut: 4, interrupted: 130 } as const;
+export const exitCodes = {
+  done: 0,
+  yourFault: 1,
+  usage: 2,
+  ourFault: 3,
+  timedOut: 4,
+  interrupted: 130,
+  outputClosed: 141,
+} as const;
 
 /** `--wait` exceeded `--timeout`. The operation continues. */
 export class WaitTimeoutError extends BlixardError {
@@ -20,6 +28,9 @@ export class WaitTimeoutError extends BlixardError {
 /** Ctrl-C. */
 export class InterruptedError extends Error {}
 
+/** The reader of the output has ended (`| head`). */
+export class OutputClosedError extends Error {}
+
 /**
  * User errors are 1. Errors that an operator must fix on this machine before a command or node can start are 2. All
  * others are 3, including an unreachable node, because retrying may help.
@@ -27,6 +38,7 @@ export class InterruptedError extends Error {}
 export function exitCodeOf(thrown: unknown): number {
   const error = explainSystemError(thrown) ?? thrown;
   if (error instanceof InterruptedError) return exitCodes.interrupted;
+  if (error instanceof OutputClosedError) return exitCodes.outputClosed;
   if (error instanceof WaitTimeoutError) return exitCodes.timedOut;
   const { code, fault } = toBlixardError(error);
   if (code === "USAGE") return exitCodes.usage;

@@ -1,7 +1,9 @@
 /** Everything that a command may use from its process: streams, environment, clock, interrupts. Tests replace it. */
 import { randomBytes } from "node:crypto";
+import { fstatSync, writeFileSync } from "node:fs";
 import { isatty } from "node:tty";
 import { BlixardError } from "#base/errors.ts";
+import { exitCodes, OutputClosedError } from "./failure.ts";
 
 /** A program that replaces this process when the command is done, with its terminal, pipes, signals and exit code. */
 export interface Successor {
@@ -53,14 +55,14 @@ export interface CliIo {
   randomHex(bytes: number): string;
 }
 
-/** The reader of the output has ended (`| head`). This is not an error. */
-export class OutputClosedError extends Error {}
-
 const EXIT_LIMIT_MS = 3_000;
 const DEFAULT_COLUMNS = 80;
 
-/** The real process. Call it only once. */
+/** The real process. Call it only once. From then on, only `exit` can make the process end with 0. */
 export function createProcessIo(): CliIo & { readonly exit: (code: number) => void } {
+  // Node.js ends with 0 when nothing is left that could continue, even if a promise has not settled.
+  process.exitCode = exitCodes.ourFault;
+  process.once("beforeExit", reportUnfinished);
   const interrupt = new AbortController();
   let isListening = false;
   let stderr: OutputStream | undefined;
@@ -72,10 +74,10 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
     else interrupt.abort();
   };
   return {
-    stdout: outputStream(process.stdout, isatty(1)),
+    stdout: outputStream(process.stdout),
     // Few commands use them, and Node.js creates them when they are read.
     get stderr() {
-      return (stderr ??= outputStream(process.stderr, isatty(2)));
+      return (stderr ??= outputStream(process.stderr));
     },
     get stdin() {
       return (stdin ??= inputStream(process.stdin, isatty(0)));
@@ -101,6 +103,7 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
     endAtOnce: () => endBySignal("SIGTERM"),
     exit(code) {
       process.exitCode = code;
+      process.off("beforeExit", reportUnfinished);
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.off(signal, onSignal);
       // An open pipe would keep the process alive until then.
       if (stdin !== undefined) process.stdin.destroy();
@@ -114,6 +117,13 @@ export function createProcessIo(): CliIo & { readonly exit: (code: number) => vo
     now: () => startTimeMs + process.uptime() * 1000,
     randomHex: (bytes) => randomBytes(bytes).toString("hex"),
   };
+}
+
+function reportUnfinished(): void {
+  process.stderr.write(
+    "error: the command ended before it was done (INTERNAL)\n" +
+      "  next: Check whether it had an effect. This is a bug in Blixard; please report it.\n",
+  );
 }
 
 function workingDirectory(): string {
@@ -162,33 +172,27 @@ function setBlocking(stream: object | undefined): void {
   handle?.setBlocking?.(true);
 }
 
-function outputStream(stream: NodeJS.WriteStream, isTerminal: boolean): OutputStream {
+function outputStream(stream: NodeJS.WriteStream & { readonly fd: number }): OutputStream {
   let failure: Error | undefined;
-  stream.on("error", (error: NodeJS.ErrnoException) => {
-    failure = error.code === "EPIPE" ? new OutputClosedError("nobody reads the output", { cause: error }) : error;
-  });
+  const describe = (error: NodeJS.ErrnoException): Error =>
+    error.code === "EPIPE" ? new OutputClosedError("nobody reads the output", { cause: error }) : error;
+  stream.on("error", (error) => (failure = describe(error)));
+  const isFile = fstatSync(stream.fd).isFile();
   return {
-    isTerminal,
+    isTerminal: isatty(stream.fd),
     get columns() {
       // Serial consoles, among others, report a width of 0.
       return stream.columns || DEFAULT_COLUMNS;
     },
-    write: (data) =>
-      new Promise((resolve, reject) => {
-        if (failure !== undefined) {
-          reject(failure);
-          return;
-        }
-        stream.write(data, (error) => {
-          if (error === null || error === undefined) resolve();
-          else
-            reject(
-              "code" in error && error.code === "EPIPE"
-                ? new OutputClosedError("nobody reads the output", { cause: error })
-                : error,
-            );
+    async write(data) {
+      if (failure !== undefined) throw failure;
+      // The stream reports success when a full disk has taken only a part.
+      if (isFile) writeFileSync(stream.fd, data);
+      else
+        await new Promise<void>((resolve, reject) => {
+          stream.write(data, (error) => (error ? reject(describe(error)) : resolve()));
         });
-      }),
+    },
   };
 }
 

@@ -3,8 +3,8 @@ import { BlixardError } from "#base/errors.ts";
 import { findNode, type NodeTarget } from "./client/find-node.ts";
 import { NodeConnection } from "./client/node-connection.ts";
 import type { Command } from "./command.ts";
-import { exitCodeOf, exitCodes, failureAsJson, InterruptedError, renderFailure } from "./failure.ts";
-import { type CliIo, OutputClosedError, type Successor } from "./io.ts";
+import { exitCodeOf, exitCodes, failureAsJson, InterruptedError, OutputClosedError, renderFailure } from "./failure.ts";
+import type { CliIo, Successor } from "./io.ts";
 import { type OutputFormat, outputFormats, Printer } from "./output/printer.ts";
 import { chooseStyle } from "./output/style.ts";
 import { writesToJournal } from "#process/journal.ts";
@@ -56,7 +56,9 @@ export async function runCommand(
     const { renewLogin } = await import("./client/renew-login.ts");
     await renewLogin(node, node.address, { environment: io.environment, now: () => io.now(), warn });
   }
-  return successor === undefined ? exitCode : io.become(successor);
+  if (successor === undefined) return exitCode;
+  // The successor would not learn of a signal that came before it.
+  return io.interrupted.aborted ? exitCodes.interrupted : io.become(successor);
 }
 
 async function execute(
@@ -74,6 +76,8 @@ async function execute(
   };
   try {
     const result = await command.run(context, requireArguments(argumentValues), options);
+    // It may have taken the signal for the end of its input.
+    if (command.runsUntilSignal !== true) io.interrupted.throwIfAborted();
     return typeof result === "object"
       ? { exitCode: exitCodes.done, successor: result }
       : { exitCode: result ?? exitCodes.done };
@@ -123,9 +127,8 @@ async function asBlixardError(error: unknown): Promise<unknown> {
 
 /** Writes the error to stderr. Resolves with its exit code. */
 export async function reportFailure(error: unknown, format: OutputFormat, io: CliIo): Promise<number> {
-  if (error instanceof OutputClosedError) return exitCodes.done;
   try {
-    if (!(error instanceof InterruptedError)) {
+    if (!(error instanceof InterruptedError || error instanceof OutputClosedError)) {
       const lines =
         format === "json" ? [failureAsJson(error)] : renderFailure(error, chooseStyle(io.stderr, io.environment));
       // If a service cannot start, `journalctl -p err` shows why.

@@ -9,7 +9,9 @@ import { once } from "node:events";
 import { readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
 import { importSshGuest, makeSshKey } from "#test/support/ssh-guest.ts";
+import { pidsMentioning } from "#test/support/test-node.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
@@ -41,6 +43,17 @@ test("ssh, exec, cp and console reach a VM from another node and from a laptop",
     const { stdout: token } = await first.node.cli(["cluster", "token", "create"]);
     const login = await onLaptop(["login", token.trim()]);
     assert.equal(login.exitCode, 0, login.stderr);
+
+    // Longer than a node keeps a connection that is not used.
+    const host = cluster.machineOf(vm?.status?.nodeId ?? "");
+    const guests = await pidsMentioning(join(host.node.dataDirectory, "vms"));
+    assert.notDeepEqual(guests, []);
+    for (const pid of guests) process.kill(pid, "SIGSTOP");
+    const waiting = onLaptop(["vm", "exec", "web", ...identity, "--", "sh", "-c", "echo ran; exit 7"]);
+    await delay(14_000);
+    for (const pid of guests) process.kill(pid, "SIGCONT");
+    const late = await waiting;
+    assert.deepEqual([late.stdout.toString(), late.exitCode], ["ran\n", 7], late.stderr);
 
     const large = randomBytes(LARGE_BYTES);
     const sum = createHash("sha256").update(large).digest("hex");

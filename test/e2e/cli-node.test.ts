@@ -1,9 +1,10 @@
 /** The CLI with a real node and simulated machines: the first steps of a user. */
 import assert from "node:assert/strict";
-import { readFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { scrapePage } from "#test/support/scrape-page.ts";
+import { logInSlowly, type SlowLogin } from "#test/support/slow-login.ts";
 import { runCli, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -30,15 +31,24 @@ interface Span {
 }
 
 let node: TestNode;
+let login: SlowLogin;
 
 before(async () => {
   node = await TestNode.start({ toml: TOML });
   await node.importDisk("demo");
+  login = await logInSlowly(node);
 });
 
 after(async () => {
+  login[Symbol.dispose]();
   await node[Symbol.asyncDispose]();
 });
+
+/** Runs the test on the node's machine, and after a login with late answers. */
+function testBothWays(name: string, run: (user: Pick<SlowLogin, "cli">) => Promise<void>): void {
+  test(name, () => run(node));
+  test(`${name}, after a login`, () => run(login));
+}
 
 test("vm create --wait is one trace, from the CLI's root through the node, at sampling ratio 0", async () => {
   const created = await node.cli(["vm", "create", "traced", "--image", "demo", "--publish", "0:80", "--wait"]);
@@ -69,7 +79,7 @@ test("vm create --wait is one trace, from the CLI's root through the node, at sa
     );
 });
 
-test("a VM can be stopped, started, restarted, paused, resumed and deleted", async () => {
+testBothWays("a VM can be stopped, started, restarted, paused, resumed and deleted", async (user) => {
   const steps = [
     [["create", "life", "--image", "demo", "--stopped"], /^life is stopped/],
     [["start", "life"], /^life is running/],
@@ -80,23 +90,34 @@ test("a VM can be stopped, started, restarted, paused, resumed and deleted", asy
     [["delete", "life"], /^life is deleted$/m],
   ] as const;
   for (const [words, expected] of steps) {
-    const result = await node.cli(["vm", ...words, "--wait"]);
+    const result = await user.cli(["vm", ...words, "--wait"]);
     assert.equal(result.exitCode, 0, result.stderr);
     assert.match(result.stdout, expected);
   }
-  const gone = await node.cli(["vm", "get", "life"]);
+  const gone = await user.cli(["vm", "get", "life"]);
   assert.equal(gone.exitCode, 1);
   assert.match(gone.stderr, /VM_NOT_FOUND/);
 });
 
-test("a VM that fits on no node is pending with a reason, and --wait exits with 4", async () => {
+testBothWays("a VM that fits on no node is pending with a reason, and --wait exits with 4", async (user) => {
   await node.json(["vm", "create", "huge", "--image", "demo", "--memory", "4TiB"]);
   const refused = /No node is suitable:\n.*\nnode-1 +insufficient_memory/;
-  await waitFor("the reason", async () => refused.test((await node.cli(["vm", "get", "huge"])).stdout));
-  const waited = await node.cli(["vm", "start", "huge", "--wait", "--timeout", "500ms"]);
+  await waitFor("the reason", async () => refused.test((await user.cli(["vm", "get", "huge"])).stdout));
+  const waited = await user.cli(["vm", "start", "huge", "--wait", "--timeout", "500ms"]);
   assert.equal(waited.exitCode, 4, waited.stderr);
   assert.match(waited.stderr, /huge is not running after 500ms: it is pending \(.*memory/);
-  assert.equal((await node.cli(["vm", "delete", "huge", "--wait"])).exitCode, 0);
+  assert.equal((await user.cli(["vm", "delete", "huge", "--wait"])).exitCode, 0);
+});
+
+testBothWays("image import reports its real result", async (user) => {
+  const file = join(node.directory, "imported.raw");
+  await writeFile(file, Buffer.alloc(2 ** 20));
+  const refused = await user.cli(["image", "import", "imported", "--kernel", file]);
+  assert.equal(refused.exitCode, 1, refused.stderr);
+  assert.match(refused.stderr, /IMAGE_INVALID/);
+  const imported = await user.cli(["image", "import", "imported", file]);
+  assert.equal(imported.exitCode, 0, imported.stderr);
+  assert.match(imported.stdout, /^imported is imported/);
 });
 
 test("the TCP listener needs the token", async () => {

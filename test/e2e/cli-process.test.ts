@@ -32,7 +32,7 @@ function start(node: FakeNode, command: string, args: readonly string[], input: 
   return { child, output: () => output, errors: () => errors, ended };
 }
 
-test("a command ends without an error when the reader of its output has ended", async () => {
+test("a command whose reader has ended prints no error, and exits with 141 like other programs", async () => {
   await using node = await FakeNode.start({
     vms: {
       async *readVmLog(_request, { signal }) {
@@ -45,8 +45,31 @@ test("a command ends without an error when the reader of its output has ended", 
     `"${LAUNCHER}" vm logs web -f | head -n 2; echo "\${PIPESTATUS[0]}"`,
   ]);
   assert.equal(await ended, 0);
-  assert.equal(output(), "line\nline\n0\n");
+  assert.equal(output(), "line\nline\n141\n");
   assert.equal(errors(), "");
+});
+
+test("a snapshot that a full disk takes only in part is an error", async () => {
+  await using node = await FakeNode.start({
+    cluster: {
+      async *saveSnapshot() {
+        yield { data: Buffer.alloc(3 * 2 ** 20) };
+      },
+    },
+  });
+  const save = `ulimit -f 2048; "${LAUNCHER}" cluster snapshot - >"${node.directory}/saved"`;
+  const { ended, errors } = start(node, "bash", ["-c", save]);
+  assert.notEqual(await ended, 0);
+  assert.match(errors(), /file too large/);
+});
+
+test("a command that waits for something that can never happen says so, and does not exit with 0", async () => {
+  const io = resolve(import.meta.dirname, "../../src/cli/io.ts");
+  const program = `void new Promise(() => {}).then((await import("${io}")).createProcessIo().exit);`;
+  await assert.rejects(exec(process.execPath, ["--input-type=module", "-e", program]), {
+    code: 3,
+    stderr: /^error: the command ended before it was done \(INTERNAL\)/,
+  });
 });
 
 test("a VM can be described on standard input", async () => {

@@ -6,6 +6,7 @@ import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { after, before, test } from "node:test";
 import { quoteWordsForShell } from "#base/shell-words.ts";
+import { logInSlowly } from "#test/support/slow-login.ts";
 import { importSshGuest, makeSshKey, type SshKey } from "#test/support/ssh-guest.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -129,6 +130,12 @@ test("files and folders are copied unchanged in both directions", async () => {
   await mkdir(back);
   await copy("web:copy/page", "web:copy/site", back);
   for (const name of ["page", "site/page"]) assert.deepEqual(await readFile(join(back, name)), content);
+});
+
+test("after a login, a command in a guest that answers late has its output and its exit code", async () => {
+  using login = await logInSlowly(node);
+  const result = await login.cli(["vm", "exec", "web", "-i", key.path, "--", "sh", "-c", "echo ran; exit 7"]);
+  assert.deepEqual([result.stdout, result.exitCode], ["ran\n", 7], result.stderr);
 });
 
 test("another key is refused", async () => {

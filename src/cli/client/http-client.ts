@@ -4,7 +4,8 @@
  */
 import { Agent, request } from "node:http";
 import type { Duplex } from "node:stream";
-import type { UniversalClientFn } from "@connectrpc/connect/protocol";
+import type { UniversalClientFn, UniversalClientResponse } from "@connectrpc/connect/protocol";
+import { unlessAborted } from "#base/waiting.ts";
 
 export interface HttpClient extends Disposable {
   readonly send: UniversalClientFn;
@@ -21,7 +22,7 @@ export function createHttpClient(open: () => Duplex): HttpClient {
       const { host, pathname } = new URL(url);
       const content = Buffer.concat(await Array.fromAsync(body));
       const headers = { ...Object.fromEntries(header), host };
-      return new Promise((resolve, reject) => {
+      const answer = new Promise<UniversalClientResponse>((resolve, reject) => {
         const call = request({ agent, method, path: pathname, headers, ...(signal === undefined ? {} : { signal }) });
         call.on("error", reject);
         call.on("response", (response) => {
@@ -33,6 +34,8 @@ export function createHttpClient(open: () => Duplex): HttpClient {
         });
         call.end(content);
       });
+      // The deadline must hold whatever state the connection is in.
+      return unlessAborted(answer, signal);
     },
     [Symbol.dispose]: () => agent.destroy(),
   };

@@ -128,9 +128,14 @@ async function openAddress(address: NodeAddress, signal: AbortSignal): Promise<O
   }
 }
 
-/** First returns the open connection, if it is for this protocol, then new ones. */
+/**
+ * First returns the open connection, if it is for this protocol, then new ones. The node closes a connection that is
+ * not used soon, and a call on a closed one would get neither an answer nor an error.
+ */
 function firstOr({ socket, open }: OpenAddress): (protocol: HttpProtocol) => Socket {
   let first = socket;
+  const forget = (): void => (first = undefined);
+  socket?.on("error", forget).once("end", forget).once("close", forget);
   return (protocol) => {
     if (first === undefined || ("alpnProtocol" in first && first.alpnProtocol !== protocol)) return open(protocol);
     const connection = first;

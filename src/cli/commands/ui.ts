@@ -23,6 +23,7 @@ export const ui = defineCommand({
     { command: "blixard ui --context staging --port 8000", explanation: "Open another cluster on port 8000" },
   ],
   readOnly: true,
+  runsUntilSignal: true,
   run: async ({ node, io, signal }, _arguments, { port }) => {
     const [{ startConsoleServer }, { readPages }, { callAsCommand }] = await Promise.all([
       import("#web/server/console-server.ts"),

@@ -85,6 +85,16 @@ test("a folder with many files is copied from a guest over one connection", asyn
   assert.notEqual(scene.receive("it's a site", "./missing/.").status, 0);
 });
 
+for (const failing of ["-cf", "-xof"]) {
+  test(`a copy fails in both directions if only the tar with ${failing} fails`, async () => {
+    await using scene = await createScene();
+    for (const side of ["here", "guest"]) await writeSite(scene.at(`${side}/site`));
+    const tar = `#!/bin/sh\nPATH=\${PATH#*:} tar "$@" && [ "$3" != ${failing} ]\n`;
+    await writeFile(scene.at("bin/tar"), tar, { mode: 0o755 });
+    assert.deepEqual([scene.send("./site", "www").status, scene.receive("site", "./copy").status], [1, 1]);
+  });
+}
+
 test("scp copies single files, and its connection errors are shown", async () => {
   await using scene = await createScene();
   await writeFile(scene.at("code"), "99");

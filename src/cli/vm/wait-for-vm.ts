@@ -128,6 +128,26 @@ async function followOnce(
   return undefined;
 }
 
+/**
+ * A stream that follows VMs has ended. It is complete only if it was about one VM, and that VM is deleted.
+ * @throws BlixardError NODE_UNREACHABLE
+ */
+export async function requireDeleted(
+  { node, signal }: CommandContext,
+  vm: string | undefined,
+  stream: "log" | "watch",
+): Promise<void> {
+  if (vm !== undefined) {
+    const vms = await node.client(VmService);
+    const found = await vms.getVm({ vm }, { signal }).catch(fromRpcError);
+    if (
+      found instanceof BlixardError ? found.code === "VM_NOT_FOUND" : found.vm?.desiredState === DesiredVmState.DELETED
+    )
+      return;
+  }
+  throw new BlixardError("NODE_UNREACHABLE", `the node ended the ${stream} early`, { hint: "Run the command again." });
+}
+
 function deletedMeanwhile({ name }: Vm): BlixardError {
   return new BlixardError("VM_NOT_FOUND", `${name} was deleted since this request`, {
     hint: "`blixard vm list` shows all VMs. An operation ID that was used does not create a VM again.",

@@ -24,6 +24,7 @@ export const nodeRun = defineCommand({
       explanation: "Run as a service",
     },
   ],
+  runsUntilSignal: true,
   run: async ({ io }, _arguments, options) => {
     // First, because loading takes long, and a signal must end it at once.
     const { runNode } = await import("#daemon/run-node.ts");

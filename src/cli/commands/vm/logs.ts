@@ -5,6 +5,7 @@ import { defineCommand, flag, option } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { createTerminalFilter } from "#view/terminal-filter.ts";
 import { sizeBytes, wholeNumber } from "../../values.ts";
+import { requireDeleted } from "../../vm/wait-for-vm.ts";
 import { vmArgument } from "./vm-operation.ts";
 
 export const vmLogs = defineCommand({
@@ -24,7 +25,8 @@ export const vmLogs = defineCommand({
     { command: "blixard vm logs web -f", explanation: "Print the whole log and follow new output" },
   ],
   readOnly: true,
-  run: async ({ node, io, printer, signal }, { vm }, { follow, tail, raw }) => {
+  run: async (context, { vm }, { follow, tail, raw }) => {
+    const { node, io, printer, signal } = context;
     const vms = await node.client(VmService);
     const request = create(ReadVmLogRequestSchema, { vm, follow, ...tail });
     const filter = io.stdout.isTerminal && !raw ? createTerminalFilter() : undefined;
@@ -37,6 +39,7 @@ export const vmLogs = defineCommand({
         await io.stderr.write(`… ${message.skippedBytes} bytes are no longer available …\n`);
       await io.stdout.write(filter === undefined ? message.data : filter(message.data));
     }
+    if (follow) await requireDeleted(context, vm, "log");
   },
 });
 

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { toConnectError } from "#api/call/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { runningVm, runOn } from "#test/support/fake-vm.ts";
 
@@ -27,6 +29,32 @@ test("vm watch -o json prints one object per line", async () => {
   // It may only have another state now.
   const running = await runOn(node, ["vm", "watch", "--state", "running"]);
   assert.match(running.io.output, /\n\S+ {2}web no longer matches\n$/);
+});
+
+test("vm logs --follow and vm watch end with 0 only because their VM was deleted", async () => {
+  let isDeleted = false;
+  await using node = await FakeNode.start({
+    vms: {
+      async *readVmLog() {
+        yield { data: Buffer.from("booting") };
+      },
+      async *watchVms() {
+        yield { event: { case: "changed", value: runningVm } };
+      },
+      getVm() {
+        if (isDeleted) throw toConnectError(new BlixardError("VM_NOT_FOUND", "there is no VM web"));
+        return { vm: runningVm };
+      },
+    },
+  });
+  const exitCodes = async () => {
+    const commands = [["logs", "web", "-f"], ["watch", "web"], ["watch"]];
+    return Promise.all(commands.map(async (words) => (await runOn(node, ["vm", ...words])).exitCode));
+  };
+  assert.deepEqual(await exitCodes(), [3, 3, 3]);
+  assert.match((await runOn(node, ["vm", "logs", "web", "-f"])).io.errors, /the node ended the log early/);
+  isDeleted = true;
+  assert.deepEqual(await exitCodes(), [0, 0, 3]);
 });
 
 test("vm logs --tail counts lines, or bytes if it has a unit", async () => {

@@ -9,12 +9,14 @@ import {
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
+import { requireDeleted } from "../../vm/wait-for-vm.ts";
 import { createFilter, filterOptions } from "./vm-filter.ts";
 import { printable } from "../../output/text.ts";
 import { vmSentence } from "#view/vm-texts.ts";
 
 export const vmWatch = defineCommand({
-  description: "The command runs until Ctrl-C. With -o json, it prints one WatchVmsResponse per line.",
+  description:
+    "The command runs until Ctrl-C, or until the only VM is deleted. With -o json, it prints one WatchVmsResponse per line.",
   arguments: { vm: { description: "Name or ID of the only VM to show.", optional: true, complete: "vm" } },
   options: { ...filterOptions, ...nodeOptions },
   examples: [
@@ -22,13 +24,14 @@ export const vmWatch = defineCommand({
     { command: "blixard vm watch web -o json", explanation: "Watch one VM, with one JSON object per line" },
   ],
   readOnly: true,
-  run: async ({ node, io, printer, signal }, { vm = "" }, options) => {
+  run: async (context, { vm }, options) => {
+    const { node, io, printer, signal } = context;
     const vms = await node.client(VmService);
     const names = new Map<string, string>();
     const filter = createFilter(options);
     // The node also reports VMs as deleted that have another state, label or node now.
     const isFiltered = !equals(VmFilterSchema, filter, create(VmFilterSchema));
-    const request = create(WatchVmsRequestSchema, { vm, filter });
+    const request = create(WatchVmsRequestSchema, { vm: vm ?? "", filter });
     for await (const message of vms.watchVms(request, { signal, timeoutMs: 0 })) {
       const { event } = message;
       if (event.case === "changed") names.set(event.value.id, event.value.name);
@@ -41,6 +44,7 @@ export const vmWatch = defineCommand({
       });
       if (event.case === "deleted") names.delete(event.value);
     }
+    await requireDeleted(context, vm, "watch");
   },
 });
 
