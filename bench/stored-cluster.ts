@@ -9,7 +9,8 @@ import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "#store/records/vm-codec.ts";
 import { vmStatusCodec } from "#store/records/vm-status-codec.ts";
-import { newIntent, vmIdOf } from "#store/repositories/vm-repository.ts";
+import { newIntent } from "#model/image/vm-from-image.ts";
+import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { anImage, aRegistration, aStatus } from "#test/support/store-fixtures.ts";
 
 export interface ClusterSize {

@@ -6,7 +6,7 @@ import { leaseHolderCodec, nodeCodec } from "#store/records/node-codec.ts";
 import { placementCodec } from "#store/records/placement-codec.ts";
 import { vmIntentCodec } from "#store/records/vm-codec.ts";
 import { createStoreTables } from "#store/cache/store-tables.ts";
-import { newIntent } from "#store/repositories/vm-repository.ts";
+import { newIntent } from "#model/image/vm-from-image.ts";
 import { createSeededRandom, testSeed } from "#test/support/seeded-random.ts";
 import { aCreateVm, anImage, aRegistration, aSpec } from "#test/support/store-fixtures.ts";
 import { createKeptPlanner } from "./kept-planner.ts";

@@ -11,7 +11,7 @@ import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import type { Operation } from "#store/writes/operations.ts";
 import type { OrphanAdopted, OrphanRepository } from "#store/repositories/orphan-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { newIntent } from "#store/repositories/vm-repository.ts";
+import { newIntent } from "#model/image/vm-from-image.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
@@ -54,16 +54,7 @@ export function createOrphans(options: OrphansOptions): Orphans {
     { name, spec, image }: Pick<VmIntent, "name" | "spec"> & { readonly image?: ImageManifest },
   ): VmIntent {
     const trace = telemetry.tracing.active();
-    const request = {
-      name,
-      spec,
-      desiredState: "stopped",
-      operationId,
-      requestDigest: "",
-      timeMs,
-      trace,
-      caller,
-    } as const;
+    const request = { name, spec, desiredState: "stopped", operationId, timeMs, trace, caller } as const;
     return { ...newIntent(vmId, request, image), operations: [{ operationId, kind, trace, timeMs, caller }] };
   }
 

@@ -10,7 +10,7 @@ import { vmFields } from "#model/vm/vm-fields.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { VmSettings } from "#model/vm/vm-intent.ts";
-import { fitToImage } from "#store/repositories/vm-repository.ts";
+import { fitToImage } from "#model/image/vm-from-image.ts";
 import { isSuspended, stateConflict } from "./operation-legality.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import type { SchedulableNode } from "../scheduler/nodes-and-vms.ts";

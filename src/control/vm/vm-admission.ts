@@ -8,13 +8,12 @@
 import { vmAdmit } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { invalid, parseImageName, parseNodeId, parseOperationId, parseVmName, parseVmReference } from "#model/names.ts";
+import { parseNodeId, parseOperationId, parseVmName, parseVmReference } from "#model/names.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { templateNotFound } from "#model/not-found.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import type { NodePolicyChange } from "#model/cluster/node-history.ts";
-import { fillFromTemplate } from "#model/image/template.ts";
-import { parseVmSpecValues, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
 import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
@@ -42,13 +41,10 @@ export interface Request {
   readonly caller?: string | undefined;
 }
 
-export interface CreateVmInput extends Request {
+export interface CreateVmInput extends Request, NewVmSpecInput {
   readonly name: string;
-  readonly spec: VmSpecInput;
   /** Default false: start the VM. */
   readonly stopped?: boolean | undefined;
-  /** Name of a template, instead of an image. */
-  readonly template?: string | undefined;
 }
 
 export interface ChangeVmInput extends Request {
@@ -115,7 +111,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
   async function createVm(input: CreateVmInput, signal?: AbortSignal): Promise<Vm> {
     const name = parseVmName(input.name);
     const image = await findImage(imageNameOf(input), signal);
-    const spec = parseVmSpecValues(completeSpec(input, image?.value));
+    const spec = parseNewVmSpec(input, image?.value);
     checkUserData(spec.userData);
     const desiredState = input.stopped === true ? "stopped" : "running";
     const operationId = parseOperationId(input.operationId) ?? options.newOperationId();
@@ -275,24 +271,6 @@ export function createAdmission(options: AdmissionOptions): Admission {
       return changeNode("remove", input, signal, () => checkRemoval(nodeId, input.force));
     },
   };
-}
-
-/** A template is an image with a saved guest. */
-function imageNameOf({ spec, template = "" }: CreateVmInput): string {
-  if (template === "") return parseImageName(spec.image, "spec.image");
-  if ((spec.image ?? "") === "") return parseImageName(template, "template");
-  throw invalid("spec.image", "the VM has both an image and a template", "Leave out the image.");
-}
-
-/**
- * Adds what the template decides. A missing image or template is only refused with the write, because a repeated request
- * gets its first response.
- */
-function completeSpec({ spec, template = "" }: CreateVmInput, image: ImageManifest | undefined): VmSpecInput {
-  const named = template === "" ? spec : { ...spec, image: template };
-  if (image?.guest !== undefined) return fillFromTemplate(named, image.guest);
-  if (image !== undefined && template !== "") throw templateNotFound(template, "template", true);
-  return named;
 }
 
 function digestCreate({ name, spec, stopped, template }: CreateVmInput): string {

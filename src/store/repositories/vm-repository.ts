@@ -4,14 +4,10 @@
  */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
-import { type ImageManifest, isContainerImage } from "#model/image/image.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import { newIntent, type NewVm } from "#model/image/vm-from-image.ts";
 import { vmNotFound } from "#model/not-found.ts";
-import { checkFitsTemplate } from "#model/image/template.ts";
-import type { TraceContext } from "#base/trace-context.ts";
 import type { Vm, VmIntent, VmOperation, VmPlacement } from "#model/vm/vm.ts";
-import type { VmSpecValues } from "#model/vm/vm-fields.ts";
-import { completeVmSpec } from "#model/vm/vm-spec.ts";
-import { rootDiskBytesOf } from "#model/cluster/vm-resources.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { assignmentKey, imageKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "../kv/keys.ts";
@@ -25,19 +21,9 @@ import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.
 import { changeSettings, type IntentOperation, planIntentChange, type VmSettings } from "#model/vm/vm-intent.ts";
 import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
-export interface CreateVm {
-  readonly name: string;
-  /** Settings that depend on the image are added here. */
-  readonly spec: VmSpecValues;
-  readonly desiredState: "running" | "stopped";
-  readonly operationId: string;
+export interface CreateVm extends NewVm {
   /** Result of `digestRequest`. Distinguishes a retry from another request with the same operation ID. */
   readonly requestDigest: string;
-  readonly timeMs: number;
-  /** Context of the request's span: the origin of this VM. */
-  readonly trace: TraceContext | undefined;
-  /** Who requested it, as in the audit log. */
-  readonly caller: string;
 }
 
 export interface VmWritten {
@@ -266,38 +252,6 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
 
 function answeredBefore(answer: Vm, revision: bigint): VmWritten {
   return { vm: { value: answer.intent, modRevision: revision }, answer, changed: false, revision };
-}
-
-/** Applies the rules between the settings and the image. @throws BlixardError INVALID_ARGUMENT */
-export function fitToImage(values: VmSpecValues, image: ImageManifest | undefined): VmSettings {
-  const imageDiskBytes = image === undefined ? 0 : rootDiskBytesOf(values, image);
-  const imageHasKernel = image === undefined || image.files.some(({ role }) => role === "kernel");
-  const spec = completeVmSpec(values, {
-    imageHasDisk: imageDiskBytes > 0,
-    imageHasKernel,
-    isContainerImage: image === undefined || isContainerImage(image),
-  });
-  return { spec, imageDiskBytes };
-}
-
-/** A new VM. */
-export function newIntent(id: string, request: CreateVm, image: ImageManifest | undefined): VmIntent {
-  const { name, desiredState, operationId, timeMs, trace, caller } = request;
-  if (image !== undefined) checkFitsTemplate(request.spec, image);
-  return {
-    id,
-    name,
-    ...fitToImage(request.spec, image),
-    desiredState,
-    generation: 1,
-    restartGeneration: 0,
-    force: false,
-    createTimeMs: timeMs,
-    origin: trace,
-    operations: [{ operationId, kind: "create", trace, timeMs, caller }],
-    createOperationId: operationId,
-    imageDigest: image?.digest ?? "",
-  };
 }
 
 /** Throws the reason why the VM cannot be created. Returns if the image changed in between; then retry. */

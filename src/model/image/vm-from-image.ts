@@ -1,0 +1,117 @@
+/**
+ * How the spec of a request becomes the settings of a VM. Pure.
+ *
+ *   request ──parseNewVmSpec──► values, each valid by itself ──fitToImage──► settings that fit each other and the image
+ *
+ * The second step runs with the image that the transaction is conditional on, so it may be repeated.
+ */
+import { approximateSize } from "#base/quantity.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { invalid, parseImageName } from "../names.ts";
+import { templateNotFound } from "../not-found.ts";
+import type { VmIntent } from "../vm/vm.ts";
+import type { VmSpecValues } from "../vm/vm-fields.ts";
+import type { VmSettings } from "../vm/vm-intent.ts";
+import { completeVmSpec, parseVmSpecValues, type VmSpecInput } from "../vm/vm-spec.ts";
+import { type ImageManifest, isContainerImage } from "./image.ts";
+import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
+
+export interface NewVmSpecInput {
+  readonly spec: VmSpecInput;
+  /** Name of a template, instead of an image. */
+  readonly template?: string | undefined;
+}
+
+export interface NewVm {
+  readonly name: string;
+  readonly spec: VmSpecValues;
+  readonly desiredState: "running" | "stopped";
+  readonly operationId: string;
+  readonly timeMs: number;
+  /** Context of the request's span: the origin of this VM. */
+  readonly trace: TraceContext | undefined;
+  /** Who requested it, as in the audit log. */
+  readonly caller: string;
+}
+
+/** A template is an image with a saved guest. @throws BlixardError INVALID_ARGUMENT */
+export function imageNameOf({ spec, template = "" }: NewVmSpecInput): string {
+  if (template === "") return parseImageName(spec.image, "spec.image");
+  if ((spec.image ?? "") === "") return parseImageName(template, "template");
+  throw invalid("spec.image", "the VM has both an image and a template", "Leave out the image.");
+}
+
+/**
+ * Adds what the template decides. A missing image or template is only refused with the write, because a repeated request
+ * gets its first response.
+ * @throws BlixardError INVALID_ARGUMENT, TEMPLATE_NOT_FOUND
+ */
+export function parseNewVmSpec(
+  { spec, template = "" }: NewVmSpecInput,
+  image: ImageManifest | undefined,
+): VmSpecValues {
+  const named = template === "" ? spec : { ...spec, image: template };
+  if (image?.guest !== undefined) return parseVmSpecValues(fillFromTemplate(named, image.guest));
+  if (image !== undefined && template !== "") throw templateNotFound(template, "template", true);
+  return parseVmSpecValues(named);
+}
+
+/** Applies the rules between the settings and the image. @throws BlixardError INVALID_ARGUMENT */
+export function fitToImage(values: VmSpecValues, image: ImageManifest | undefined): VmSettings {
+  const imageDiskBytes = image === undefined ? 0 : rootDiskBytesOf(values, image);
+  const imageHasKernel = image === undefined || image.files.some(({ role }) => role === "kernel");
+  const spec = completeVmSpec(values, {
+    imageHasDisk: imageDiskBytes > 0,
+    imageHasKernel,
+    isContainerImage: image === undefined || isContainerImage(image),
+  });
+  return { spec, imageDiskBytes };
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if the settings do not fit the image */
+export function newIntent(id: string, request: NewVm, image: ImageManifest | undefined): VmIntent {
+  const { name, desiredState, operationId, timeMs, trace, caller } = request;
+  if (image !== undefined) checkFitsTemplate(request.spec, image);
+  return {
+    id,
+    name,
+    ...fitToImage(request.spec, image),
+    desiredState,
+    generation: 1,
+    restartGeneration: 0,
+    force: false,
+    createTimeMs: timeMs,
+    origin: trace,
+    operations: [{ operationId, kind: "create", trace, timeMs, caller }],
+    createOperationId: operationId,
+    imageDigest: image?.digest ?? "",
+  };
+}
+
+/**
+ * Size of a VM's copy of the image's disk. 0 if the image has none.
+ * @throws BlixardError INVALID_ARGUMENT if the requested size is not possible
+ */
+function rootDiskBytesOf(
+  { diskSizeBytes }: Pick<VmSpecValues, "diskSizeBytes">,
+  image: Pick<ImageManifest, "name" | "files">,
+): number {
+  const imageBytes = diskBytesOfImage(image);
+  if (diskSizeBytes === 0 || diskSizeBytes === imageBytes) return imageBytes;
+  const field = "spec.diskSizeBytes";
+  if (imageBytes === 0) {
+    throw invalid(field, `image ${image.name} has no disk`, "Leave the size out, or give the VM a disk of its own.");
+  }
+  if (diskSizeBytes > imageBytes) return diskSizeBytes;
+  throw invalid(
+    field,
+    `${approximateSize(diskSizeBytes)} is smaller than the disk of image ${image.name}, and disks cannot shrink`,
+    `Use at least ${approximateSize(imageBytes)}, or leave the size out.`,
+  );
+}
+
+function diskBytesOfImage({ files }: Pick<ImageManifest, "files">): number {
+  const disk = files.find((file) => file.role === "disk");
+  // Older records have no virtual size. The size of the file is then its minimum.
+  return disk?.virtualSizeBytes ?? disk?.sizeBytes ?? 0;
+}
