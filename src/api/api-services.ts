@@ -11,7 +11,6 @@ import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { Admission } from "#control/vm/vm-admission.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
 import { createClusterHandler, type ClusterHandlerOptions } from "./handlers/cluster-handler.ts";
@@ -29,7 +28,7 @@ import { serve, type ServedService } from "./routes.ts";
 
 export interface ApiServicesOptions
   extends
-    Omit<VmHandlerOptions, "admission">,
+    VmHandlerOptions,
     Omit<ImageHandlerOptions, "manifests">,
     Omit<TemplateHandlerOptions, "manifests">,
     ClusterHandlerOptions,
@@ -37,7 +36,7 @@ export interface ApiServicesOptions
     OrphanHandlerOptions,
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
-    Pick<NodeHandlerOptions, "nodeLinks" | "maximumVmsPerNode">,
+    Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "maximumVmsPerNode">,
     ControlPlaneHandlerOptions {
   readonly manifests: ImageHandlerOptions["manifests"] & TemplateHandlerOptions["manifests"];
   readonly nodeId: string;
@@ -45,7 +44,6 @@ export interface ApiServicesOptions
   readonly localMachines: MachineHandlerOptions["machines"];
   /** Of this node alone; `leaderLoops` has those of the leader. */
   readonly controlLoops: MachineHandlerOptions["controlLoops"];
-  readonly admission: Admission;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision">;
 }
 

@@ -28,3 +28,11 @@ export function beginOperation(
     timeMs: clock.now(),
   };
 }
+
+/** What every request that is audited has. */
+export interface Request {
+  /** Default: a new one. */
+  readonly operationId?: string | undefined;
+  /** Who requested it, as in the audit log. */
+  readonly caller?: string | undefined;
+}

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { NodeState } from "#gen/api/blixard/v1/node_pb.ts";
-import type { Admission } from "#control/vm/vm-admission.ts";
+import type { NodeAdmission } from "#control/cluster/node-admission.ts";
+import type { VmAdmission } from "#control/vm/vm-admission.ts";
 import { explainDrain } from "#control/moves/plan-drain.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import { nodeToMessage } from "#wire/node-message.ts";
@@ -81,7 +82,7 @@ describe("a cluster", () => {
   test("places a waiting VM when its new settings fit, and starts a stopped one with them only on request", async (t) => {
     const cluster = await startCluster(t, 1);
     const [name = ""] = await createVms(cluster, 1, { memoryBytes: 16 * 1024 ** 3 });
-    const request = async (send: (admission: Admission) => Promise<unknown>): Promise<void> => {
+    const request = async (send: (admission: VmAdmission & NodeAdmission) => Promise<unknown>): Promise<void> => {
       const sent = ask(cluster, ({ admission }) => send(admission));
       await cluster.pass(8000);
       await sent;
@@ -315,7 +316,7 @@ describe("a drained node", () => {
     const [name = ""] = names;
     const [place] = whereabouts(cluster, names);
     const home = cluster.members.find(({ id }) => id === place) ?? assert.fail("the VM runs");
-    const request = async (call: (admission: Admission) => Promise<unknown>): Promise<void> => {
+    const request = async (call: (admission: VmAdmission & NodeAdmission) => Promise<unknown>): Promise<void> => {
       const answered = ask(cluster, ({ admission }) => call(admission));
       await cluster.pass(30_000);
       await answered;

@@ -20,7 +20,8 @@ import { type Access, createAccess } from "#control/access/access.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
 import { createCertificatePrincipal } from "#control/access/certificate-principal.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
-import { createAdmission } from "#control/vm/vm-admission.ts";
+import { createVmAdmission } from "#control/vm/vm-admission.ts";
+import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createOrphans } from "#control/vm/orphans.ts";
 import { createMigrations } from "#control/moves/migrations.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
@@ -258,7 +259,8 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     access,
     membership,
     nodeId: "node-1",
-    admission: createAdmission({ ...writing, vms, nodes, images: manifests }),
+    admission: createVmAdmission({ ...writing, vms, images: manifests }),
+    nodeAdmission: createNodeAdmission({ ...writing, nodes }),
     migrations: createMigrations({ ...writing, repository: migrations, maximumVmsPerNode: 1000 }),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store) }),
     traceRules: createTraceRules({

@@ -1,7 +1,7 @@
 /** NodeService. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { Node as NodeMessage, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import type { Admission } from "#control/vm/vm-admission.ts";
+import type { NodeAdmission } from "#control/cluster/node-admission.ts";
 import { explainDrain } from "#control/moves/plan-drain.ts";
 import type { Clock } from "#base/clock.ts";
 import type { Node } from "#model/cluster/node.ts";
@@ -13,7 +13,7 @@ import { callerOf } from "../call/call.ts";
 import { findNode } from "#store/cache/find.ts";
 
 export interface NodeHandlerOptions {
-  readonly admission: Pick<Admission, "setNodeCordoned" | "drainNode" | "removeNode">;
+  readonly nodeAdmission: NodeAdmission;
   readonly cache: Pick<WatchCache, "snapshot">;
   readonly clock: Clock;
   readonly nodeId: string;
@@ -23,7 +23,7 @@ export interface NodeHandlerOptions {
 }
 
 export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<typeof NodeService> {
-  const { admission, cache, clock } = options;
+  const { nodeAdmission: admission, cache, clock } = options;
 
   /** For many nodes at once, because clocks are compared with each other. */
   function createConverter(): (node: Node) => NodeMessage {

@@ -1,7 +1,7 @@
 /** VmService: passes requests to admission and reads from the cache. */
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { VmService, WatchVmsRequest, WatchVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { Admission } from "#control/vm/vm-admission.ts";
+import type { VmAdmission } from "#control/vm/vm-admission.ts";
 import type { Migrations } from "#control/moves/migrations.ts";
 import type { ChangeKind } from "#control/vm/operation-legality.ts";
 import type { Clock } from "#base/clock.ts";
@@ -24,7 +24,7 @@ import { parseVmFilter, type VmFilter } from "./vm-filter.ts";
 import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
 
 export interface VmHandlerOptions {
-  readonly admission: Pick<Admission, "createVm" | "changeVm" | "updateVm">;
+  readonly admission: VmAdmission;
   readonly migrations: Migrations;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
   readonly machines: Machines;

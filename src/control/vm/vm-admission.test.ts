@@ -17,7 +17,8 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aRegistration, anImage, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import { takeOffice } from "#test/support/take-office.ts";
 import { cliCommand } from "#gen/telemetry/spans.ts";
-import { createAdmission } from "./vm-admission.ts";
+import { createNodeAdmission } from "../cluster/node-admission.ts";
+import { createVmAdmission } from "./vm-admission.ts";
 
 async function createBench(t: { after(fn: () => Promise<void>): void }) {
   const clock = createSystemClock();
@@ -54,21 +55,17 @@ async function createBench(t: { after(fn: () => Promise<void>): void }) {
     });
   }
 
+  const writing = { cache, clock, newOperationId: () => `fresh-${operations++}`, telemetry };
   return {
     store,
     images,
     telemetry,
     cache,
     nodes,
-    admission: createAdmission({
-      vms: createVmRepository(store),
-      nodes,
-      images,
-      cache,
-      clock,
-      newOperationId: () => `fresh-${operations++}`,
-      telemetry,
-    }),
+    admission: {
+      ...createVmAdmission({ ...writing, vms: createVmRepository(store), images }),
+      ...createNodeAdmission({ ...writing, nodes }),
+    },
     place,
     /** What a node would report. */
     async report(vmId: string, state: VmStatus["state"], reason = "guest_ready", snapshots: readonly string[] = []) {

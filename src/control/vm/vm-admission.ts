@@ -1,5 +1,5 @@
 /**
- * Accepts all writes from the API: validates the request, stores the desired state in one transaction with the trace
+ * Accepts all requests that change VMs: validates the request, stores the desired state in one transaction with the trace
  * context of the call, and returns the current VM. Reconciliation does the rest. Each operation ID stands for one
  * request: a repeated request gets the first response and has no further effect. Admission never waits for a node.
  *
@@ -8,17 +8,14 @@
 import { vmAdmit } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { parseNodeId, parseOperationId, parseVmName, parseVmReference } from "#model/names.ts";
+import { parseOperationId, parseVmName, parseVmReference } from "#model/names.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { templateNotFound } from "#model/not-found.ts";
-import { hasStopped, type Node } from "#model/cluster/node.ts";
-import type { NodePolicyChange } from "#model/cluster/node-history.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
 import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
-import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import { digestRequest } from "#store/writes/operations.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
@@ -30,16 +27,10 @@ import {
 } from "#store/repositories/vm-repository.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
+import type { OperationSource, Request } from "../request.ts";
 import { type ChangeKind, checkOperation, stateConflict } from "./operation-legality.ts";
 import { planVmUpdate } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
-
-export interface Request {
-  /** Default: a new one. */
-  readonly operationId?: string | undefined;
-  /** Who requested it, as in the audit log. */
-  readonly caller?: string | undefined;
-}
 
 export interface CreateVmInput extends Request, NewVmSpecInput {
   readonly name: string;
@@ -61,47 +52,25 @@ export interface UpdateVmInput extends Request, VmChanges {
   readonly vm: string;
 }
 
-export interface SetNodeCordonedInput extends ChangeNodeInput {
-  readonly cordoned: boolean;
-}
-
-export interface ChangeNodeInput extends Request {
-  readonly node: string;
-}
-
-export interface RemoveNodeInput extends ChangeNodeInput {
-  /** Also if the node has VMs. */
-  readonly force: boolean;
-}
-
-export interface Admission {
+export interface VmAdmission {
   /** @throws BlixardError INVALID_ARGUMENT, VM_NAME_TAKEN, IMAGE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
   createVm(input: CreateVmInput, signal?: AbortSignal): Promise<Vm>;
   /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_* */
   changeVm(kind: ChangeKind, input: ChangeVmInput, signal?: AbortSignal): Promise<Vm>;
   /** @throws BlixardError as `changeVm` */
   updateVm(input: UpdateVmInput, signal?: AbortSignal): Promise<Vm>;
-  /** @throws BlixardError INVALID_ARGUMENT, NODE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
-  setNodeCordoned(input: SetNodeCordonedInput, signal?: AbortSignal): Promise<Node>;
-  /** Moves its VMs to other nodes. @throws BlixardError like `setNodeCordoned` */
-  drainNode(input: ChangeNodeInput, signal?: AbortSignal): Promise<Node>;
-  /** Declares that the machine will not return. @throws BlixardError like `setNodeCordoned`, NODE_IN_USE */
-  removeNode(input: RemoveNodeInput, signal?: AbortSignal): Promise<Node>;
 }
 
-export interface AdmissionOptions {
+export interface VmAdmissionOptions extends OperationSource {
   readonly vms: VmRepository;
-  readonly nodes: Pick<NodeRepository, "changePolicy">;
   readonly images: Pick<ImageRepository, "get">;
   readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
   readonly clock: Clock;
-  /** Creates a new operation ID. */
-  readonly newOperationId: () => string;
   readonly telemetry: Telemetry;
 }
 
-export function createAdmission(options: AdmissionOptions): Admission {
-  const { vms, nodes, images, cache, clock, telemetry } = options;
+export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
+  const { vms, images, cache, clock, telemetry } = options;
 
   /** The cache may not contain an image that was registered just now. */
   async function findImage(name: string, signal?: AbortSignal): Promise<Versioned<ImageManifest> | undefined> {
@@ -220,57 +189,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     return written.answer;
   }
 
-  async function changeNode(
-    change: NodePolicyChange,
-    input: ChangeNodeInput,
-    signal?: AbortSignal,
-    check?: () => void,
-  ): Promise<Node> {
-    const nodeId = parseNodeId(input.node);
-    const operationId = parseOperationId(input.operationId) ?? options.newOperationId();
-    const { caller = "" } = input;
-    const trace = telemetry.tracing.active();
-    const request = { nodeId, change, operationId, timeMs: clock.now(), caller, trace, check };
-    const answer = await nodes.changePolicy(request, { signal });
-    await readBack(cache, clock, answer.revision, signal);
-    const { registration, policy } = answer;
-    const { alive, seenAlive } = cache.snapshot().node(nodeId) ?? { alive: false, seenAlive: false };
-    // The first response, even if the node was changed or deleted since.
-    const { cordoned, draining, removed } = policy;
-    // Only a lost node can be removed.
-    return { ...registration, alive: alive && !removed, seenAlive, cordoned, draining, removed };
-  }
-
-  function checkRemoval(nodeId: string, force: boolean): void {
-    const view = cache.snapshot();
-    const node = view.node(nodeId);
-    if (node === undefined) return;
-    if (node.alive) {
-      const standing = hasStopped(node) ? "was stopped only just now" : "still answers";
-      throw new BlixardError("NODE_IN_USE", `node ${nodeId} ${standing}`, {
-        field: "node",
-        hint: `Drain the node with \`blixard node drain ${nodeId}\`, and stop it. A minute later, it can be removed.`,
-      });
-    }
-    const count = view.vmIdsOnNode(nodeId).size;
-    if (count === 0 || force) return;
-    throw new BlixardError("NODE_IN_USE", `${count} ${count === 1 ? "VM is" : "VMs are"} left on node ${nodeId}`, {
-      field: "node",
-      hint: "If the machine will not come back, add --force. VMs that may start elsewhere do so; the disks of other VMs are lost.",
-    });
-  }
-
-  return {
-    createVm,
-    changeVm,
-    updateVm,
-    setNodeCordoned: (input, signal) => changeNode(input.cordoned ? "cordon" : "uncordon", input, signal),
-    drainNode: (input, signal) => changeNode("drain", input, signal),
-    async removeNode(input, signal) {
-      const nodeId = parseNodeId(input.node);
-      return changeNode("remove", input, signal, () => checkRemoval(nodeId, input.force));
-    },
-  };
+  return { createVm, changeVm, updateVm };
 }
 
 function digestCreate({ name, spec, stopped, template }: CreateVmInput): string {

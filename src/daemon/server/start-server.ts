@@ -4,7 +4,8 @@ import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { createApiServices } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
-import { createAdmission } from "#control/vm/vm-admission.ts";
+import { createVmAdmission } from "#control/vm/vm-admission.ts";
+import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway } from "#control/cluster/node-gateway.ts";
@@ -218,12 +219,12 @@ function createServices(
     ...writing,
     ...trust,
     nodeId,
-    admission: createAdmission({
+    admission: createVmAdmission({
       ...writing,
       vms: createVmRepository(requestStore),
-      nodes: createNodeRepository(store),
       images: createImageRepository(store),
     }),
+    nodeAdmission: createNodeAdmission({ ...writing, nodes: createNodeRepository(store) }),
     migrations: createMigrations({
       ...writing,
       repository: createMigrationRepository(store),

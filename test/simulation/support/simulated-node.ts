@@ -1,7 +1,8 @@
 /** One daemon with the parts of a real one, on a faulty store and a simulated host. */
 import type { PeerNodes } from "#agent/control-plane.ts";
 import { createAgent, type Agent } from "#agent/agent.ts";
-import { createAdmission, type Admission } from "#control/vm/vm-admission.ts";
+import { createVmAdmission, type VmAdmission } from "#control/vm/vm-admission.ts";
+import { createNodeAdmission, type NodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway } from "#control/cluster/node-gateway.ts";
@@ -47,7 +48,7 @@ export interface SimulatedNodeOptions {
 
 export interface SimulatedNode {
   readonly agent: Agent;
-  readonly admission: Admission;
+  readonly admission: VmAdmission & NodeAdmission;
   readonly migrations: Migrations;
   readonly orphans: Orphans;
   readonly cache: WatchCache;
@@ -115,10 +116,11 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     telemetry,
   });
   const silence = watchSilentServers({ nodeId, nodes, view: () => cache.snapshot(), clock, logger });
+  const writing = { cache, clock, newOperationId: fresh("operation"), telemetry };
   return {
     agent,
     cache,
-    admission: createAdmission({ vms, nodes, images, cache, clock, newOperationId: fresh("operation"), telemetry }),
+    admission: { ...createVmAdmission({ ...writing, vms, images }), ...createNodeAdmission({ ...writing, nodes }) },
     migrations: createMigrations({
       repository: migrations,
       cache,

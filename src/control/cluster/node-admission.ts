@@ -1,0 +1,93 @@
+/** Operators' changes to nodes: cordon, drain and removal. Each is one transaction; reconciliation does the rest. */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { hasStopped, type Node } from "#model/cluster/node.ts";
+import type { NodePolicyChange } from "#model/cluster/node-history.ts";
+import { parseNodeId, parseOperationId } from "#model/names.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { NodeRepository } from "#store/repositories/node-repository.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import type { OperationSource, Request } from "../request.ts";
+
+export interface SetNodeCordonedInput extends ChangeNodeInput {
+  readonly cordoned: boolean;
+}
+
+export interface ChangeNodeInput extends Request {
+  readonly node: string;
+}
+
+export interface RemoveNodeInput extends ChangeNodeInput {
+  /** Also if the node has VMs. */
+  readonly force: boolean;
+}
+
+export interface NodeAdmission {
+  /** @throws BlixardError INVALID_ARGUMENT, NODE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
+  setNodeCordoned(input: SetNodeCordonedInput, signal?: AbortSignal): Promise<Node>;
+  /** Moves its VMs to other nodes. @throws BlixardError like `setNodeCordoned` */
+  drainNode(input: ChangeNodeInput, signal?: AbortSignal): Promise<Node>;
+  /** Declares that the machine will not return. @throws BlixardError like `setNodeCordoned`, NODE_IN_USE */
+  removeNode(input: RemoveNodeInput, signal?: AbortSignal): Promise<Node>;
+}
+
+export interface NodeAdmissionOptions extends OperationSource {
+  readonly nodes: Pick<NodeRepository, "changePolicy">;
+  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+}
+
+export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmission {
+  const { nodes, cache, clock, telemetry } = options;
+
+  async function changeNode(
+    change: NodePolicyChange,
+    input: ChangeNodeInput,
+    signal?: AbortSignal,
+    check?: () => void,
+  ): Promise<Node> {
+    const nodeId = parseNodeId(input.node);
+    const operationId = parseOperationId(input.operationId) ?? options.newOperationId();
+    const { caller = "" } = input;
+    const trace = telemetry.tracing.active();
+    const request = { nodeId, change, operationId, timeMs: clock.now(), caller, trace, check };
+    const answer = await nodes.changePolicy(request, { signal });
+    await readBack(cache, clock, answer.revision, signal);
+    const { registration, policy } = answer;
+    const { alive, seenAlive } = cache.snapshot().node(nodeId) ?? { alive: false, seenAlive: false };
+    // The first response, even if the node was changed or deleted since.
+    const { cordoned, draining, removed } = policy;
+    // Only a lost node can be removed.
+    return { ...registration, alive: alive && !removed, seenAlive, cordoned, draining, removed };
+  }
+
+  function checkRemoval(nodeId: string, force: boolean): void {
+    const view = cache.snapshot();
+    const node = view.node(nodeId);
+    if (node === undefined) return;
+    if (node.alive) {
+      const standing = hasStopped(node) ? "was stopped only just now" : "still answers";
+      throw new BlixardError("NODE_IN_USE", `node ${nodeId} ${standing}`, {
+        field: "node",
+        hint: `Drain the node with \`blixard node drain ${nodeId}\`, and stop it. A minute later, it can be removed.`,
+      });
+    }
+    const count = view.vmIdsOnNode(nodeId).size;
+    if (count === 0 || force) return;
+    throw new BlixardError("NODE_IN_USE", `${count} ${count === 1 ? "VM is" : "VMs are"} left on node ${nodeId}`, {
+      field: "node",
+      hint: "If the machine will not come back, add --force. VMs that may start elsewhere do so; the disks of other VMs are lost.",
+    });
+  }
+
+  return {
+    setNodeCordoned: (input, signal) => changeNode(input.cordoned ? "cordon" : "uncordon", input, signal),
+    drainNode: (input, signal) => changeNode("drain", input, signal),
+    async removeNode(input, signal) {
+      const nodeId = parseNodeId(input.node);
+      return changeNode("remove", input, signal, () => checkRemoval(nodeId, input.force));
+    },
+  };
+}
