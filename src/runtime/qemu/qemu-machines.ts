@@ -16,7 +16,6 @@ import type { EndedGuests } from "./machine/ended-guests.ts";
 import { planVmExit } from "./machine/exit-cause.ts";
 import { type InstanceNote, parseInstanceNote } from "./plan/instance-note.ts";
 import { createQemuMachine, type QemuMachine } from "./machine/qemu-machine.ts";
-import { readReadiness } from "./guest/readiness-file.ts";
 import { connectAgain } from "./monitor/stay-connected.ts";
 import { invalidateResumeSource } from "./saved/resume-source.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
@@ -34,7 +33,7 @@ export interface QemuMachinesOptions {
 
 export interface QemuMachines {
   /** Creates the machine of a guest that the guardian has. */
-  adopt(report: GuestReport, note: InstanceNote): QemuMachine;
+  add(report: GuestReport, note: InstanceNote): QemuMachine;
   /** What earlier daemons left. */
   recover(client: GuardianClient): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
@@ -62,14 +61,13 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     return machines.values().find((machine) => machine.vmId === vmId);
   }
 
-  function adopt(report: GuestReport, note: InstanceNote): QemuMachine {
+  function add(report: GuestReport, note: InstanceNote): QemuMachine {
     const directory = vmDirectoryOf(vmsDir, report.vmId);
     const machine = createQemuMachine({
       report,
       note,
-      logDir: directory.root,
-      readinessPath: directory.readiness,
-      place: { directory: directory.guest, user: userOf(report.vmId), basePath: directory.base },
+      directory,
+      user: userOf(report.vmId),
       beforeRunning: () => invalidateResumeSource(directory, note),
       client: currentClient,
       session,
@@ -108,13 +106,12 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
     const note = parseInstanceNote(report.metadata);
-    const machine = adopt(report, note);
-    const directory = vmDirectoryOf(vmsDir, report.vmId);
+    const machine = add(report, note);
     if (note.isKeptFromHost) await closeEgressAgain(report, client, egressGuard, telemetry);
     let isWatched = false;
     const connect = async (): Promise<void> => {
       await machine.connect(await currentClient());
-      if (!isWatched) await machine.resumeWatch(await readReadiness(directory.readiness, report.instanceId));
+      if (!isWatched) await machine.adopt();
       isWatched = true;
     };
     await connectAgain({ machine, connect, clock, logger: telemetry.logger });
@@ -129,7 +126,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
   }
 
   return {
-    adopt,
+    add,
     async recover(client) {
       const reports = latestOfEachVm(await client.list(), ended.addReplaced);
       return Promise.all(

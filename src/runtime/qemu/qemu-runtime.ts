@@ -14,30 +14,31 @@ import { rm } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { join, resolve } from "node:path";
 import { ensureGuardian, type GuardianProgram } from "#guardian/ensure-guardian.ts";
+import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { nodeStartGuardian } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
-import { succeeds } from "#base/waiting.ts";
+import { type Repetition, succeeds } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { changeSnapshots, finishSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
-import type { LaunchRequest, Runtime } from "../runtime.ts";
-import { createVmQueues, takeTurn } from "../vm-queues.ts";
+import type { LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
+import { createVmQueues, takeTurn, type VmQueues } from "../vm-queues.ts";
 import { watchBridges } from "./network/bridge-watch.ts";
-import { createEndedGuests } from "./machine/ended-guests.ts";
+import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
 import { createEgressGuard } from "./network/egress-guard.ts";
-import { createGuardianLink } from "./monitor/guardian-link.ts";
-import { createCopyServer } from "./transfer/copy-server.ts";
+import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.ts";
+import { type CopyServer, createCopyServer } from "./transfer/copy-server.ts";
 import { listKeptVmIds, readKeptVm } from "./disks/vm-description.ts";
 import { launchVm } from "./launch/launch.ts";
 import type { LaunchHost } from "./machine/launch-host.ts";
 import { type HostOptions, prepareHost } from "./launch/prepare-host.ts";
 import type { QemuMachine } from "./machine/qemu-machine.ts";
-import { createQemuMachines } from "./qemu-machines.ts";
+import { createQemuMachines, type QemuMachines } from "./qemu-machines.ts";
 import { createRenewalQueue } from "./guest/renewal-queue.ts";
 import { discardCapture, type TemplateFiles, captureTemplate } from "./saved/capture-template.ts";
 import { openSnapshotDisks, readSnapshotRecord } from "./saved/snapshot-disks.ts";
 import { stayConnected } from "./monitor/stay-connected.ts";
 import { isSuspended, suspendGuest } from "./saved/suspended-guest.ts";
-import { vmDirectoryOf } from "./host/vm-directory.ts";
+import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
 import { readVmLog } from "./machine/vm-log.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
 
@@ -65,194 +66,184 @@ export interface QemuRuntime extends Runtime {
   host(): Promise<LaunchHost>;
 }
 
+/** What a runtime has once it knows its host. Each part holds its own state. */
+interface RuntimeParts {
+  readonly vmsDir: string;
+  readonly host: LaunchHost;
+  readonly link: GuardianLink;
+  readonly machines: QemuMachines;
+  readonly ended: EndedGuests;
+  readonly copies: CopyServer;
+  readonly bridges: Repetition;
+  /** The files of a VM's disks belong to its machine, or to a change of its snapshots. */
+  readonly inOrder: VmQueues;
+  /** There is room for the files of one template for each VM. */
+  readonly captures: VmQueues;
+}
+
 export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
-  const { clock, telemetry, tools, isRoot } = options;
+  const { clock, telemetry } = options;
   // The guardian has another working directory, so paths must be absolute.
   const dataDir = resolve(options.dataDir);
-  const runDir = resolve(options.runDir);
   const vmsDir = join(dataDir, "vms");
-  const ended = createEndedGuests(tools, telemetry);
-  const copies = createCopyServer(vmsDir, startedHost);
-  const egressGuard =
-    options.egressToHost === true ? undefined : createEgressGuard({ tools, isRoot, clock, logger: telemetry.logger });
-  const machines = createQemuMachines({
-    vmsDir,
-    ended,
-    egressGuard,
-    userOf: (vmId) => startedHost().confinement.userOf(vmId),
-    client: () => link.client(),
-    clock,
-    telemetry,
-  });
-  const bridges = watchBridges({ guests: machines.bridged, tools, clock, logger: telemetry.logger });
-  /** The files of a VM's disks belong to its machine, or to a change of its snapshots. */
-  const inOrder = createVmQueues();
-  /** There is room for the files of one saved guest for each VM. */
-  const saves = createVmQueues();
-  let host: LaunchHost | undefined;
+  const settings = { ...options, dataDir, vmsDir, runDir: resolve(options.runDir) };
+  const directoryOf = (vmId: string): VmDirectory => vmDirectoryOf(vmsDir, vmId);
+  let started: RuntimeParts | undefined;
 
-  const link = createGuardianLink({
-    ensure: (onExited) =>
-      ensureGuardian({ ...guardianPaths(dataDir, runDir), program: options.guardianProgram, onExited }),
-    onExited: machines.onExited,
-    onReconnected: machines.onReconnected,
-    clock,
-    telemetry,
-  });
-
-  async function acknowledgeEarlierExits({ vmId, instanceId }: LaunchRequest): Promise<void> {
-    const message = "could not acknowledge an earlier exit to the guardian";
-    const report = (error: unknown): void => telemetry.logger.warn(message, { "blixard.vm.id": vmId }, error);
-    await ended.acknowledge(vmId, link.client, instanceId).catch(report);
+  function parts(): RuntimeParts {
+    if (started === undefined) throw new BlixardError("INTERNAL", "the runtime has not been started");
+    return started;
   }
 
-  function startedHost(): LaunchHost {
-    if (host === undefined) throw new BlixardError("INTERNAL", "the runtime has not been started");
-    return host;
-  }
-
-  const snapshotDisksOf = (vmId: string): SnapshotDisks =>
-    openSnapshotDisks({
-      vmId,
-      directory: vmDirectoryOf(vmsDir, vmId),
-      machine: machines.find(vmId),
-      host: startedHost(),
-    });
-
-  /** Never rejects. What fails is repeated before the next start or change. */
-  async function recoverSnapshots(vmId: string): Promise<void> {
-    const disks = snapshotDisksOf(vmId);
-    try {
-      const { tagCount } = await disks.readRecord();
-      // The guest may not have answered before the earlier daemon ended.
-      if (tagCount > 0) void succeeds(machines.find(vmId)?.snapshots.thaw() ?? Promise.resolve());
-      await finishSnapshots(disks);
-    } catch (error) {
-      telemetry.logger.warn("could not complete a change of a VM's snapshots", { "blixard.vm.id": vmId }, error);
-    }
-  }
-
-  const currentHost = async (): Promise<LaunchHost> => withInstalledVersion(startedHost());
+  const inOrder: VmQueues = (...work) => parts().inOrder(...work);
 
   return {
     driver: "qemu",
     vmsDir,
-    host: currentHost,
+    host: async () => withInstalledVersion(parts().host),
     async start() {
-      const prepared = await prepareHost({ ...options, runDir, vmsDir });
-      host = {
-        ...prepared,
-        guestAgentPath: options.guestAgentPath,
-        telemetry,
-        egressGuard,
-        renewals: createRenewalQueue(availableParallelism(), clock),
-        client: link.client,
-        adopt: machines.adopt,
-      };
+      started = await createParts(settings);
+      const { link, bridges, host } = started;
       await telemetry.tracing.span(nodeStartGuardian, { attributes: {} }, async (span) => {
         span.setAttributes({ "blixard.guardian.adopted": (await link.start()).adopted });
       });
       bridges.start();
       return host.capabilities;
     },
-
-    async recover() {
-      const recovered = await machines.recover(await link.client());
-      for (const { vmId } of recovered) {
-        void inOrder(vmId, () => recoverSnapshots(vmId));
-        // If this fails, the next template of the guest or its removal does it.
-        void succeeds(saves(vmId, () => discardCapture(machines.find(vmId), vmDirectoryOf(vmsDir, vmId), clock)));
-      }
-      return recovered;
-    },
-
-    async launch(request, signal) {
-      const { vmId } = request;
-      const directory = vmDirectoryOf(vmsDir, vmId);
-      const launch = async (): Promise<QemuMachine> => {
-        await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
-        await finishSnapshots(snapshotDisksOf(vmId));
-        const machine = await launchVm(request, directory, await currentHost(), signal);
-        const connect = async (): Promise<void> => machine.connect(await link.client());
-        void stayConnected({ machine, connect, clock, logger: telemetry.logger });
-        await acknowledgeEarlierExits(request);
-        return machine;
-      };
-      return inOrder(vmId, () => machines.whileLaunching(request, launch), signal);
-    },
-
-    keepCopy: copies.keep,
-    openCopy: copies.open,
+    recover: async () => recover(parts()),
+    launch: async (request, signal) =>
+      inOrder(
+        request.vmId,
+        () => parts().machines.whileLaunching(request, () => launch(parts(), request, signal)),
+        signal,
+      ),
+    keepCopy: async (request, signal) => parts().copies.keep(request, signal),
+    openCopy: async (vmId, channel) => parts().copies.open(vmId, channel),
     keptVmIds: () => listKeptVmIds(vmsDir),
-    describe: (vmId) => readKeptVm(vmDirectoryOf(vmsDir, vmId)),
-
-    remove: (vmId) =>
-      inOrder(vmId, async () => {
-        if (machines.find(vmId) !== undefined) {
-          throw new BlixardError("VM_STATE_CONFLICT", "a machine that runs cannot be removed");
-        }
-        await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
-        await removeLeftTap(vmId, tools);
-        await ended.acknowledge(vmId, link.client);
-        await rm(vmDirectoryOf(vmsDir, vmId).root, { recursive: true, force: true });
-      }),
-
-    async save(vmId, signal) {
-      const directory = vmDirectoryOf(vmsDir, vmId);
-      const end = await takeTurn(saves, vmId, signal);
-      try {
-        const saved = await captureTemplate({
-          machine: machines.require(vmId),
-          directory,
-          host: await currentHost(),
-          signal,
-        });
-        return {
-          ...saved,
-          async [Symbol.asyncDispose]() {
-            try {
-              await saved[Symbol.asyncDispose]();
-            } finally {
-              end();
-            }
-          },
-        };
-      } catch (error) {
-        end();
-        throw error;
-      }
-    },
-
+    describe: (vmId) => readKeptVm(directoryOf(vmId)),
+    remove: (vmId) => inOrder(vmId, () => remove(parts(), vmId)),
+    save: async (vmId, signal) => capture(parts(), vmId, signal),
     suspend: (vmId) =>
-      inOrder(vmId, () => suspendGuest(machines.require(vmId), vmDirectoryOf(vmsDir, vmId), startedHost())),
-    isSuspended: async (vmId) => isSuspended(vmDirectoryOf(vmsDir, vmId)),
-
-    listSnapshots: (vmId) =>
-      inOrder(vmId, async () => (await readSnapshotRecord(vmDirectoryOf(vmsDir, vmId))).snapshots),
-
-    changeSnapshots: (vmId, change) => inOrder(vmId, () => changeSnapshots(snapshotDisksOf(vmId), change, clock)),
-
-    readLog(vmId, readOptions, signal) {
-      const { root: logDir } = vmDirectoryOf(vmsDir, vmId);
-      return readVmLog({ ...readOptions, vmId, logDir, client: link.client, clock, signal });
-    },
-
-    setDeadline: (uptimeMs) => link.setDeadline(uptimeMs === undefined ? undefined : uptimeMs / 1000),
-
+      inOrder(vmId, () => suspendGuest(parts().machines.require(vmId), directoryOf(vmId), parts().host)),
+    isSuspended: async (vmId) => isSuspended(directoryOf(vmId)),
+    listSnapshots: (vmId) => inOrder(vmId, async () => (await readSnapshotRecord(directoryOf(vmId))).snapshots),
+    changeSnapshots: (vmId, change) =>
+      inOrder(vmId, () => changeSnapshots(snapshotDisksOf(parts(), vmId), change, clock)),
+    readLog: (vmId, readOptions, signal) =>
+      readVmLog({ ...readOptions, vmId, logDir: directoryOf(vmId).root, client: parts().link.client, clock, signal }),
+    setDeadline: async (uptimeMs) => parts().link.setDeadline(uptimeMs === undefined ? undefined : uptimeMs / 1000),
     async stop() {
+      if (started === undefined) return;
+      const { machines, host, copies, bridges, link } = started;
       machines.letGo();
-      egressGuard?.stop();
+      host.egressGuard?.stop();
       await Promise.all([copies.stop(), bridges.stop()]);
       await link.stop();
     },
   };
 }
 
+async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<RuntimeParts> {
+  const { dataDir, runDir, vmsDir, guestAgentPath, clock, telemetry, tools, isRoot } = options;
+  const { logger } = telemetry;
+  const prepared = await prepareHost(options);
+  const ended = createEndedGuests(tools, telemetry);
+  const egressGuard = options.egressToHost === true ? undefined : createEgressGuard({ tools, isRoot, clock, logger });
+  const { userOf } = prepared.confinement;
+  // The machines call the guardian, and follow its reports.
+  const client = (): Promise<GuardianClient> => link.client();
+  const machines = createQemuMachines({ vmsDir, ended, egressGuard, userOf, client, clock, telemetry });
+  const guardian = { stateDir: join(dataDir, "guardian"), socketPath: join(runDir, "guardian.sock") };
+  const link = createGuardianLink({
+    ensure: (onExited) => ensureGuardian({ ...guardian, program: options.guardianProgram, onExited }),
+    onExited: machines.onExited,
+    onReconnected: machines.onReconnected,
+    clock,
+    telemetry,
+  });
+  const renewals = createRenewalQueue(availableParallelism(), clock);
+  const host = { ...prepared, guestAgentPath, telemetry, egressGuard, renewals, client, addMachine: machines.add };
+  const copies = createCopyServer(vmsDir, () => host);
+  const bridges = watchBridges({ guests: machines.bridged, tools, clock, logger });
+  return {
+    vmsDir,
+    host,
+    link,
+    machines,
+    ended,
+    copies,
+    bridges,
+    inOrder: createVmQueues(),
+    captures: createVmQueues(),
+  };
+}
+
+async function recover(parts: RuntimeParts): Promise<readonly RecoveredMachine[]> {
+  const { vmsDir, host, machines, inOrder, captures } = parts;
+  const recovered = await machines.recover(await host.client());
+  for (const { vmId } of recovered) {
+    void inOrder(vmId, () => recoverSnapshots(parts, vmId));
+    // If this fails, the next template of the guest or its removal does it.
+    void succeeds(captures(vmId, () => discardCapture(machines.find(vmId), vmDirectoryOf(vmsDir, vmId), host.clock)));
+  }
+  return recovered;
+}
+
+/** Never rejects. What fails is repeated before the next start or change. */
+async function recoverSnapshots(parts: RuntimeParts, vmId: string): Promise<void> {
+  const disks = snapshotDisksOf(parts, vmId);
+  try {
+    const { tagCount } = await disks.readRecord();
+    // The guest may not have answered before the earlier daemon ended.
+    if (tagCount > 0) void succeeds(parts.machines.find(vmId)?.snapshots.thaw() ?? Promise.resolve());
+    await finishSnapshots(disks);
+  } catch (error) {
+    const { logger } = parts.host.telemetry;
+    logger.warn("could not complete a change of a VM's snapshots", { "blixard.vm.id": vmId }, error);
+  }
+}
+
+async function launch(parts: RuntimeParts, request: LaunchRequest, signal: AbortSignal): Promise<QemuMachine> {
+  const { vmsDir, host, copies, ended } = parts;
+  const { vmId, instanceId } = request;
+  const { logger } = host.telemetry;
+  await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
+  await finishSnapshots(snapshotDisksOf(parts, vmId));
+  const machine = await launchVm(request, vmDirectoryOf(vmsDir, vmId), await withInstalledVersion(host), signal);
+  const connect = async (): Promise<void> => machine.connect(await host.client());
+  void stayConnected({ machine, connect, clock: host.clock, logger });
+  await ended.acknowledge(vmId, host.client, instanceId).catch((error: unknown) => {
+    logger.warn("could not acknowledge an earlier exit to the guardian", { "blixard.vm.id": vmId }, error);
+  });
+  return machine;
+}
+
+async function remove({ vmsDir, host, machines, copies, ended }: RuntimeParts, vmId: string): Promise<void> {
+  if (machines.find(vmId) !== undefined) {
+    throw new BlixardError("VM_STATE_CONFLICT", "a machine that runs cannot be removed");
+  }
+  await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
+  await removeLeftTap(vmId, host.tools);
+  await ended.acknowledge(vmId, host.client);
+  await rm(vmDirectoryOf(vmsDir, vmId).root, { recursive: true, force: true });
+}
+
+/** The VM's turn lasts until the files are disposed of. */
+async function capture(parts: RuntimeParts, vmId: string, signal: AbortSignal): Promise<TemplateFiles> {
+  const directory = vmDirectoryOf(parts.vmsDir, vmId);
+  await using turn = new AsyncDisposableStack();
+  turn.defer(await takeTurn(parts.captures, vmId, signal));
+  const host = await withInstalledVersion(parts.host);
+  const files = turn.use(await captureTemplate({ machine: parts.machines.require(vmId), directory, host, signal }));
+  const kept = turn.move();
+  return { ...files, [Symbol.asyncDispose]: () => kept.disposeAsync() };
+}
+
+function snapshotDisksOf({ vmsDir, host, machines }: RuntimeParts, vmId: string): SnapshotDisks {
+  return openSnapshotDisks({ vmId, directory: vmDirectoryOf(vmsDir, vmId), machine: machines.find(vmId), host });
+}
+
 /** Running guests keep their QEMU, and new ones get the installed one. */
 async function withInstalledVersion(host: LaunchHost): Promise<LaunchHost> {
   return { ...host, capabilities: { ...host.capabilities, hypervisorVersion: await host.readVersion() } };
-}
-
-function guardianPaths(dataDir: string, runDir: string) {
-  return { stateDir: join(dataDir, "guardian"), socketPath: join(runDir, "guardian.sock") };
 }

@@ -4,7 +4,7 @@
  * Existing disks are kept, so a guest finds its data after a restart on the same node. Ephemeral disks are deleted with
  * the VM's directory when the VM leaves the node. All are qcow2, which can contain snapshots (snapshot-disks.ts).
  */
-import { chmod, chown, copyFile, mkdir, open, rename, rm, stat } from "node:fs/promises";
+import { chmod, chown, copyFile, mkdir, open, rename, rm, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
@@ -186,4 +186,14 @@ export async function withStorageErrors(work: () => Promise<void>): Promise<void
   } catch (error) {
     throw toStorageError(error, "the VM's disks");
   }
+}
+
+// With less free space, a guest would soon be halted again.
+const MINIMUM_ROOM_BYTES = 16 * 1024 * 1024;
+
+/** @param dir folder on the file system of the disks */
+export async function hasRoom(dir: string, bytes = MINIMUM_ROOM_BYTES): Promise<boolean> {
+  // If the free space is unknown, only the next write can show it.
+  const found = await statfs(dir).catch(() => undefined);
+  return found === undefined || found.bavail * found.bsize >= bytes;
 }

@@ -6,7 +6,6 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { type AgentLink, createAgentLink } from "./agent-link.ts";
 import { type InstanceMachine, parseInstanceNote } from "../plan/instance-note.ts";
 import type { QemuPlan } from "../plan/qemu-arguments.ts";
-import type { ReadinessWatch } from "./readiness-watch.ts";
 
 const MEMORY = { totalBytes: 1_000, availableBytes: 600 };
 
@@ -18,10 +17,11 @@ function linkToGuest(memory: QemuPlan["memory"], ageSeconds: number): AgentLink 
     session: "s",
     limits: { memoryBytes: MEMORY.totalBytes, ageSeconds: () => ageSeconds },
     clock: createManualClock(),
-    readiness: { isReady: true } as ReadinessWatch,
+    readiness: { isReady: true },
     beginTimeMs: () => 0,
     isHalted: () => false,
-    onRenewalFailed: () => Promise.resolve(),
+    onReport: () => undefined,
+    onRenewalFailed: () => undefined,
     warn: () => undefined,
   });
   const [ours, guest] = duplexPair();

@@ -9,7 +9,6 @@ import type { GuestBoot } from "../../runtime.ts";
 import { createGuestAgent, type GuestAgent, type GuestLimits, type GuestMemory } from "./guest-agent.ts";
 import { createGuestIdentity, describeContinuation } from "./guest-identity.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import type { ReadinessWatch } from "./readiness-watch.ts";
 
 export interface AgentLink {
   /** The agent as the latest connection reaches it. Undefined before the first connection. */
@@ -33,13 +32,15 @@ export interface AgentLinkOptions {
   readonly session: string;
   readonly limits: GuestLimits;
   readonly clock: Clock;
-  readonly readiness: ReadinessWatch;
+  readonly readiness: { readonly isReady: boolean };
   /** Time at which the virtual CPUs started. Unix time in ms. */
   readonly beginTimeMs: () => number;
   /** The guest cannot answer. */
   readonly isHalted: () => boolean;
-  /** The agent refused the new identity. Must not reject. */
-  readonly onRenewalFailed: (error: unknown) => Promise<void>;
+  /** The agent says that the guest is ready. A guest from a template has its own identity then. */
+  readonly onReport: (boot: GuestBoot) => void;
+  /** The agent refused the new identity. */
+  readonly onRenewalFailed: (error: unknown) => void;
   readonly warn: (message: string, error: unknown) => void;
 }
 
@@ -72,11 +73,10 @@ export function createAgentLink(options: AgentLinkOptions): AgentLink {
       isClockRight = await used.renew(identity, clock);
     } catch (error) {
       // After a lost connection, the next one repeats this.
-      if (used.isOpen) await options.onRenewalFailed(error);
+      if (used.isOpen) options.onRenewalFailed(error);
       return;
     }
-    readiness.onReport(describeContinuation(identity.bootId, machine, bootTimes()));
-    readiness.watchPort();
+    options.onReport(describeContinuation(identity.bootId, machine, bootTimes()));
     if (!isClockRight) setClock();
   }
 
@@ -97,7 +97,7 @@ export function createAgentLink(options: AgentLinkOptions): AgentLink {
     },
     renewed: renewed.promise,
     connect(stream) {
-      const isAnew = agent !== undefined;
+      const isReconnection = agent !== undefined;
       agent = createGuestAgent({
         stream,
         session: options.session,
@@ -108,11 +108,11 @@ export function createAgentLink(options: AgentLinkOptions): AgentLink {
           const times = bootTimes();
           const boot =
             saved === undefined ? { ...ready, ...times } : describeContinuation(ready.bootId, machine, times);
-          readiness.onReport(boot);
+          options.onReport(boot);
         },
       });
       // The guest may have reported while the connection was lost.
-      if (isAnew && !readiness.isReady) greet();
+      if (isReconnection && !readiness.isReady) greet();
     },
     greet,
     correctClock() {

@@ -1,19 +1,20 @@
 /**
  * Halts the processors of a guest and lets them run again: when a user pauses it, while it is saved, and when one of its
- * disks fails.
+ * disks fails. `pause-state.ts` decides what that means.
  *
  * After a failed write of the host, QEMU halts the guest (`werror=stop`). It repeats the write when the guest resumes,
  * so nothing is lost. The guest resumes automatically when the disk works again, and is only reported as running if it
  * is not halted again.
  */
-import { statfs } from "node:fs/promises";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { atMost, pause, succeeds } from "#base/waiting.ts";
-import type { DiskFault, MachineEvent } from "../../runtime.ts";
+import { atMost, backoffMs, pause, succeeds } from "#base/waiting.ts";
+import type { MachineEvent } from "../../runtime.ts";
 import { findDiskFault, parseDiskFault } from "../disks/disk-fault.ts";
 import type { GuestAgent } from "./guest-agent.ts";
 import type { Execute, QmpEvent } from "../monitor/qmp-client.ts";
+import { type GuestActivity, readActivity } from "../monitor/run-state.ts";
+import { notPaused, type PauseEffect, type PauseEvent, stepPause } from "./pause-state.ts";
 
 export interface GuestPause {
   /** Paused, or being saved. */
@@ -33,7 +34,7 @@ export interface GuestPause {
   /** The same, but `work` itself halts the guest. The guest must run. */
   leave(work: HaltedWork): Promise<void>;
   /** Finds out why a guest is halted that an earlier daemon started. */
-  restore(status: string | undefined): Promise<void>;
+  adopt(activity: GuestActivity): Promise<void>;
   close(): void;
 }
 
@@ -54,183 +55,153 @@ export interface GuestPauseOptions {
   readonly onRunning: () => void;
 }
 
-const RETRY_MS = { initial: 1_000, maximum: 30_000 } as const;
+const RETRY = { initialMs: 1_000, maximumMs: 30_000 };
 // QEMU repeats failed writes at once, so a persistent error shows within this time.
 const PROOF_MS = 500;
-// With less free space, the guest would soon be halted again.
-const MINIMUM_ROOM_BYTES = 16 * 1024 * 1024;
 
 export function createGuestPause(options: GuestPauseOptions): GuestPause {
   const { clock, execute, disks, hasEnded, report, onRunning } = options;
-  let isPaused = false;
-  /** Last fault that halted the guest since it was resumed. */
-  let fault: DiskFault | undefined;
-  /** Set while the guest waits for its disk. */
-  let recovery: { readonly stop: AbortController; readonly ended: Promise<void> } | undefined;
+  let state = notPaused;
+  /** The last attempts to resume a blocked guest. */
+  let retries: { readonly stop: AbortController; readonly ended: Promise<void> } | undefined;
   /** Set while the guest is saved. */
   let saving: Promise<void> | undefined;
-  /** The next halt belongs to saving the guest, and is not a pause. */
-  let expectsStop = false;
 
-  function becomePaused(): void {
-    isPaused = true;
-    if (fault === undefined) return report({ kind: "paused", timeMs: clock.now() });
-    report({ kind: "paused", timeMs: clock.now(), fault });
-    const stop = new AbortController();
-    recovery = { stop, ended: recover(fault, stop.signal) };
+  /** The only function that changes the state. */
+  function dispatch(event: PauseEvent): void {
+    const next = stepPause(state, event);
+    state = next.state;
+    for (const effect of next.effects ?? []) perform(effect);
   }
 
-  function becomeResumed(): void {
-    isPaused = false;
-    report({ kind: "resumed", timeMs: clock.now() });
-    onRunning();
+  function perform({ kind, ...details }: PauseEffect): void {
+    switch (kind) {
+      case "report_paused":
+        return report({ kind: "paused", timeMs: clock.now(), ...details });
+      case "report_resumed":
+        report({ kind: "resumed", timeMs: clock.now() });
+        return onRunning();
+      case "start_retries": {
+        const stop = new AbortController();
+        retries = { stop, ended: retry(stop.signal) };
+      }
+    }
   }
 
   async function run(): Promise<void> {
-    // The same fault may halt it again.
-    fault = undefined;
+    dispatch({ kind: "continuing" });
     await options.beforeRunning();
     await execute("cont");
   }
 
-  /** The guest could not be saved. Its disk may have become full meanwhile, and then halts it again. */
-  async function runOn(): Promise<void> {
-    expectsStop = false;
-    if (hasEnded()) return;
-    await run();
-    onRunning();
-  }
-
   /** Never rejects. Ends when the guest runs again, or when the signal is aborted. */
-  async function recover(first: DiskFault, signal: AbortSignal): Promise<void> {
-    let last = first;
-    let delayMs: number = RETRY_MS.initial;
-    while (await pause(clock, delayMs, signal)) {
-      const mayGoOn = last.reason !== "disk_full" || (await options.hasRoom());
-      if (signal.aborted || !mayGoOn) continue;
-      const goesOn = await succeeds(run());
+  async function retry(signal: AbortSignal): Promise<void> {
+    for (let failures = 0; state.phase.kind === "blocked";) {
+      const isFull = state.phase.fault.reason === "disk_full";
+      if (!(await pause(clock, backoffMs(failures, RETRY), signal))) return;
+      if ((isFull && !(await options.hasRoom())) || signal.aborted) continue;
+      const isAccepted = await succeeds(run());
       if (!(await pause(clock, PROOF_MS, signal))) return;
-      if (goesOn && fault === undefined) {
-        recovery = undefined;
-        return becomeResumed();
-      }
-      const next = fault ?? last;
-      if (next.reason !== last.reason || next.disk !== last.disk) {
-        report({ kind: "paused", timeMs: clock.now(), fault: next });
-      }
-      last = next;
-      delayMs = Math.min(RETRY_MS.maximum, delayMs * 2);
+      dispatch({ kind: "retried", isAccepted });
+      failures++;
     }
   }
 
   /** Waits for an attempt to resume the guest: otherwise, the guest could run after it was paused. */
-  async function forgetFault(): Promise<void> {
-    recovery?.stop.abort();
-    await recovery?.ended;
-    recovery = undefined;
-    fault = undefined;
+  async function cancelRetries(): Promise<void> {
+    retries?.stop.abort();
+    await retries?.ended;
+    dispatch({ kind: "retries_cancelled" });
   }
 
-  async function whileSaving(save: () => Promise<void>): Promise<void> {
+  /** @param runsOnFailure the guest continues if it cannot be saved */
+  async function whileSaving(save: () => Promise<void>, runsOnFailure: boolean): Promise<void> {
     const done = Promise.withResolvers<void>();
     saving = done.promise;
-    expectsStop = true;
+    dispatch({ kind: "saving", expectsHalt: true });
     try {
       await save();
+    } catch (error) {
+      if (runsOnFailure) await runOn(run);
+      throw error;
     } finally {
       saving = undefined;
-      expectsStop = false;
+      dispatch({ kind: "saving", expectsHalt: false });
       done.resolve();
     }
   }
 
+  /** The guest's disk may have become full while it was saved, and then halts it again. */
+  async function runOn(start: () => Promise<void>): Promise<void> {
+    dispatch({ kind: "saving", expectsHalt: false });
+    if (hasEnded()) return;
+    await start();
+    onRunning();
+  }
+
   return {
     get isHalted() {
-      return isPaused || saving !== undefined;
+      return state.phase.kind !== "running" || saving !== undefined;
     },
     onEvent({ name, data }) {
-      if (name === "BLOCK_IO_ERROR") fault = parseDiskFault(data, disks) ?? fault;
-      else if (name === "STOP" && !isPaused && !expectsStop) becomePaused();
-      else if (name === "RESUME" && isPaused && recovery === undefined) becomeResumed();
+      const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, disks) : undefined;
+      if (fault !== undefined) dispatch({ kind: "disk_failed", fault });
+      if (name === "STOP") dispatch({ kind: "halted" });
+      if (name === "RESUME") dispatch({ kind: "continued" });
     },
     async pause() {
       await saving;
-      const wasBlocked = recovery !== undefined;
-      await forgetFault();
+      const wasBlocked = state.phase.kind === "blocked";
+      await cancelRetries();
       await execute("stop");
-      if (wasBlocked) report({ kind: "paused", timeMs: clock.now() });
+      if (wasBlocked) perform({ kind: "report_paused" });
     },
     async resume() {
       await saving;
-      if (recovery !== undefined) return;
-      // A guest that was sent to another host, but stays, is halted without being paused.
-      const wasPaused = isPaused;
+      const { kind } = state.phase;
+      if (kind === "blocked") return;
       await run();
-      if (!wasPaused) onRunning();
+      // A guest that was sent to another host, but stays, is halted without being paused.
+      if (kind === "running") onRunning();
     },
     async resumeAnyway(timeoutMs) {
       if (saving !== undefined) await atMost(clock, timeoutMs, saving);
-      await forgetFault();
-      if (isPaused) await run();
+      await cancelRetries();
+      if (state.phase.kind === "paused") await run();
     },
     run,
-    async whileFrozen(agent, work) {
-      await whileSaving(async () => {
+    whileFrozen: (agent, work) =>
+      whileSaving(async () => {
         await agent.freeze();
         try {
           await execute("stop");
           await work(execute);
         } finally {
-          if (!hasEnded()) {
-            // Its disk may have become full meanwhile.
-            expectsStop = false;
-            await execute("cont");
-            await agent.thaw();
-            onRunning();
-          }
+          await runOn(() => execute("cont").then(() => agent.thaw()));
         }
-      });
-    },
+      }, false),
     async halt(work) {
       await saving;
-      const mayRun = !isPaused || recovery !== undefined;
-      await forgetFault();
+      const mayRun = state.phase.kind !== "paused";
+      await cancelRetries();
       await whileSaving(async () => {
-        try {
-          const { status } = (await execute("query-status")) as { readonly status?: string };
-          // An earlier daemon crashed while it saved the guest. QEMU saves it again only after it has run.
-          if (status === "postmigrate") await run();
-          await execute("stop");
-          await work(execute);
-        } catch (error) {
-          if (mayRun) await runOn();
-          throw error;
-        }
-      });
+        // An earlier daemon crashed while it saved the guest.
+        if ((await readActivity(execute)) === "sent") await run();
+        await execute("stop");
+        await work(execute);
+      }, mayRun);
     },
     async leave(work) {
       await saving;
-      if (isPaused) throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
-      await whileSaving(async () => {
-        try {
-          await work(execute);
-        } catch (error) {
-          await runOn();
-          throw error;
-        }
-      });
+      if (state.phase.kind !== "running") throw new BlixardError("VM_STATE_CONFLICT", "the guest does not run");
+      await whileSaving(() => work(execute), true);
     },
-    async restore(status) {
-      if (status === "io-error") fault = findDiskFault(await execute("query-block"), disks);
-      if (status !== "running" && !isPaused) becomePaused();
+    async adopt(activity) {
+      if (activity === "waiting_for_disk") {
+        dispatch({ kind: "disk_failed", fault: findDiskFault(await execute("query-block"), disks) });
+      }
+      if (activity !== "running") dispatch({ kind: "halted" });
     },
-    close: () => void forgetFault(),
+    close: () => retries?.stop.abort(),
   };
-}
-
-/** @param dir folder on the file system of the disks */
-export async function hasRoom(dir: string, bytes = MINIMUM_ROOM_BYTES): Promise<boolean> {
-  // If the free space is unknown, only the next write can show it.
-  const found = await statfs(dir).catch(() => undefined);
-  return found === undefined || found.bavail * found.bsize >= bytes;
 }

@@ -1,6 +1,15 @@
-/** Decides when a guest is ready. Pure. */
+/** Decides when a guest is ready, and records that, so that a later daemon does not wait for it. */
+import { readFile } from "node:fs/promises";
 import { type ReadinessSource, readinessSources } from "#model/vm/vm.ts";
+import { replaceVolatileFile } from "#process/durable-file.ts";
+import type { GuestBoot } from "../../runtime.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
+
+export interface Readiness {
+  readonly source: ReadinessSource;
+  readonly boot: GuestBoot | undefined;
+  readonly timeMs: number;
+}
 
 export type ReadinessRule = Pick<InstanceNote, "readyPort" | "expectsAgent" | "expectsSsh" | "mayReport">;
 
@@ -25,4 +34,19 @@ function expectedSources({
 /** The most reliable known source, for a guest whose expected source did not report. */
 export function bestReadiness(seen: ReadonlySet<ReadinessSource>): ReadinessSource {
   return readinessSources.find((source) => seen.has(source)) ?? "hypervisor";
+}
+
+export async function writeReadiness(path: string, instanceId: string, readiness: Readiness): Promise<void> {
+  await replaceVolatileFile(path, JSON.stringify({ instanceId, ...readiness }));
+}
+
+/** Undefined if this instance has not been ready. */
+export async function readReadiness(path: string, instanceId: string): Promise<Readiness | undefined> {
+  try {
+    const stored = JSON.parse(await readFile(path, "utf8")) as Readiness & { readonly instanceId: string };
+    const { source, boot, timeMs } = stored;
+    return stored.instanceId === instanceId ? { source, boot, timeMs } : undefined;
+  } catch {
+    return undefined;
+  }
 }

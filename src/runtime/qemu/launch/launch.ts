@@ -172,7 +172,7 @@ async function startMachine(
     span.setAttributes({ "process.pid": guardian.hello.identity.pid, "blixard.guardian.adopted": true });
     return { client: guardian, report: await spawnOrEnd(guardian, command, host) };
   });
-  const machine = host.adopt(report, note);
+  const machine = host.addMachine(report, note);
   try {
     const attributes = { ...identify(request), ...describe(request, host, command), "process.pid": machine.pid };
     await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(machine, client, signal));

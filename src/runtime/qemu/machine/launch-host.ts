@@ -29,5 +29,5 @@ export interface LaunchHost {
   readonly telemetry: Telemetry;
   readonly client: () => Promise<GuardianClient>;
   /** Creates the machine for a started guest and registers it for reports. */
-  readonly adopt: (report: GuestReport, note: InstanceNote) => QemuMachine;
+  readonly addMachine: (report: GuestReport, note: InstanceNote) => QemuMachine;
 }

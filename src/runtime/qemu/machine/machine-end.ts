@@ -8,7 +8,6 @@ import { atMost } from "#base/waiting.ts";
 import type { Machine } from "../../runtime.ts";
 
 export interface MachineEnd extends Pick<Machine, "shutdown"> {
-  readonly hasEnded: boolean;
   /** Resolves when the guardian has reported the exit. */
   readonly exit: Promise<VmExit>;
   onExit(exit: VmExit): void;
@@ -66,9 +65,6 @@ export function createMachineEnd({ instanceId, client, clock, askToPowerOff, war
   }
 
   return {
-    get hasEnded() {
-      return hasEnded;
-    },
     exit: ended.promise,
     onExit(exit) {
       hasEnded = true;

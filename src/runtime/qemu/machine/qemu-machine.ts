@@ -1,39 +1,56 @@
 /**
- * One QEMU process as a `Machine`. It uses QEMU's monitor and the guest's agent through the guardian, detects when the
- * guest is ready, and stops it gracefully. Only the guardian's report means that the guest has ended.
+ * One QEMU process as a `Machine`. It uses QEMU's monitor and the guest's agent through the guardian. Only the
+ * guardian's report means that the guest has ended.
  *
- *   connect ─► assemble ─► (begin: the processors run) ─► booting ─► ready ─► … ─► ended
+ *   monitor, agent, probes, guardian ──► input ──stepMachine──► state + effects ──performEffect──► more inputs …
+ *
+ * `machine-state.ts` decides; it is pure, and contains the state diagram. `machine-effects.ts` acts.
  */
 import type { Duplex } from "node:stream";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { ExitReason, GuestExit, GuestReport } from "#guardian/protocol.ts";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { createMachineEvents } from "../../machine-events.ts";
 import type { Machine } from "../../runtime.ts";
+import { hasRoom } from "../disks/vm-disks.ts";
 import { createAgentLink } from "../guest/agent-link.ts";
-import { planVmExit } from "./exit-cause.ts";
-import { createDiskMirror } from "../transfer/mirror-disks.ts";
-import { createGuestPause, hasRoom, type HaltedWork } from "../guest/guest-pause.ts";
-import { createGuestMigration } from "../transfer/guest-migration.ts";
-import type { GuestPlace } from "../monitor/qemu-socket.ts";
+import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
+import { bestReadiness, readReadiness } from "../guest/guest-readiness.ts";
 import { createGuestSsh } from "../guest/guest-ssh.ts";
-import { settleRunState, loadState } from "../monitor/state-stream.ts";
+import type { RenewingGuest } from "../guest/renewal-queue.ts";
+import type { GuestUser } from "../host/confinement.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import { createHypervisorLink } from "../monitor/hypervisor-link.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
+import { settleRunState } from "../monitor/state-stream.ts";
+import type { ConnectedGuest } from "../monitor/stay-connected.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
+import { createGuestMigration } from "../transfer/guest-migration.ts";
+import { createDiskMirror } from "../transfer/mirror-disks.ts";
+import { planVmExit } from "./exit-cause.ts";
+import {
+  askToPowerOff,
+  assembleMachine,
+  findOpenChannels,
+  type MachineParts,
+  performEffect,
+} from "./machine-effects.ts";
 import { createMachineEnd } from "./machine-end.ts";
 import { createMachineSnapshots, type MachineSnapshots } from "./machine-snapshots.ts";
+import {
+  awaitsChannel,
+  bootMsOf,
+  type MachineInput,
+  type MachineState,
+  newMachineState,
+  planAdoption,
+  stepMachine,
+} from "./machine-state.ts";
 import { readMachineUsage } from "./machine-usage.ts";
-import { diskNode, stateAddress } from "../plan/qemu-arguments.ts";
-import { createHypervisorLink } from "../monitor/hypervisor-link.ts";
-import type { Execute, QmpEvent } from "../monitor/qmp-client.ts";
-import { awaitGuest } from "../transfer/receive-guest.ts";
-import type { Readiness } from "../guest/readiness-file.ts";
-import { createReadinessWatch } from "../guest/readiness-watch.ts";
-import type { RenewingGuest } from "../guest/renewal-queue.ts";
-import type { ConnectedGuest } from "../monitor/stay-connected.ts";
 import { openConsole } from "./vm-console.ts";
 
 export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
@@ -54,14 +71,14 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
    */
   halt(work: HaltedWork): Promise<void>;
   readonly snapshots: MachineSnapshots;
-  /** Sends a command to the monitor. @throws BlixardError HYPERVISOR_UNRESPONSIVE, HYPERVISOR_FAILED */
+  /** Sends a command to the monitor. */
   readonly execute: Execute;
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortSignal;
   /** Duration of its boot, or of its template's. */
   readonly bootMs: number;
   /** Continues to observe a guest that an earlier daemon started. */
-  resumeWatch(readiness: Readiness | undefined): Promise<void>;
+  adopt(): Promise<void>;
   /** The guardian reported the exit. */
   end(exit: GuestExit): void;
   /** Resolves after the exit. */
@@ -73,10 +90,9 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
 export interface QemuMachineOptions {
   readonly report: GuestReport;
   readonly note: InstanceNote;
-  readonly logDir: string;
-  readonly readinessPath: string;
-  /** QEMU's working directory, and its user. */
-  readonly place: GuestPlace;
+  readonly directory: VmDirectory;
+  /** User of QEMU. Undefined: the node's own user. */
+  readonly user: GuestUser | undefined;
   /** Called each time before the virtual CPUs run. */
   readonly beforeRunning: () => Promise<void>;
   /** Resolves when there is a guardian. */
@@ -88,109 +104,44 @@ export interface QemuMachineOptions {
 }
 
 export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
-  const { report, note, clock, telemetry, session, client } = options;
+  const { report, note, directory, clock, client } = options;
   const { vmId, instanceId, startTimeMs } = report;
-  const saved = note.machine?.plan.memory?.kind;
-  const attributes = { "blixard.vm.id": vmId, "blixard.vm.instance_id": instanceId };
-  const states = createMachineEvents();
-  const lifetime = new AbortController();
-  let beginTimeMs = startTimeMs;
-
-  const warn = (message: string, error: unknown): void => telemetry.logger.warn(message, attributes, error);
-  const ageSeconds = (): number => readUptimeSeconds() - report.startUptimeSeconds;
-  const openChannel = async (name: string): Promise<Duplex> => (await client()).openChannel(instanceId, name);
-
-  const link = createHypervisorLink({
-    instanceId,
-    session,
-    onEvent: onQmpEvent,
-    onAgentChannel: (stream) => agent.connect(stream),
-  });
+  let state = newMachineState(note, startTimeMs);
+  const parts = createParts(options, () => state, dispatch);
+  const { link, pause, agent, end, openChannel, warn } = parts;
   const { execute } = link;
-  const ssh = createGuestSsh({ isSupported: note.hasSsh, openChannel, clock });
-  const end = createMachineEnd({ instanceId, client, clock, askToPowerOff, warn });
-  const pause = createGuestPause({
-    clock,
-    execute,
-    disks: note.disks,
-    hasRoom: async () => hasRoom(options.logDir),
-    beforeRunning: options.beforeRunning,
-    hasEnded: () => end.hasEnded,
-    report: states.push,
-    onRunning: () => agent.correctClock(),
-  });
-  const readiness = createReadinessWatch(
-    {
-      ...options,
-      instanceId,
-      startTimeMs,
-      execute,
-      openChannel,
-      endUnbootable: async () => end.kill("not_bootable"),
-      report(event) {
-        states.push(event);
-        if (saved === "state" || saved === "arriving") agent.correctClock();
-      },
-      warn,
-    },
-    lifetime.signal,
-  );
-  const agent = createAgentLink({
-    vmId,
-    note,
-    session,
-    limits: { memoryBytes: note.memoryBytes, ageSeconds },
-    clock,
-    readiness,
-    beginTimeMs: () => beginTimeMs,
-    isHalted: () => pause.isHalted || end.hasEnded,
-    onRenewalFailed,
-    warn,
-  });
+  const lifetime = parts.lifetime.signal;
+  const place = { directory: directory.guest, user: options.user, basePath: directory.base };
+  const shared = { note, place, execute, openChannel, clock, lifetime };
 
-  const parts = { execute, pause, readiness, begin, warn, lifetime: lifetime.signal };
-  const migration = createGuestMigration({ ...options, ...parts });
-
-  function onQmpEvent(event: QmpEvent): void {
-    const { name, data } = event;
-    if (name === "BLOCK_IO_ERROR" && data["action"] !== "stop") {
-      const cause = new BlixardError("HYPERVISOR_FAILED", String(data["reason"]).slice(0, 200));
-      telemetry.logger.error("a disk read failed, and the guest got an I/O error", attributes, cause);
-    }
-    if (name === "VSERPORT_CHANGE" && data["open"] === true) readiness.onChannelOpened(data["id"]);
-    pause.onEvent(event);
+  /** The only function that changes the state. */
+  function dispatch(input: MachineInput): void {
+    const next = stepMachine(state, input, clock.now());
+    state = next.state;
+    for (const effect of next.effects) performEffect(parts, effect);
   }
-
-  const assemble = async (): Promise<void> => assembleMachine(note, { execute, clock, signal: lifetime.signal });
 
   async function begin(): Promise<void> {
-    beginTimeMs = clock.now();
+    dispatch({ kind: "beginning" });
     await pause.run();
-    if (saved !== undefined) agent.greet();
-    await watchReadiness();
+    dispatch({ kind: "begun" });
+    if (awaitsChannel(state)) await findOpenChannels(parts);
   }
 
-  /** A guest from a template is only watched when it has its own identity. */
-  async function watchReadiness(known?: Readiness): Promise<void> {
-    if (saved !== "private" || known !== undefined) await readiness.begin(known);
-  }
-
-  async function askToPowerOff(timeoutMs: number): Promise<boolean> {
-    await pause.resumeAnyway(timeoutMs);
-    if (await agent.powerOff(timeoutMs)) return true;
-    if (!end.hasEnded) await execute("system_powerdown");
-    return false;
-  }
-
-  async function onRenewalFailed(cause: unknown): Promise<void> {
-    telemetry.logger.error("a guest could not get an identity of its own, and is stopped", attributes, cause);
-    await end.kill("start_failed").catch((failure: unknown) => warn("could not stop the guest", failure));
-  }
-
-  function stopWatching(): void {
-    lifetime.abort();
-    pause.close();
-    link.disconnect();
+  async function adopt(): Promise<void> {
+    const known = await readReadiness(directory.readiness, instanceId);
+    const activity = await settleRunState({ execute, clock, signal: lifetime });
+    switch (planAdoption(state, activity, known)) {
+      case "kill":
+        return void (await end.kill("start_failed"));
+      case "begin":
+        await assembleMachine(parts);
+        return begin();
+      case "watch":
+        dispatch({ kind: "adopted", known, activity });
+        if (awaitsChannel(state)) await findOpenChannels(parts);
+        return pause.adopt(activity);
+    }
   }
 
   return {
@@ -202,45 +153,29 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     publishedPorts: note.publishedPorts,
     mustReport: note.mustReport,
     get readinessSoFar() {
-      return readiness.soFar;
+      return bestReadiness(state.signs);
     },
     get bootMs() {
-      return readiness.bootMs;
+      return bootMsOf(state);
     },
-    events: states.events,
+    events: parts.events.events,
     ended: end.exit,
-    lifetime: lifetime.signal,
+    lifetime,
 
     async connect(guardian) {
       const wasConnected = await link.connect(guardian);
-      if (wasConnected) await readiness.findOpenChannels();
+      if (wasConnected && awaitsChannel(state)) await findOpenChannels(parts);
     },
     disconnect: link.disconnect,
     get disconnected() {
       return link.disconnected;
     },
-    assemble,
+    assemble: () => assembleMachine(parts),
     begin,
     renewed: agent.renewed,
-    async resumeWatch(known) {
-      const status = await settleRunState({ execute, clock, signal: lifetime.signal });
-      const isRestored = saved === undefined || known !== undefined || status === "running";
-      // Its guest belongs to another host. Or it has just arrived, and now boots from its disks.
-      if (saved === "arriving" && !isRestored) return void (await end.kill("start_failed"));
-      if (status === "prelaunch" || !isRestored) {
-        // The earlier daemon crashed before it started the virtual CPUs.
-        await assemble();
-        await begin();
-        return;
-      }
-      await watchReadiness(known);
-      await pause.restore(status);
-      agent.greet();
-      // The earlier daemon may have crashed before it corrected the clock.
-      if (status === "running") agent.correctClock();
-    },
+    adopt,
     async whileFrozen(work) {
-      if (agent.current === undefined || !readiness.isReady || pause.isHalted || end.hasEnded) {
+      if (agent.current === undefined || state.ready === undefined || pause.isHalted || state.life === "ended") {
         throw new BlixardError("VM_STATE_CONFLICT", "only a guest that is ready and runs can be saved", {
           hint: "Wait until the VM is running, then try again.",
         });
@@ -249,56 +184,100 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     },
     halt: pause.halt,
     execute,
-    end(guestExit) {
-      if (end.hasEnded) return;
-      const exit = planVmExit(guestExit, note.readyPort);
-      end.onExit(exit);
-      stopWatching();
-      states.push({ kind: "exited", exit });
-    },
-    letGo() {
-      stopWatching();
-      states.close();
-    },
+    end: (exit) => dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) }),
+    letGo: () => dispatch({ kind: "let_go" }),
 
-    snapshots: createMachineSnapshots({ execute, openChannel, note, clock, lifetime: lifetime.signal }),
-    migration,
-    diskCopy: createDiskMirror({ ...options, execute, diskCount: note.disks.length, lifetime: lifetime.signal }),
+    snapshots: createMachineSnapshots(shared),
+    migration: createGuestMigration({ ...shared, pause, readiness: readinessOf(() => state), begin, warn }),
+    diskCopy: createDiskMirror({ ...shared, diskCount: note.disks.length }),
     pause: pause.pause,
     resume: pause.resume,
     shutdown: end.shutdown,
     kill: end.kill,
     async usage() {
-      const [memory, usage] = await Promise.all([
+      const [guestMemory, usage] = await Promise.all([
         agent.memory(),
-        readMachineUsage(end.hasEnded ? undefined : report.identity?.pid, note.disks, execute),
+        readMachineUsage(state.life === "ended" ? undefined : report.identity?.pid, note.disks, execute),
       ]);
-      return { ...usage, uptimeSeconds: ageSeconds(), guestMemory: memory };
+      return { ...usage, uptimeSeconds: ageSecondsOf(report), guestMemory };
     },
-    ssh: ssh.connect,
+    ssh: createGuestSsh({ isSupported: note.hasSsh, openChannel, clock }).connect,
     async console(signal) {
-      return openConsole({ client: await client(), vmId, instanceId, logDir: options.logDir, signal });
+      return openConsole({ client: await client(), vmId, instanceId, logDir: directory.root, signal });
     },
   };
 }
 
-/** An earlier daemon may have done this, completely or in part. */
-async function assembleMachine(
-  { kernelCommandLine: value, machine }: InstanceNote,
-  { execute, clock, signal }: { readonly execute: Execute; readonly clock: Clock; readonly signal: AbortSignal },
-): Promise<void> {
-  const saved = machine?.plan.memory?.kind;
-  if (value !== undefined && saved === undefined) {
-    await execute("qom-set", { path: "/machine", property: "append", value });
-  }
-  await execute("x-exit-preconfig").catch((error: unknown) => {
-    if (!/only before machine initialization/.test(toBlixardError(error).message)) throw error;
+/** The parts read the state, and report to `dispatch`. */
+function createParts(
+  options: QemuMachineOptions,
+  state: () => MachineState,
+  dispatch: MachineParts["dispatch"],
+): MachineParts {
+  const { report, note, directory, session, client, clock } = options;
+  const { vmId, instanceId } = report;
+  const { logger } = options.telemetry;
+  const attributes = { "blixard.vm.id": vmId, "blixard.vm.instance_id": instanceId };
+  const warn = (message: string, error: unknown): void => logger.warn(message, attributes, error);
+  const hasEnded = (): boolean => state().life === "ended";
+  const events = createMachineEvents();
+  const lifetime = new AbortController();
+  const link = createHypervisorLink({
+    instanceId,
+    session,
+    onEvent({ name, data }) {
+      if (name === "BLOCK_IO_ERROR" && data["action"] !== "stop") {
+        const cause = new BlixardError("HYPERVISOR_FAILED", String(data["reason"]).slice(0, 200));
+        logger.error("a disk read failed, and the guest got an I/O error", attributes, cause);
+      }
+      if (name === "VSERPORT_CHANGE" && data["open"] === true) dispatch({ kind: "channel_opened", label: data["id"] });
+      pause.onEvent({ name, data });
+    },
+    onAgentChannel: (stream) => agent.connect(stream),
   });
-  if (machine === undefined) return;
-  for (const [index, { growToBytes: size }] of machine.plan.disks.entries()) {
-    if (size !== undefined) await execute("block_resize", { "node-name": diskNode(index), size });
-  }
-  if (saved === undefined) return;
-  if (saved === "arriving") return awaitGuest(execute, machine.plan.disks.length);
-  await loadState({ execute, clock, signal, uri: stateAddress(machine.plan), hasMemoryFile: saved === "private" });
+  const pause = createGuestPause({
+    clock,
+    execute: link.execute,
+    disks: note.disks,
+    hasRoom: async () => hasRoom(directory.root),
+    beforeRunning: options.beforeRunning,
+    hasEnded,
+    report: events.push,
+    onRunning: () => dispatch({ kind: "continued" }),
+  });
+  const agent = createAgentLink({
+    vmId,
+    note,
+    session,
+    limits: { memoryBytes: note.memoryBytes, ageSeconds: () => ageSecondsOf(report) },
+    clock,
+    readiness: readinessOf(state),
+    beginTimeMs: () => state().beginTimeMs,
+    isHalted: () => pause.isHalted || hasEnded(),
+    onReport: (boot) => dispatch({ kind: "agent_reported", boot }),
+    onRenewalFailed(cause) {
+      logger.error("a guest could not get an identity of its own, and is stopped", attributes, cause);
+      dispatch({ kind: "failed", reason: "start_failed" });
+    },
+    warn,
+  });
+  const ask = (timeoutMs: number): Promise<boolean> => askToPowerOff({ pause, agent, link, lifetime }, timeoutMs);
+  const end = createMachineEnd({ instanceId, client, clock, askToPowerOff: ask, warn });
+  const openChannel = async (name: string): Promise<Duplex> => (await client()).openChannel(instanceId, name);
+  return { instanceId, note, directory, link, pause, agent, end, events, lifetime, clock, openChannel, dispatch, warn };
+}
+
+function readinessOf(state: () => MachineState) {
+  return {
+    get isReady() {
+      return state().ready !== undefined;
+    },
+    get bootMs() {
+      return bootMsOf(state());
+    },
+  };
+}
+
+function ageSecondsOf({ startUptimeSeconds }: GuestReport): number {
+  return readUptimeSeconds() - startUptimeSeconds;
 }

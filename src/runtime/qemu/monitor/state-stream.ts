@@ -11,6 +11,7 @@ import { pause } from "#base/waiting.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import { listenToQemu } from "./qemu-socket.ts";
 import type { Execute } from "./qmp-client.ts";
+import { type GuestActivity, readActivity } from "./run-state.ts";
 
 interface StateOptions {
   readonly execute: Execute;
@@ -62,16 +63,16 @@ export async function loadState(options: StateOptions & { readonly uri: string }
 
 /**
  * If an earlier daemon ended just before the guest left this host, QEMU still waits for it, and the guest cannot run.
- * @returns the guest's state afterwards
+ * @returns what the guest does afterwards
  */
 export async function settleRunState({
   execute,
   clock,
   signal,
-}: Pick<StateOptions, "execute" | "clock" | "signal">): Promise<string | undefined> {
+}: Pick<StateOptions, "execute" | "clock" | "signal">): Promise<GuestActivity> {
   for (;;) {
-    const { status } = (await execute("query-status")) as { readonly status?: string };
-    if (status !== "finish-migrate") return status;
+    const activity = await readActivity(execute);
+    if (activity !== "leaving") return activity;
     await execute("migrate_cancel");
     await pause(clock, POLL_MS, signal);
     signal.throwIfAborted();

@@ -9,13 +9,12 @@ import type { SavedGuest } from "#model/image/image.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile, syncDirectory, syncFile } from "#process/durable-file.ts";
-import { hasRoom } from "../guest/guest-pause.ts";
 import { MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
 import { readResidentBytes } from "../machine/machine-usage.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { withStorageErrors } from "../disks/vm-disks.ts";
+import { hasRoom, withStorageErrors } from "../disks/vm-disks.ts";
 
 export type Suspension = Pick<SavedGuest, "machine" | "bootMs">;
 

@@ -6,7 +6,6 @@ import type { GuestPause } from "../guest/guest-pause.ts";
 import type { GuestPlace } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import type { ReadinessWatch } from "../guest/readiness-watch.ts";
 import { finishArrival, openArrival } from "./receive-guest.ts";
 import { sendGuest } from "./send-guest.ts";
 
@@ -15,7 +14,7 @@ export interface GuestMigrationOptions {
   readonly place: GuestPlace;
   readonly execute: Execute;
   readonly pause: Pick<GuestPause, "leave">;
-  readonly readiness: Pick<ReadinessWatch, "isReady" | "bootMs">;
+  readonly readiness: { readonly isReady: boolean; readonly bootMs: number };
   /** Starts the virtual CPUs. */
   readonly begin: () => Promise<void>;
   /** Aborted when the guest has ended, or when the daemon stops. */

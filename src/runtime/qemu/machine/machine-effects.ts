@@ -1,0 +1,134 @@
+/** Does to a machine what `machine-state.ts` has decided. Results come back as inputs. */
+import type { Duplex } from "node:stream";
+import { readSerialTail } from "#guardian/serial-log.ts";
+import type { Clock } from "#base/clock.ts";
+import { toBlixardError } from "#base/errors.ts";
+import type { ReadinessSource } from "#model/vm/vm.ts";
+import type { MachineEvents } from "../../machine-events.ts";
+import type { AgentLink } from "../guest/agent-link.ts";
+import { watchBootSector } from "../guest/boot-sector.ts";
+import type { GuestPause } from "../guest/guest-pause.ts";
+import { writeReadiness } from "../guest/guest-readiness.ts";
+import { waitForPort } from "../guest/port-watch.ts";
+import { waitForQemuGuestAgent } from "../guest/qemu-guest-agent.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import type { HypervisorLink } from "../monitor/hypervisor-link.ts";
+import { loadState } from "../monitor/state-stream.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
+import { diskNode, QEMU_AGENT_CHANNEL, stateAddress } from "../plan/qemu-arguments.ts";
+import { awaitGuest } from "../transfer/receive-guest.ts";
+import type { MachineEnd } from "./machine-end.ts";
+import type { MachineEffect, MachineInput } from "./machine-state.ts";
+
+export interface MachineParts {
+  readonly instanceId: string;
+  readonly note: InstanceNote;
+  readonly directory: VmDirectory;
+  readonly link: HypervisorLink;
+  readonly pause: GuestPause;
+  readonly agent: AgentLink;
+  readonly end: MachineEnd;
+  readonly events: MachineEvents;
+  /** Aborted when the guest has ended, or when the daemon stops. */
+  readonly lifetime: AbortController;
+  readonly clock: Clock;
+  readonly openChannel: (name: string) => Promise<Duplex>;
+  readonly dispatch: (input: MachineInput) => void;
+  readonly warn: (message: string, error: unknown) => void;
+}
+
+/** Never waits: what takes time goes on in the background. */
+export function performEffect(parts: MachineParts, effect: MachineEffect): void {
+  const { instanceId, directory, agent, clock, lifetime } = parts;
+  const inBackground = (work: Promise<unknown>, failure: string): void =>
+    void work.catch((error: unknown) => {
+      if (!lifetime.signal.aborted) parts.warn(failure, error);
+    });
+  const awaitSign = (source: ReadinessSource, shown: Promise<void>): void =>
+    inBackground(
+      shown.then(() => parts.dispatch({ kind: "sign", source })),
+      "could not ask whether the guest is ready",
+    );
+  switch (effect.kind) {
+    case "report":
+      return parts.events.push(effect.event);
+    case "record": {
+      const written = writeReadiness(directory.readiness, instanceId, effect.readiness);
+      return inBackground(written, "could not record that the guest is ready");
+    }
+    case "greet_agent":
+      return agent.greet();
+    case "correct_clock":
+      return agent.correctClock();
+    case "watch_firmware":
+      return inBackground(watchFirmware(parts), "could not check whether the guest boots");
+    case "watch_port": {
+      const { publishedPorts, readyPort } = parts.note;
+      const port = publishedPorts.find(({ guestPort, protocol }) => protocol === "tcp" && guestPort === readyPort);
+      const describeNetwork = async (): Promise<string> =>
+        String(await parts.link.execute("human-monitor-command", { "command-line": "info usernet" }));
+      return port && awaitSign("port", waitForPort({ port, clock, describeNetwork }, lifetime.signal));
+    }
+    case "watch_qemu_agent": {
+      const openChannel = async (): Promise<Duplex> => parts.openChannel(QEMU_AGENT_CHANNEL);
+      return awaitSign("qemu_agent", waitForQemuGuestAgent({ openChannel, clock }, lifetime.signal));
+    }
+    case "kill":
+      return inBackground(parts.end.kill(effect.reason), "could not stop the guest");
+    case "close":
+      if (effect.exit !== undefined) {
+        parts.end.onExit(effect.exit);
+        parts.events.push({ kind: "exited", exit: effect.exit });
+      }
+      lifetime.abort();
+      parts.pause.close();
+      parts.link.disconnect();
+      return parts.events.close();
+  }
+}
+
+/** The firmware hangs if there is nothing to boot. */
+async function watchFirmware({ clock, link, directory, lifetime, dispatch }: MachineParts): Promise<void> {
+  const readLastOutput = (): Promise<string> => readSerialTail(directory.root);
+  const hangs = await watchBootSector({ clock, execute: link.execute, readLastOutput }, lifetime.signal);
+  if (hangs) dispatch({ kind: "failed", reason: "not_bootable" });
+}
+
+/** The guest may have opened channels while no daemon was connected. */
+export async function findOpenChannels({ link, dispatch }: MachineParts): Promise<void> {
+  const devices = (await link.execute("query-chardev")) as readonly Readonly<Record<string, unknown>>[];
+  for (const { label, "frontend-open": isOpen } of devices) {
+    if (isOpen === true) dispatch({ kind: "channel_opened", label });
+  }
+}
+
+/** Sets the kernel command line and lets QEMU create the machine. An earlier daemon may have done this, or a part. */
+export async function assembleMachine({ note, link: { execute }, clock, lifetime }: MachineParts): Promise<void> {
+  const { kernelCommandLine: value, machine } = note;
+  const saved = machine?.plan.memory?.kind;
+  if (value !== undefined && saved === undefined) {
+    await execute("qom-set", { path: "/machine", property: "append", value });
+  }
+  await execute("x-exit-preconfig").catch((error: unknown) => {
+    if (!/only before machine initialization/.test(toBlixardError(error).message)) throw error;
+  });
+  if (machine === undefined) return;
+  for (const [index, { growToBytes: size }] of machine.plan.disks.entries()) {
+    if (size !== undefined) await execute("block_resize", { "node-name": diskNode(index), size });
+  }
+  if (saved === undefined) return;
+  if (saved === "arriving") return awaitGuest(execute, machine.plan.disks.length);
+  const uri = stateAddress(machine.plan);
+  await loadState({ execute, clock, signal: lifetime.signal, uri, hasMemoryFile: saved === "private" });
+}
+
+/** Returns whether the guest has confirmed it. Nothing confirms that it noticed its power button. */
+export async function askToPowerOff(
+  { pause, agent, link, lifetime }: Pick<MachineParts, "pause" | "agent" | "link" | "lifetime">,
+  timeoutMs: number,
+): Promise<boolean> {
+  await pause.resumeAnyway(timeoutMs);
+  if (await agent.powerOff(timeoutMs)) return true;
+  if (!lifetime.signal.aborted) await link.execute("system_powerdown");
+  return false;
+}

@@ -1,0 +1,76 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import type { GuestBoot } from "../../runtime.ts";
+import { activityOf } from "../monitor/run-state.ts";
+import { parseInstanceNote } from "../plan/instance-note.ts";
+import { QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
+import { bootMsOf, type MachineInput, newMachineState, planAdoption, stepMachine } from "./machine-state.ts";
+
+const begun = { kind: "begun" } as const;
+const reported = { kind: "agent_reported", boot: { hypervisorStartTimeMs: 40 } as GuestBoot } as const;
+const known = { source: "guest", boot: undefined, timeMs: 7 } as const;
+
+/** @param memory undefined: the guest boots */
+function machineWith(note: object, memory?: string) {
+  const machine = { plan: { memory: memory && { kind: memory } } };
+  return newMachineState(parseInstanceNote({ kernelCommandLine: "", expectsAgent: true, ...note, machine }), 0);
+}
+
+/** The effects of each input. */
+function follow(state: ReturnType<typeof machineWith>, ...inputs: readonly MachineInput[]): string[] {
+  return inputs.map((input) => {
+    const next = stepMachine(state, input, 100);
+    state = next.state;
+    return next.effects.map(({ kind }) => kind).join(" ");
+  });
+}
+
+describe("a guest", () => {
+  test("is reported as ready once, when the expected sign shows", () => {
+    const effects = follow(machineWith({}), begun, { kind: "sign", source: "ssh" }, reported, reported);
+    assert.deepEqual(effects, ["watch_port", "", "report record", ""]);
+    assert.equal(bootMsOf(stepMachine(machineWith({}), reported, 100).state), 60);
+  });
+
+  test("that boots from its disk has its firmware watched, and its QEMU guest agent asked", () => {
+    const state = machineWith({ kernelCommandLine: undefined, expectsAgent: false, mayReport: true });
+    const effects = follow(state, begun, { kind: "channel_opened", label: QEMU_AGENT_CHANNEL });
+    assert.deepEqual(effects, ["watch_firmware watch_port", "watch_qemu_agent"]);
+  });
+
+  test("from a template is only watched when it has its own identity", () => {
+    assert.deepEqual(follow(machineWith({ readyPort: 80 }, "private"), begun, reported), ["greet_agent", "watch_port"]);
+  });
+
+  test("that was suspended or has moved gets the right time when it is ready", () => {
+    for (const memory of ["state", "arriving"]) {
+      assert.equal(follow(machineWith({}, memory), begun, reported)[1], "report correct_clock record");
+    }
+  });
+
+  test("that an earlier daemon saw ready is not waited for", () => {
+    const adopted = { kind: "adopted", known, activity: "running" } as const;
+    assert.deepEqual(follow(machineWith({}), adopted), ["report greet_agent correct_clock"]);
+  });
+
+  test("causes nothing after the daemon has let it go", () => {
+    const late = [reported, { kind: "failed", reason: "start_failed" }] as const;
+    assert.deepEqual(follow(machineWith({}), { kind: "let_go" }, ...late), ["close", "", ""]);
+  });
+});
+
+test("a guest of an earlier daemon continues where that one stopped, but never runs if it may belong to another host", () => {
+  const cases = [
+    [undefined, "prelaunch", undefined, "begin"],
+    [undefined, "paused", undefined, "watch"],
+    [undefined, "a-later-state", undefined, "watch"],
+    ["private", "paused", undefined, "begin"],
+    ["state", "paused", known, "watch"],
+    ["arriving", "inmigrate", undefined, "kill"],
+    ["arriving", "paused", undefined, "kill"],
+    ["arriving", "running", undefined, "watch"],
+  ] as const;
+  for (const [memory, runState, ready, plan] of cases) {
+    assert.equal(planAdoption(machineWith({}, memory), activityOf(runState), ready), plan, `${memory} ${runState}`);
+  }
+});

@@ -1,0 +1,180 @@
+/**
+ * What the daemon knows about one machine, as a value, and what it does about each event. Pure. `machine-effects.ts`
+ * has the effects, and `qemu-machine.ts` holds the state.
+ *
+ *   created ──begun, or adopted──► booting ──the expected sign──► ready
+ *      └──────────────────────────────┴────────────────────────────┴──exited, or let go──► no more effects
+ */
+import type { ExitReason } from "#guardian/protocol.ts";
+import type { ReadinessSource, VmExit } from "#model/vm/vm.ts";
+import type { GuestBoot, MachineEvent } from "../../runtime.ts";
+import { decideReadiness, type Readiness } from "../guest/guest-readiness.ts";
+import type { GuestActivity } from "../monitor/run-state.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
+import { QEMU_AGENT_CHANNEL, sshChannels } from "../plan/qemu-arguments.ts";
+
+export interface MachineState {
+  readonly note: InstanceNote;
+  readonly startTimeMs: number;
+  /** `let_go`: the daemon stops, and the guest keeps running. */
+  readonly life: "watched" | "ended" | "let_go";
+  /** Time at which the virtual CPUs started. Unix time in ms. */
+  readonly beginTimeMs: number;
+  /** Everything that indicates that the guest is ready, even if it is not sufficient. */
+  readonly signs: ReadonlySet<ReadinessSource>;
+  /** As the guest's agent reported it. */
+  readonly boot: GuestBoot | undefined;
+  readonly ready: Readiness | undefined;
+}
+
+export type MachineInput =
+  /** The virtual CPUs are about to start, or have started. */
+  | { readonly kind: "beginning" | "begun" }
+  /** An earlier daemon started them. `known`: it saw that the guest was ready. */
+  | { readonly kind: "adopted"; readonly known: Readiness | undefined; readonly activity: GuestActivity }
+  | { readonly kind: "sign"; readonly source: ReadinessSource }
+  | { readonly kind: "agent_reported"; readonly boot: GuestBoot }
+  | { readonly kind: "channel_opened"; readonly label: unknown }
+  /** The guest runs again. Its clock stopped while it was halted. */
+  | { readonly kind: "continued" }
+  /** The guest must not go on: there is nothing to boot, or it has the identity of its template. */
+  | { readonly kind: "failed"; readonly reason: ExitReason }
+  | { readonly kind: "exited"; readonly exit: VmExit }
+  | { readonly kind: "let_go" };
+
+export type MachineEffect =
+  | { readonly kind: "report"; readonly event: MachineEvent }
+  /** For the next daemon. */
+  | { readonly kind: "record"; readonly readiness: Readiness }
+  | { readonly kind: "greet_agent" | "correct_clock" | "watch_firmware" | "watch_port" | "watch_qemu_agent" }
+  | { readonly kind: "kill"; readonly reason: ExitReason }
+  /** Stops watching the guest. `exit`: it has ended. */
+  | { readonly kind: "close"; readonly exit?: VmExit };
+
+export interface MachineStep {
+  readonly state: MachineState;
+  readonly effects: readonly MachineEffect[];
+}
+
+export function newMachineState(note: InstanceNote, startTimeMs: number): MachineState {
+  const unready = { signs: new Set<ReadinessSource>(), boot: undefined, ready: undefined };
+  return { note, startTimeMs, life: "watched", beginTimeMs: startTimeMs, ...unready };
+}
+
+/** @param timeMs Unix time */
+export function stepMachine(state: MachineState, input: MachineInput, timeMs: number): MachineStep {
+  if (state.life !== "watched") return stepTo(state);
+  switch (input.kind) {
+    case "beginning":
+      return stepTo({ ...state, beginTimeMs: timeMs });
+    case "begun":
+      // A guest that boots reports by itself.
+      return followedBy(watch(state, undefined, timeMs), originOf(state) !== "boot" && { kind: "greet_agent" });
+    case "adopted":
+      // The earlier daemon may have crashed before it corrected the clock.
+      return followedBy(
+        watch(state, input.known, timeMs),
+        { kind: "greet_agent" },
+        input.activity === "running" && { kind: "correct_clock" },
+      );
+    case "sign":
+      return see(state, input.source, timeMs);
+    case "agent_reported": {
+      const next = see({ ...state, boot: input.boot }, "guest", timeMs);
+      // A guest from a template has its own identity now.
+      return followedBy(
+        next,
+        originOf(state) === "template" && next.state.ready === undefined && { kind: "watch_port" },
+      );
+    }
+    case "channel_opened":
+      // The guest opens this channel when users can log in.
+      if (input.label === sshChannels[0]) return see(state, "ssh", timeMs);
+      return stepTo(
+        state,
+        input.label === QEMU_AGENT_CHANNEL && state.ready === undefined && { kind: "watch_qemu_agent" },
+      );
+    case "continued":
+      return stepTo(state, { kind: "correct_clock" });
+    case "failed":
+      return stepTo(state, { kind: "kill", reason: input.reason });
+    case "exited":
+      return stepTo({ ...state, life: "ended" }, { kind: "close", exit: input.exit });
+    case "let_go":
+      return stepTo({ ...state, life: "let_go" }, { kind: "close" });
+  }
+}
+
+/** What to do with a guest that an earlier daemon started, which may have crashed at any moment. */
+export function planAdoption(
+  state: MachineState,
+  activity: GuestActivity,
+  known: Readiness | undefined,
+): "watch" | "begin" | "kill" {
+  const origin = originOf(state);
+  const isRestored = origin === "boot" || known !== undefined || activity === "running";
+  if (isRestored) return activity === "not_begun" ? "begin" : "watch";
+  // Its guest belongs to another host. Or it has just arrived, and now boots from its disks.
+  return origin === "other_host" ? "kill" : "begin";
+}
+
+/** Whether a channel that the guest opened while no daemon listened could show that it is ready. */
+export function awaitsChannel(state: MachineState): boolean {
+  const { note, ready } = state;
+  return ready === undefined && originOf(state) !== "template" && (note.mayReport || note.expectsSsh);
+}
+
+/** Duration of the guest's boot, or of its template's. 0 until it is ready. */
+export function bootMsOf({ ready, startTimeMs }: MachineState): number {
+  if (ready === undefined) return 0;
+  return Math.round(ready.boot?.replacedBootMs ?? ready.timeMs - (ready.boot?.hypervisorStartTimeMs ?? startTimeMs));
+}
+
+const origins = {
+  none: "boot",
+  private: "template",
+  shared: "template",
+  state: "suspension",
+  arriving: "other_host",
+} as const;
+
+/** Where the guest's memory comes from. */
+function originOf({ note }: MachineState): (typeof origins)[keyof typeof origins] {
+  return origins[note.machine?.plan.memory?.kind ?? "none"];
+}
+
+function watch(state: MachineState, known: Readiness | undefined, timeMs: number): MachineStep {
+  const origin = originOf(state);
+  // A guest from a template is only watched when it has its own identity.
+  if (origin === "template" && known === undefined) return stepTo(state);
+  const next = known === undefined ? see(state, "hypervisor", timeMs) : becomeReady(state, known);
+  const bootsFromDisk = origin === "boot" && state.note.kernelCommandLine === undefined;
+  return followedBy(
+    next,
+    bootsFromDisk && { kind: "watch_firmware" },
+    next.state.ready === undefined && { kind: "watch_port" },
+  );
+}
+
+function see(before: MachineState, sign: ReadinessSource, timeMs: number): MachineStep {
+  const state = { ...before, signs: new Set([...before.signs, sign]) };
+  const source = decideReadiness(state.note, state.signs);
+  if (state.ready !== undefined || source === undefined) return stepTo(state);
+  const readiness = { source, boot: state.boot, timeMs };
+  return followedBy(becomeReady(state, readiness), { kind: "record", readiness });
+}
+
+function becomeReady(state: MachineState, ready: Readiness): MachineStep {
+  const wasHalted = originOf(state) === "suspension" || originOf(state) === "other_host";
+  const event = { kind: "ready", ...ready } as const;
+  return stepTo({ ...state, ready }, { kind: "report", event }, wasHalted && { kind: "correct_clock" });
+}
+
+/** An effect that is false is left out. */
+function stepTo(state: MachineState, ...effects: readonly (MachineEffect | false)[]): MachineStep {
+  return { state, effects: effects.filter((effect) => effect !== false) };
+}
+
+function followedBy(next: MachineStep, ...effects: readonly (MachineEffect | false)[]): MachineStep {
+  return stepTo(next.state, ...next.effects, ...effects);
+}
