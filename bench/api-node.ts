@@ -18,13 +18,12 @@ export interface ApiNode extends AsyncDisposable {
   call(count: number): Promise<number[]>;
 }
 
-export async function startApiNode(toml: string, launcher?: string): Promise<ApiNode> {
-  const node = await TestNode.start({
-    launcher,
-    toml:
-      `[node]\nid = "bench"\nbind = "127.0.0.1:0"\n[runtime]\ndriver = "simulated"\n` +
-      `[observability.metrics.http_server]\nenabled = true\nbind = "127.0.0.1:0"\n${toml}`,
-  });
+export const SIMULATED_NODE =
+  `[node]\nid = "bench"\nbind = "127.0.0.1:0"\n[runtime]\ndriver = "simulated"\n` +
+  `[observability.metrics.http_server]\nenabled = true\nbind = "127.0.0.1:0"\n`;
+
+export async function startApiNode(toml: string): Promise<ApiNode> {
+  const node = await TestNode.start({ toml: SIMULATED_NODE + toml });
   const options = await connectToNode(node);
   const image = await demoImage();
   await node.json(["image", "import", "tiny", "--kernel", image.kernelPath, "--initrd", image.initrdPath]);

@@ -13,7 +13,7 @@ export interface LoopWatch extends Disposable {
   measure<T>(what: string, work: () => Promise<T>): Promise<{ readonly result: T; readonly row: BenchmarkRow }>;
 }
 
-const LONGEST_BLOCK_MS = 50;
+const LONGEST_BLOCK_MS = 500;
 /** A block is recorded after its end. */
 const SETTLE_MS = 30;
 

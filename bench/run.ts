@@ -2,8 +2,6 @@
  * `npm run bench [name …]` measures the budgets. Exits with 1 if one is clearly exceeded. Nothing else should run on
  * the machine; the load is printed before and after.
  */
-import { join } from "node:path";
-import { buildBundle } from "../scripts/build.ts";
 import { benchApiThroughput } from "./api-throughput.ts";
 import { benchCollectorOutage } from "./collector-outage.ts";
 import { benchConsoleFlood } from "./console-flood.ts";
@@ -39,8 +37,6 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
 
 const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(benchmarks);
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
-// Nodes and the CLI run as shipped.
-await buildBundle(join(import.meta.dirname, "../dist"));
 print(describeMachine());
 let kept = true;
 for (const name of names) {

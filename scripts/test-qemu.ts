@@ -10,7 +10,6 @@ import { delimiter, join } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { parseArgs } from "node:util";
-import { buildBundle } from "./build.ts";
 import { findCacheDir } from "./setup/cache-dir.mjs";
 import { findExecutable, splitPath } from "./setup/host.mjs";
 import { runCommand } from "./setup/run-command.mjs";
@@ -39,7 +38,6 @@ async function main(): Promise<boolean> {
   const directory = join(cacheDir, "qemu", values.release);
   if (!existsSync(directory)) await unpackQemu(values.release, directory);
   console.log(await runCommand([join(directory, "bin", "qemu-system-x86_64"), "--version"]));
-  await buildBundle("dist");
   const path = process.env["PATH"] ?? "";
   const stream = run({
     files: positionals.length > 0 ? positionals : TESTS.flatMap((pattern) => globSync(pattern).toSorted()),

@@ -13,7 +13,6 @@ import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { parseArgs, promisify } from "node:util";
 import { type Backend, type BackendName, backendPurposes, type Backends } from "#test/stack/support/backends.ts";
-import { buildBundle } from "./build.ts";
 import { findCacheDir } from "./setup/cache-dir.mjs";
 import { ensureProgram, findProgram } from "./stack/ensure-program.ts";
 import { parseBackendNames, parsePrograms, reportBackends } from "./test-stack/backend-report.ts";
@@ -72,7 +71,6 @@ async function runEverything(
   programs: ReadonlyMap<BackendName, string>,
 ): Promise<number> {
   const backends = await findBackends(programs, allowedMissing);
-  await buildBundle(join(repositoryDir, "dist"));
   const directory = mkdtempSync(join(tmpdir(), "blixard-test-stack-"));
   try {
     const backendsFile = join(directory, "backends.json");

@@ -19,14 +19,14 @@ import { join, relative } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { setTimeout as pause } from "node:timers/promises";
-import { buildBundle } from "./build.ts";
 import { findCacheDir } from "./setup/cache-dir.mjs";
 import { longestFirst, readDurations, storeDurations } from "./test/durations.ts";
-import { RUN_MARK } from "./test/run-mark.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
 /** Only ends files that hang. The longest take minutes, and ten times as long on a busy machine. */
 const FILE_TIMEOUT_MS = 60 * 60_000;
+/** An environment variable of all processes of a run, by which forgotten ones are found. */
+const RUN_MARK = "BLIXARD_TEST_RUN";
 const SURVIVOR_GRACE_MS = 5_000;
 const LISTED_FILES = 15;
 /** Most files wait for guests and timers half of the time, so more of them run than there are processors. */
@@ -34,7 +34,7 @@ const WAITING_FILES = 3;
 /** Also used by later clones. */
 const DURATIONS_PATH = join(findCacheDir(process.env), "test-durations.json");
 const TEST_FLAGS = [
-  // As in the product: src/process/compiler-flags.ts
+  // As in the product: src/process/node-flags.ts
   "--no-maglev-optimistic-peeled-loops",
   // Fewer garbage collections, which take a tenth of the time otherwise.
   "--min-semi-space-size=32",
@@ -91,7 +91,7 @@ async function main(parts: string[]): Promise<boolean> {
   const failures = (
     await Promise.all([
       isDefault || parts.includes("checks") ? runChecks() : [],
-      files.length > 0 ? buildAndTest(files, isDefault ? readMinimum() : 1) : [],
+      files.length > 0 ? runTests(files, isDefault ? readMinimum() : 1) : [],
     ])
   ).flat();
   if (files.length === 0 && parts.some((part) => part !== "checks")) {
@@ -99,16 +99,6 @@ async function main(parts: string[]): Promise<boolean> {
   }
   for (const failure of failures) console.error(`npm test: ${failure}`);
   return failures.length === 0;
-}
-
-/** Tests of the launcher and of whole nodes use the shipped bundle. */
-async function buildAndTest(files: string[], minimum: number): Promise<string[]> {
-  try {
-    await buildBundle(join(repositoryDir, "dist"));
-  } catch (error) {
-    return [`the bundle cannot be built: ${error instanceof Error ? error.message : String(error)}`];
-  }
-  return runTests(files, minimum);
 }
 
 function listPart(part: string): string[] {

@@ -73,7 +73,6 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "view",
     "web",
     "trust",
-    "process/compiler-flags.ts",
     "process/durable-file.ts",
     "process/journal.ts",
     "process/storage-error.ts",
@@ -312,7 +311,6 @@ function mayImport(file: string, specifier: string): boolean {
 
 function allowedFor(file: string): readonly string[] {
   if (file === "src/main.ts") return ["cli"];
-  if (file === "src/load-bundle.ts") return ["process/run-modules.ts"];
   const allowed = ["base", ...(layers[folderOf(file)] ?? [])];
   return commandsWithDaemon.some((command) => file === `src/cli/commands/${command}.ts`)
     ? [...allowed, "daemon"]

@@ -7,6 +7,7 @@
 //   qemu           the hypervisor                                    (apt-get install)
 //   tool cache     etcd, busybox, prometheus, passt, python, kernel  (apt-get download, unpacked, not installed)
 //   demo image     built from the tool cache                         (images/demo/build.ts)
+//   bundle         the program as it is shipped                      (scripts/build.ts)
 //
 // It must not start or enable a service, write to /boot, or open a port.
 // BLIXARD_SETUP=manual only prints the commands, and exits with 2 if something is missing. BLIXARD_CACHE_DIR is the cache.
@@ -17,6 +18,7 @@ import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { createNodeModulesStep } from "./node-modules-step.mjs";
+import { createBundleStep } from "./bundle-step.mjs";
 import { findCacheDir } from "./cache-dir.mjs";
 import { createDemoImageStep } from "./demo-image-step.mjs";
 import { explainForeignHost, readOsRelease } from "./host.mjs";
@@ -53,6 +55,7 @@ const steps = [
     pinnedNode,
   }),
   createDemoImageStep({ repositoryDir, cacheDir, pinnedNode }),
+  createBundleStep({ repositoryDir, pinnedNode }),
 ];
 
 process.exitCode = await main();

@@ -6,6 +6,7 @@ import { join, resolve } from "node:path";
 import type { Config } from "#config/config.ts";
 import { makeRunDirectory } from "#config/run-directory.ts";
 import { BlixardError } from "#base/errors.ts";
+import { NODE_FLAGS } from "#process/node-flags.ts";
 import { ensureDataDirectory } from "./files/data-directory.ts";
 
 /** When run from source, it is in its own folder; in a bundle, it is beside the entry point. */
@@ -38,6 +39,7 @@ export async function becomeGuardian(config: Config): Promise<never> {
     process.execPath,
     [
       process.execPath,
+      ...NODE_FLAGS,
       guardianEntry(),
       "--service",
       `--state-dir=${join(dataDir, "guardian")}`,

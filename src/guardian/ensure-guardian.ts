@@ -5,6 +5,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { isAlive } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
+import { NODE_FLAGS } from "#process/node-flags.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { isForeignFolder, refuseCopyInUse } from "./folder-record.ts";
 import { connectGuardian, type GuardianClient } from "./guardian-client.ts";
@@ -97,6 +98,7 @@ async function startGuardianProcess(options: EnsureGuardianOptions, program: Gua
     const child = await spawnProcess({
       command: process.execPath,
       args: [
+        ...NODE_FLAGS,
         program.entryPath,
         `--state-dir=${stateDir}`,
         `--socket=${socketPath}`,

@@ -6,15 +6,12 @@
  */
 import { parseArgs } from "node:util";
 import { BlixardError, causeChain } from "#base/errors.ts";
-import { avoidMiscompiledLoops } from "#process/compiler-flags.ts";
 import { readBootId, readIdentity, readUptimeSeconds } from "#process/identity.ts";
 import { writesToJournal } from "#process/journal.ts";
 import { notifyServiceManager, type ServiceState } from "#process/service-manager.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { type Guardian, startGuardian } from "./guardian.ts";
 import { encodeLine } from "./protocol.ts";
-
-avoidMiscompiledLoops();
 
 // It runs for a long time, so it must use the current wall clock, like the daemons.
 const now = (): number => Date.now();

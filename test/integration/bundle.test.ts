@@ -13,15 +13,6 @@ const workDir = realpathSync(mkdtempSync(join(tmpdir(), "blixard-bundle-")));
 const packageDir = join(workDir, "package");
 const distDir = join(packageDir, "dist");
 
-/** Prints the files whose compiled code Node.js does not accept. */
-const LIST_REJECTED = `
-  const [{ Script }, { Module }, { readFileSync }] = ["node:vm", "node:module", "node:fs"].map(require);
-  for (const file of process.argv.slice(1)) {
-    const cachedData = readFileSync(file + "." + process.arch);
-    const script = new Script(Module.wrap(readFileSync(file, "utf8")), { filename: file, cachedData });
-    if (script.cachedDataRejected) console.log(file);
-  }`;
-
 let files: BundleFile[];
 
 before(async () => {
@@ -31,7 +22,7 @@ after(() => rmSync(workDir, { recursive: true, force: true }));
 
 describe("the bundle", () => {
   test("starts without the daemon, telemetry or etcd's client", () => {
-    const loaded = [...sourcesLoadedBy(files, "program.cjs")];
+    const loaded = [...sourcesLoadedBy(files, "main.js")];
     assert.notDeepEqual(containing(loaded, "src/cli/"), []);
     for (const heavy of ["src/daemon/", "src/telemetry/", "src/store/", "@grpc/grpc-js/"]) {
       assert.deepEqual(containing(loaded, heavy), []);
@@ -48,22 +39,6 @@ describe("the bundle", () => {
   test("contains the daemon for the command that runs it", () => {
     const everything = files.flatMap((file) => file.sources);
     assert.notDeepEqual(containing(everything, "src/daemon/"), []);
-  });
-
-  test("starts with the functions compiled that every command needs", () => {
-    const program = join(distDir, "program.cjs");
-    const needed = [program, ...importedBy("program.cjs").map((name) => join(distDir, name))];
-    // As bin/blixard starts it. The compiled code depends on these options, and tests run with others.
-    const options = ["--min-semi-space-size=16", "--no-concurrent-sparkplug", "--no-concurrent-recompilation"];
-    const result = spawnSync(process.execPath, [...options, "--eval", LIST_REJECTED, ...needed], { encoding: "utf8" });
-    assert.deepEqual(result.output.slice(1), ["", ""]);
-  });
-
-  test("also runs when the options of Node.js do not fit the compiled functions", () => {
-    const result = spawnSync(process.execPath, ["--no-opt", join(distDir, "main.cjs"), "--version"], {
-      encoding: "utf8",
-    });
-    assert.equal(result.status, 0, result.stderr);
   });
 
   test("contains all files that the page of the web console loads", () => {
@@ -107,10 +82,6 @@ test("the npm package only needs the pinned Node.js", () => {
   assert.equal(result.status, 0, result.stderr);
   assert.ok(result.stdout.includes(manifest.version), result.stdout);
 });
-
-function importedBy(name: string): readonly string[] {
-  return files.find((file) => file.name === name)?.imports ?? [];
-}
 
 function containing(sources: string[], part: string): string[] {
   return sources.filter((source) => source.includes(part));

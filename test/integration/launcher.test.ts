@@ -6,6 +6,8 @@ import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, utim
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, test } from "node:test";
+import { NODE_FLAGS } from "#process/node-flags.ts";
+import { isBundleCurrent } from "../../scripts/setup/bundle-step.mjs";
 
 const repositoryDir = join(import.meta.dirname, "..", "..");
 const pinnedNode = realpathSync(join(repositoryDir, "node_modules", ".bin", "node"));
@@ -13,7 +15,7 @@ const nodePackage = dirname(dirname(pinnedNode));
 const nodePackageName = `node-linux-${process.arch}`;
 const report = (from: string): string =>
   `console.log(JSON.stringify({ from: "${from}", node: process.execPath, args: process.argv.slice(2), ` +
-  `cwd: process.cwd(), compileCache: process.env["NODE_COMPILE_CACHE"] }));\n`;
+  `flags: process.execArgv, cwd: process.cwd(), compileCache: process.env["NODE_COMPILE_CACHE"] }));\n`;
 
 let dir: string;
 beforeEach(() => {
@@ -24,13 +26,13 @@ afterEach(() => rmSync(dir, { recursive: true, force: true }));
 describe("in a checkout", () => {
   test("the source runs if there is no bundle", () => {
     const home = createCheckout();
-    assert.equal(launch(join(home, "bin", "blixard")).from, "source");
+    assertRuns(home, "source");
   });
 
   test("the bundle runs when it is newer than every source", () => {
     const home = createCheckout();
     writeBundle(home, 60);
-    assert.equal(launch(join(home, "bin", "blixard")).from, "bundle");
+    assertRuns(home, "bundle");
   });
 
   test("the source runs if any source file is newer than the bundle", () => {
@@ -39,14 +41,14 @@ describe("in a checkout", () => {
     mkdirSync(join(home, "src", "room", "deep"), { recursive: true });
     writeFileSync(join(home, "src", "room", "deep", "changed.ts"), "");
     utimesSync(join(home, "src", "room", "deep", "changed.ts"), later(120), later(120));
-    assert.equal(launch(join(home, "bin", "blixard")).from, "source");
+    assertRuns(home, "source");
   });
 
   test("a change of the locked packages outdates the bundle", () => {
     const home = createCheckout();
     writeBundle(home, 60);
     utimesSync(join(home, "package-lock.json"), later(120), later(120));
-    assert.equal(launch(join(home, "bin", "blixard")).from, "source");
+    assertRuns(home, "source");
   });
 
   test("the launcher works through links of every kind", () => {
@@ -78,6 +80,12 @@ describe("in a checkout", () => {
     const started = launch(join(home, "bin", "blixard"), { args });
     assert.deepEqual(started.args, args);
     assert.equal(started.node, pinnedNode);
+  });
+
+  test("every command gets the same flags as the guardian, whatever its words are", () => {
+    const launcher = join(createCheckout(), "bin", "blixard");
+    for (const command of ["vm cp a web:b", "node run", "vm exec web -- docker run x"])
+      assert.deepEqual(launch(launcher, { args: command.split(" ") }).flags, NODE_FLAGS, command);
   });
 
   test("the exit code and a signal are the program's own", () => {
@@ -140,8 +148,15 @@ interface Started {
   from: string;
   node: string;
   args: string[];
+  flags: string[];
   cwd: string;
   compileCache?: string;
+}
+
+/** The setup builds the bundle exactly when the launcher would run the source. */
+function assertRuns(home: string, expected: "source" | "bundle"): void {
+  assert.equal(launch(join(home, "bin", "blixard")).from, expected);
+  assert.equal(isBundleCurrent(home), expected === "bundle");
 }
 
 function launch(
@@ -177,8 +192,8 @@ function createPackage(home: string): string {
 
 function writeBundle(home: string, secondsLater: number): void {
   mkdirSync(join(home, "dist"), { recursive: true });
-  writeFileSync(join(home, "dist", "main.cjs"), report("bundle"));
-  utimesSync(join(home, "dist", "main.cjs"), later(secondsLater), later(secondsLater));
+  writeFileSync(join(home, "dist", "main.js"), report("bundle"));
+  utimesSync(join(home, "dist", "main.js"), later(secondsLater), later(secondsLater));
 }
 
 function later(seconds: number): Date {

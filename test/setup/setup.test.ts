@@ -98,7 +98,7 @@ describe("on a machine without QEMU", () => {
     assert.equal(await setup.exitCode(), 2, "so that nothing runs after it");
     assert.match(setup.output(), /apt-get .*install --no-install-recommends -y qemu-system-x86 qemu-utils/);
     assert.match(setup.output(), /apt-get download .*etcd-server.*linux-image-cloud-amd64/);
-    assert.deepEqual(readdirSync(home).toSorted(), ["images", "package-lock.json", "path", "scripts"]);
+    assert.deepEqual(readdirSync(home).toSorted(), ["dist", "images", "package-lock.json", "path", "scripts", "src"]);
   });
 
   test("without root or sudo, it prints the command for an administrator", async () => {
@@ -148,6 +148,8 @@ function createBareMachine(): { home: string; env: Record<string, string> } {
   const demoImageDir = join(home, "images", "demo", "built");
   mkdirSync(demoImageDir, { recursive: true });
   writeFileSync(join(demoImageDir, "cmdline"), "");
+  for (const folder of ["src", "dist"]) mkdirSync(join(home, folder));
+  writeFileSync(join(home, "dist", "main.js"), "");
   const path = join(home, "path");
   mkdirSync(path);
   for (const command of ["flock", "env"]) {

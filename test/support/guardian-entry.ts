@@ -1,11 +1,10 @@
 import { join } from "node:path";
-import { RUN_MARK } from "../../scripts/test/run-mark.ts";
+import { isBundleCurrent } from "../../scripts/setup/bundle-step.mjs";
 
-/**
- * The guardian's program for tests. `npm test` has just built the bundle, which starts in a third of the time. A test
- * file that runs by itself uses the source, because the bundle may be outdated.
- */
+const repositoryDir = join(import.meta.dirname, "..", "..");
+
+/** The guardian's program for tests: the one that is shipped, unless the source has changed since the build. */
 export const guardianEntryPath = join(
-  import.meta.dirname,
-  process.env[RUN_MARK] === undefined ? "../../src/guardian/main.ts" : "../../dist/guardian.js",
+  repositoryDir,
+  isBundleCurrent(repositoryDir) ? "dist/guardian.js" : "src/guardian/main.ts",
 );

@@ -24,12 +24,11 @@ export async function buildNextRelease(): Promise<NextRelease> {
   await mkdir(dirname(launcher));
   await cp(join(REPOSITORY, "bin/blixard"), launcher);
   await symlink(join(REPOSITORY, "node_modules"), join(directory, "node_modules"));
+  await writeFile(join(directory, "package.json"), '{ "type": "module" }');
   const bundle = join(directory, "dist");
   await buildBundle(bundle);
   await replaceIn(bundle, `= "${manifest.version}"`, `= "${version}"`);
   await replaceIn(bundle, "const SCHEMA_VERSION = 1;", "const SCHEMA_VERSION = 2;");
-  // Without it, the ES modules run, which were changed.
-  await rm(join(bundle, `program.cjs.${process.arch}`));
   return { version, launcher, [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }) };
 }
 
@@ -37,7 +36,7 @@ export async function buildNextRelease(): Promise<NextRelease> {
 async function replaceIn(bundle: string, text: string, replacement: string): Promise<void> {
   let found = 0;
   for (const name of await readdir(bundle, { recursive: true })) {
-    if (!name.endsWith(".mjs")) continue;
+    if (!name.endsWith(".js")) continue;
     const file = join(bundle, name);
     const code = await readFile(file, "utf8");
     if (!code.includes(text)) continue;

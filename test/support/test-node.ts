@@ -35,8 +35,6 @@ export interface TestNodeOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** Beginning of the daemon's command: a program that executes the rest, such as `nsenter`. */
   readonly prefix?: readonly string[];
-  /** Default: the one of this repository. */
-  readonly launcher?: string | undefined;
 }
 
 const DEFAULT_TOML = `
@@ -54,7 +52,7 @@ export class TestNode implements AsyncDisposable {
   readonly configFile: string;
   readonly environment: Readonly<Record<string, string>>;
   /** The program that the next start of the daemon runs. */
-  launcher: string;
+  launcher = LAUNCHER;
   readonly #prefix: readonly string[];
   #daemon: ChildProcess | undefined;
   #output = "";
@@ -64,7 +62,6 @@ export class TestNode implements AsyncDisposable {
     this.dataDirectory = join(directory, "data");
     this.configFile = join(directory, "blixard.toml");
     this.environment = options.environment ?? {};
-    this.launcher = options.launcher ?? LAUNCHER;
     this.#prefix = options.prefix ?? [];
   }
 

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { test } from "node:test";
-import { avoidMiscompiledLoops } from "./compiler-flags.ts";
+import { NODE_FLAGS } from "./node-flags.ts";
 
 test("a loop that shares its counter with a closure counts correctly", () => {
-  avoidMiscompiledLoops();
-  const rounds = Array.from({ length: 4 }, () => sumPositions(4_000_000));
-  assert.deepEqual(rounds, Array(4).fill(sumOfPositions(4_000_000)));
+  const program = `${sumPositions.toString()}; console.log(sumPositions(20_000_000))`;
+  const sum = execFileSync(process.execPath, [...NODE_FLAGS, "--eval", program], { encoding: "utf8" });
+  assert.equal(sum, "50000020000002\n");
 });
 
 /** The sum of every position at which a round begins. The closure moves the position on. */
@@ -22,17 +23,6 @@ function sumPositions(end: number): number {
   while (position < end) {
     position++;
     skip(position & 3);
-    sum += position;
-  }
-  return sum;
-}
-
-/** The same without a closure. */
-function sumOfPositions(end: number): number {
-  let sum = 0;
-  for (let position = 0; position < end;) {
-    position++;
-    position += position & 3;
     sum += position;
   }
   return sum;
