@@ -11,7 +11,7 @@ import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { guestBoot } from "#gen/telemetry/spans.ts";
-import { DEFAULT_LEASE_TTL_MS } from "#control/cluster/node-gateway.ts";
+import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, TestCluster } from "../test/cluster/support/test-cluster.ts";
@@ -24,7 +24,7 @@ const TIMEOUT_MS = 300_000;
 /** Rare enough not to affect the nodes. */
 const LOOK_INTERVAL_MS = 100;
 /** Additional time after the TTL, without the guest's boot. */
-const BUDGET_MS = DEFAULT_LEASE_TTL_MS + 3_000;
+const BUDGET_MS = LEASE_TTL_MS + 3_000;
 
 interface Failover {
   /** When each part of the move ended, from the kill on. */

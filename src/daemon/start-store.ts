@@ -55,6 +55,11 @@ export interface NodeStore {
    * changes the consensus through it.
    */
   readonly electionStore: KeyValueStore;
+  /**
+   * For heartbeats of nodes. It also uses only the own member: during an election, `store` may turn to the server that
+   * has failed, and wait for it. Nodes ask other servers by themselves.
+   */
+  readonly heartbeatStore: KeyValueStore;
   /** Undefined for an external store. */
   readonly choice: MemberEndpoints | undefined;
   /** Why this node's own member does not run, for example because its disk is full. */
@@ -122,12 +127,14 @@ export async function startStore(
   await telemetry.tracing.run(undefined, () => cache.start(signal));
   if (external) {
     const [maintenance, members] = [createEtcdMaintenance(connection), createEtcdMembers(connection)];
-    const parts = { store, electionStore: store, cache, maintenance, members };
+    const parts = { store, electionStore: store, heartbeatStore: store, cache, maintenance, members };
     return { ...parts, consensus: undefined, choice: undefined, kind: "external", memberFailure: () => undefined };
   }
   const ownConnection = createEtcdConnection({ ...common, endpoints: [supervisor.endpoint] });
   const electionStore = createEtcdKeyValueStore({ connection: ownConnection, clock, random });
   lifecycle.started({ name: "own member", stop: () => electionStore.close(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
+  const endpoint = (): EtcdEndpoint => supervisor.endpoint;
+  const heartbeatStore = createInstrumentedKeyValueStore(electionStore, { telemetry, clock, endpoint });
   const maintenance = createEtcdMaintenance(ownConnection);
   const members = createEtcdMembers(ownConnection);
   const socketPath = endpointAddress(supervisor.endpoint);
@@ -142,7 +149,8 @@ export async function startStore(
     const { state } = supervisor;
     return "error" in state ? state.error : undefined;
   };
-  return { store, electionStore, cache, maintenance, members, consensus, choice, kind: "embedded", memberFailure };
+  const stores = { store, electionStore, heartbeatStore };
+  return { ...stores, cache, maintenance, members, consensus, choice, kind: "embedded", memberFailure };
 }
 
 function startAuthorityReloader(

@@ -52,15 +52,30 @@ test("each server is called once if none responds", async () => {
 });
 
 test("a server that refuses the node's certificate is replaced, because its clock may be wrong", async () => {
-  const { controlPlane } = aCluster([], ["a:1"]);
-  await assert.rejects(controlPlane.heartbeat("lease"), { code: "CERTIFICATE_INVALID" });
+  const { servers, controlPlane } = aCluster([], ["a:1"]);
   assert.equal((await controlPlane.heartbeat("lease")).leaseId, "lease");
+  assert.equal(servers.current, "b:1");
 });
 
-test("a server that does not confirm heartbeats is replaced long before the guests would have to end", async () => {
-  const { clock, controlPlane } = aCluster(["a:1"]);
-  const lost = assert.rejects(controlPlane.heartbeat("lease"), { code: "DEADLINE_EXCEEDED" });
+test("a heartbeat goes to one server while that one answers", async () => {
+  const { asked, controlPlane } = aCluster([]);
+  await controlPlane.heartbeat("lease");
+  assert.deepEqual(asked, ["a:1"]);
+});
+
+test("a heartbeat is confirmed within a second while any server works, and a silent server is replaced", async () => {
+  const { clock, servers, controlPlane } = aCluster(["a:1", "b:1"]);
+  const confirmed: string[] = [];
+  void controlPlane.heartbeat("lease").then(({ leaseId }) => confirmed.push(leaseId));
+  await clock.advance(1_000);
+  assert.deepEqual(confirmed, ["lease"]);
   await clock.advance(3_000);
+  assert.equal(servers.current, "c:1");
+});
+
+test("a heartbeat fails if no server confirms it", async () => {
+  const { clock, controlPlane } = aCluster(["a:1", "b:1", "c:1"]);
+  const lost = assert.rejects(controlPlane.heartbeat("lease"), { code: "DEADLINE_EXCEEDED" });
+  await clock.advance(4_000);
   await lost;
-  assert.equal((await controlPlane.heartbeat("lease")).leaseId, "lease");
 });

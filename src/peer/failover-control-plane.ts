@@ -7,7 +7,8 @@ import type { ControlPlane } from "#agent/control-plane.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
-import { HEARTBEAT_TIMEOUT_MS } from "./remote-control-plane.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { ServerList } from "./server-list.ts";
 
 export interface FailoverControlPlaneOptions {
@@ -20,8 +21,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
   const { servers, controlPlaneOf, clock } = options;
 
   /** Makes one attempt, because the agent decides when to retry. */
-  async function call<T>(work: (controlPlane: ControlPlane) => Promise<T>): Promise<T> {
-    const server = servers.current;
+  async function call<T>(work: (controlPlane: ControlPlane) => Promise<T>, server = servers.current): Promise<T> {
     try {
       return await work(controlPlaneOf(server));
     } catch (error) {
@@ -42,16 +42,38 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     }
   }
 
+  function heartbeatAt(server: string, leaseId: string): Promise<LeaseGrant> {
+    const { timeoutMs } = heartbeatTiming;
+    return call(async (controlPlane) => {
+      // A server's own agent calls it in process. Its store may lose a write during an election and wait for it.
+      const grant = await atMost(clock, timeoutMs, controlPlane.heartbeat(leaseId));
+      if (grant !== undefined) return grant;
+      throw new BlixardError("DEADLINE_EXCEEDED", `no heartbeat was confirmed within ${timeoutMs} ms`);
+    }, server);
+  }
+
+  /**
+   * If the server is slow or fails, all others are asked too, and the first confirmation counts. One server after the
+   * other would take too long after an election: see `lease-timing.ts`.
+   */
+  async function heartbeat(leaseId: string): Promise<LeaseGrant> {
+    const { current, all } = servers;
+    const first = heartbeatAt(current, leaseId);
+    const early = await atMost(clock, heartbeatTiming.askOthersAfterMs, first).catch(rethrowLostLease);
+    if (early !== undefined) return early;
+    const others = all.filter((server) => server !== current).map((server) => heartbeatAt(server, leaseId));
+    try {
+      return await Promise.any([first, ...others]);
+    } catch {
+      await Promise.all(others.map((other) => other.catch(rethrowLostLease)));
+      return first;
+    }
+  }
+
   return {
     register: (registration, fenced, absenceMs) =>
       call((controlPlane) => controlPlane.register(registration, fenced, absenceMs)),
-    heartbeat: (leaseId) =>
-      call(async (controlPlane) => {
-        // A server's own agent calls it in process. Its store may lose a write during an election and wait for it.
-        const grant = await atMost(clock, HEARTBEAT_TIMEOUT_MS, controlPlane.heartbeat(leaseId));
-        if (grant !== undefined) return grant;
-        throw new BlixardError("DEADLINE_EXCEEDED", `no heartbeat was confirmed within ${HEARTBEAT_TIMEOUT_MS} ms`);
-      }),
+    heartbeat,
     async *watchAssignments(signal) {
       const server = servers.current;
       const until = AbortSignal.any([signal, servers.whileCurrent]);
@@ -71,4 +93,9 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     watchPortRoutes: (signal) =>
       controlPlaneOf(servers.current).watchPortRoutes(AbortSignal.any([signal, servers.whileCurrent])),
   };
+}
+
+/** Every server would give this answer. */
+function rethrowLostLease(error: unknown): undefined {
+  if (toBlixardError(error).code === "LEASE_LOST") throw error;
 }

@@ -4,6 +4,7 @@ import type { AssignmentEvent, ControlPlane } from "#agent/control-plane.ts";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import type { ControlPlaneService, WatchAssignmentsResponse } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Tracing } from "#telemetry/port.ts";
@@ -23,12 +24,10 @@ export interface RemoteControlPlaneOptions {
   readonly tracing: Pick<Tracing, "active">;
 }
 
-/** Short enough to try again, with another server, before the lease expires. */
-export const HEARTBEAT_TIMEOUT_MS = 2_500;
 const REPORT_TIMEOUT_MS = 10_000;
 
 export function createRemoteControlPlane({ client, instanceId, tracing }: RemoteControlPlaneOptions): ControlPlane {
-  const renewLease = streamRequests(client.renewLease, HEARTBEAT_TIMEOUT_MS);
+  const renewLease = streamRequests(client.renewLease, heartbeatTiming.timeoutMs);
   const reportStatus = streamRequests(client.reportStatus, REPORT_TIMEOUT_MS);
 
   return {

@@ -4,7 +4,8 @@ import { createClient, createRouterTransport } from "@connectrpc/connect";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
-import { createRemoteControlPlane, HEARTBEAT_TIMEOUT_MS } from "./remote-control-plane.ts";
+import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
+import { createRemoteControlPlane } from "./remote-control-plane.ts";
 
 interface TestServer {
   readonly controlPlane: ControlPlane;
@@ -65,7 +66,7 @@ test("an answer that comes too late does not confirm the next heartbeat", async 
   });
   const first = assert.rejects(server.controlPlane.heartbeat("a"), { code: "DEADLINE_EXCEEDED" });
   await arrived.promise;
-  context.mock.timers.tick(HEARTBEAT_TIMEOUT_MS);
+  context.mock.timers.tick(heartbeatTiming.timeoutMs);
   await first;
   late.resolve(10_000n);
   assert.equal((await server.controlPlane.heartbeat("a")).ttlMs, 20_000);

@@ -9,6 +9,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import { atMost, pause, untilNextIntervalMs } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, Heartbeat } from "../control-plane.ts";
@@ -43,14 +44,8 @@ export interface Heartbeats {
   stop(): Promise<void>;
 }
 
-/** With this interval, guests survive if the store is unavailable for half the TTL. */
+/** For leases that are shorter than usual. */
 const BEATS_PER_TTL = 5;
-const RETRIES_PER_TTL = 10;
-/**
- * Also with a long lease. When the usual one is enough again, the node must learn it soon: if it is lost before that, its
- * VMs start elsewhere much later.
- */
-const MAXIMUM_INTERVAL_MS = 3_000;
 const START_RETRY_MS = 1_000;
 /** After a crash of the machine, the node counts as alive until its lease ends. */
 const LEASE_ENDS_WITHIN_RETRIES = 30;
@@ -115,13 +110,13 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
   async function run(): Promise<void> {
     const startMs = clock.monotonicMs();
-    let delayMs = intervalMs(BEATS_PER_TTL);
+    let delayMs = intervalMs();
     while (await pause(clock, delayMs, stopped.signal)) {
       try {
         await beat();
         if (misses > 0) telemetry.logger.info(`heartbeats are confirmed again; ${misses} were missed`);
         misses = 0;
-        delayMs = untilNextIntervalMs(clock, startMs, intervalMs(BEATS_PER_TTL));
+        delayMs = untilNextIntervalMs(clock, startMs, intervalMs());
       } catch (error) {
         if (stopped.signal.aborted) return;
         const failure = toBlixardError(error);
@@ -133,7 +128,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
           isAway = true;
           await options.onLeaseLost();
         }
-        delayMs = isLost ? 0 : intervalMs(RETRIES_PER_TTL);
+        delayMs = isLost ? 0 : heartbeatTiming.retryMs;
       }
     }
   }
@@ -151,8 +146,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     }
   }
 
-  function intervalMs(parts: number): number {
-    return Math.min((last?.ttlMs ?? 0) / parts, MAXIMUM_INTERVAL_MS);
+  function intervalMs(): number {
+    return Math.min((last?.ttlMs ?? 0) / BEATS_PER_TTL, heartbeatTiming.intervalMs);
   }
 
   return {

@@ -6,6 +6,7 @@ import type { ControlPlane } from "#agent/control-plane.ts";
 import { assignmentKey, serverPartKey } from "#store/kv/keys.ts";
 import type { KeyValueStore, StoreOperation } from "#store/kv/key-value-store.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
@@ -107,6 +108,15 @@ test("guests of servers survive the restart of another one while a third is off,
   await register("three");
   await waitFor("the third to be back", () => cache.snapshot().node("three")?.alive === true);
   assert.deepEqual(ttlOf(await gateway("one").heartbeat(long.leaseId)), [15_000, true]);
+});
+
+test("a lease that a deposed leader renews without a majority extends no deadline", async (context) => {
+  const { store, cache, gateway } = await aStore(context);
+  const { leaseId } = await gateway("agent").register(aRegistration({ id: "agent", server: false }), true);
+  await waitFor("the node to be known", () => cache.snapshot().heartbeats.has("agent"));
+  context.mock.method(store, "get", () => Promise.reject(new BlixardError("QUORUM_LOST", "no majority")));
+  await store.renewLease(leaseId);
+  await assert.rejects(gateway("agent").heartbeat(leaseId), { code: "QUORUM_LOST" });
 });
 
 test("guests of the only server have no fencing deadline, because no other node could start them", async (context) => {

@@ -12,6 +12,7 @@ import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { LEASE_TTL_MS } from "#model/cluster/lease-timing.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { checkRelease } from "#model/cluster/release.ts";
@@ -31,7 +32,7 @@ export interface NodeGatewayOptions {
   readonly nodeId: string;
   /** New for every start of the node's daemon. */
   readonly instanceId: string;
-  readonly nodes: Pick<NodeRepository, "register" | "renew" | "writeHeartbeat">;
+  readonly nodes: Pick<NodeRepository, "register" | "renew" | "confirmHeartbeat">;
   readonly assignments: Pick<AssignmentRepository, "list">;
   readonly statuses: StatusRepository;
   readonly images: Pick<ImageRepository, "get" | "list" | "deletions">;
@@ -42,11 +43,8 @@ export interface NodeGatewayOptions {
   /** Of all nodes together: after a restart of this server, they ask for their VMs at the same time. */
   readonly turns: Turns;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
-  /** Default 15 s. The store may grant more. */
-  readonly leaseTtlMs?: number;
 }
 
-export const DEFAULT_LEASE_TTL_MS = 15_000;
 const MAXIMUM_ABSENCE_MS = 300_000;
 
 export function liveNodes(view: Pick<StoreView, "nodes">): readonly Node[] {
@@ -87,7 +85,6 @@ function requireReportedDisks(view: StoreView, vmId: string, epoch: number): voi
 export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
   const { nodeId, instanceId, nodes, assignments, statuses, images, migrations, diskCopies, clock, cache, turns } =
     options;
-  const usualTtlMs = options.leaseTtlMs ?? DEFAULT_LEASE_TTL_MS;
 
   function grant({ leaseId, ttlMs, written }: Pick<NodeLease, "leaseId" | "ttlMs" | "written">): LeaseGrant {
     const view = cache.snapshot();
@@ -102,13 +99,6 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       registerAgain: false,
       accessRevision: view.accessRevision,
     };
-  }
-
-  /** Registration data of a lease never changes, so for most nodes the cache shows that nothing must be written. */
-  async function writeHeartbeat(leaseId: string): Promise<boolean> {
-    const known = cache.snapshot().heartbeats.get(nodeId);
-    if (known?.leaseId === leaseId && known.written === undefined) return false;
-    return nodes.writeHeartbeat(nodeId, leaseId);
   }
 
   /**
@@ -146,7 +136,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     async register(registration, fenced, absenceMs = 0) {
       const view = cache.snapshot();
       checkRelease({ id: nodeId, version: registration.version }, liveNodes(view));
-      const leaseTtlMs = isIndispensable(view, nodeId) ? PLANNED_ABSENCE_MS : usualTtlMs;
+      const leaseTtlMs = isIndispensable(view, nodeId) ? PLANNED_ABSENCE_MS : LEASE_TTL_MS;
       const lease = await nodes.register({
         registration: { ...registration, id: nodeId, fenced },
         instanceId,
@@ -155,10 +145,12 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       return grant(lease);
     },
     async heartbeat(leaseId) {
-      const written = await writeHeartbeat(leaseId);
+      // A leader that was cut off or frozen renews leases by itself. After a call that needs a majority, the renewal
+      // reaches the true leader, or a later one has started the lease again.
+      const written = await nodes.confirmHeartbeat(nodeId, leaseId);
       const { ttlMs } = await nodes.renew(leaseId);
       const [isLong, mustBeLong] = [ttlMs >= PLANNED_ABSENCE_MS, isIndispensable(cache.snapshot(), nodeId)];
-      const granted = grant({ leaseId, ttlMs: isLong && !mustBeLong ? usualTtlMs : ttlMs, written });
+      const granted = grant({ leaseId, ttlMs: isLong && !mustBeLong ? LEASE_TTL_MS : ttlMs, written });
       return { ...granted, registerAgain: isLong !== mustBeLong };
     },
     watchAssignments,

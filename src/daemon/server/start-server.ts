@@ -175,13 +175,13 @@ export async function startServer(
 
 /** The agents' port, for this node and for others. */
 function createControlPlanes(
-  { store, cache }: NodeStore,
+  { store, heartbeatStore, cache }: NodeStore,
   requestStore: KeyValueStore,
   portRoutes: PortRoutes,
   clock: Clock,
 ): (nodeId: string, instanceId: string) => ControlPlane {
   const repositories = {
-    nodes: createNodeRepository(store),
+    nodes: createNodeRepository(store, heartbeatStore),
     assignments: createAssignmentRepository(store),
     statuses: createStatusRepository(requestStore, (nodeId, vmId) => cache.snapshot().status(nodeId, vmId)),
     images: createImageRepository(store),

@@ -69,7 +69,7 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
     const previous = heartbeats.get(nodeId);
     const written =
       silenceLimitMs === undefined ? undefined : followHeartbeat(previous?.written, silenceLimitMs, monotonicMs());
-    heartbeats.set(nodeId, { leaseId: entry.leaseId, revision: entry.modRevision, written });
+    heartbeats.set(nodeId, { revision: entry.modRevision, written });
     seenAlive.add(nodeId);
     // A node that stays alive has not changed.
     return previous === undefined && refresh(nodeId);

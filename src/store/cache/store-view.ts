@@ -16,7 +16,6 @@ import type { SortedItems } from "./sorted-set.ts";
 
 /** Last heartbeat of a live node. */
 export interface NodeHeartbeat {
-  readonly leaseId: string | undefined;
   /** Revision of the record. It changes with every written heartbeat. */
   readonly revision: bigint;
   /** Undefined: the node only renews its lease. */

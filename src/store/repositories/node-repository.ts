@@ -87,10 +87,11 @@ export interface NodeRepository {
   /** Resolves with the granted TTL. @throws BlixardError LEASE_LOST, then register again; STORE_UNAVAILABLE */
   renew(leaseId: string): Promise<Pick<NodeLease, "ttlMs">>;
   /**
-   * Writes a heartbeat. Call `renew` afterwards. False if the node does not write heartbeats.
+   * Confirms with a majority of the store that the node holds this lease, and writes its heartbeat. Call `renew`
+   * afterwards. False if the node does not write heartbeats.
    * @throws BlixardError LEASE_LOST, then register again; STORE_*
    */
-  writeHeartbeat(nodeId: string, leaseId: string): Promise<boolean>;
+  confirmHeartbeat(nodeId: string, leaseId: string): Promise<boolean>;
   /**
    * Marks the node as lost, so that it must register again. False if it has sent a heartbeat since, or is already lost.
    */
@@ -104,7 +105,8 @@ export interface NodeRepository {
   forget(term: LeaderTerm, nodeId: string): Promise<bigint | undefined>;
 }
 
-export function createNodeRepository(store: KeyValueStore): NodeRepository {
+/** @param heartbeatStore the same store, for heartbeats */
+export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyValueStore = store): NodeRepository {
   /** A registration that may have been stored keeps its lease. Without it, the node's VMs would move while they run here. */
   function register(request: RegisterNode, options?: CallOptions): Promise<NodeLease> {
     return withLease(store, options, async (grant) => {
@@ -143,14 +145,14 @@ export function createNodeRepository(store: KeyValueStore): NodeRepository {
 
   return {
     register,
-    renew: (leaseId) => store.renewLease(leaseId),
-    writeHeartbeat: (nodeId, leaseId) =>
+    renew: (leaseId) => heartbeatStore.renewLease(leaseId),
+    confirmHeartbeat: (nodeId, leaseId) =>
       settle(`write the heartbeat of ${nodeId}`, async () => {
         const key = livenessKey(nodeId);
-        const entry = await store.get(key);
+        const entry = await heartbeatStore.get(key);
         if (entry?.leaseId !== leaseId) throw new BlixardError("LEASE_LOST", `${nodeId} has no lease ${leaseId}`);
         if (leaseHolderCodec.decode(entry).value.silenceLimitMs === undefined) return { value: false };
-        const { succeeded } = await store.transact({
+        const { succeeded } = await heartbeatStore.transact({
           compare: [unchanged(key, entry)],
           success: [{ kind: "put", key, value: entry.value, leaseId }],
         });

@@ -336,12 +336,12 @@ describe("nodes", () => {
     const { leaseId } = await nodes.register(server);
     const seen = await memory.get(livenessKey("node-1"));
     const silent = { nodeId: "node-1", heartbeatRevision: seen?.modRevision ?? 0n, term: undefined };
-    assert.equal(await nodes.writeHeartbeat("node-1", leaseId), true);
+    assert.equal(await nodes.confirmHeartbeat("node-1", leaseId), true);
     assert.equal(await nodes.giveUp(silent), false);
     const last = await memory.get(livenessKey("node-1"));
     assert.equal(await nodes.giveUp({ ...silent, heartbeatRevision: last?.modRevision ?? 0n }), true);
     // It may live after all: then it has to register before its guests have a right to run.
-    await assert.rejects(nodes.writeHeartbeat("node-1", leaseId), hasCode("LEASE_LOST"));
+    await assert.rejects(nodes.confirmHeartbeat("node-1", leaseId), hasCode("LEASE_LOST"));
   });
 
   test("a node that is not a server writes no heartbeats", async () => {
@@ -349,7 +349,7 @@ describe("nodes", () => {
     const registration = aRegistration({ server: false, fenced: true });
     const { leaseId } = await nodes.register({ registration, instanceId: "a", leaseTtlMs: 10_000 });
     const { revision } = memory;
-    assert.equal(await nodes.writeHeartbeat("node-1", leaseId), false);
+    assert.equal(await nodes.confirmHeartbeat("node-1", leaseId), false);
     assert.equal(memory.revision, revision);
   });
 

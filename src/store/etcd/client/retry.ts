@@ -4,6 +4,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs, pause } from "#base/waiting.ts";
+import { STORE_RETRY_MS } from "#model/cluster/lease-timing.ts";
 import { type CallFailure, classifyFailure, readError, writeError } from "./call-failure.ts";
 import type { EtcdConnection } from "./connection.ts";
 
@@ -21,7 +22,7 @@ export interface RetriedCall {
   readonly signal?: AbortSignal | undefined;
 }
 
-const BACKOFF = { initialMs: 25, maximumMs: 500 };
+const BACKOFF = { initialMs: 25, maximumMs: STORE_RETRY_MS };
 /**
  * A retried write gets at least this long, even beyond the deadline of the call. With only a millisecond left, it would
  * be sent, but its outcome would be unknown.

@@ -1,8 +1,7 @@
-/** Measures how long the disk needs to sync a small write. This determines the election timeouts of a cluster. */
+/** Measures how long the disk needs to sync a small write. Every change of the store waits for that. */
 import { open, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
-import type { ElectionTimers } from "./etcd-arguments.ts";
 
 export interface DiskProbeOptions {
   readonly directory: string;
@@ -46,10 +45,4 @@ export function percentile90(ascending: readonly number[]): number {
 
 export function isSlowDisk(fdatasyncMs: readonly number[]): boolean {
   return percentile90(fdatasyncMs) >= SLOW_FDATASYNC_MS;
-}
-
-/** A member that nobody can join needs no long timeouts, whatever its disk: see `ElectionTimers`. */
-export function planElectionTimers(fdatasyncMs: readonly number[], hasPeers: boolean): ElectionTimers {
-  if (!hasPeers) return "alone";
-  return isSlowDisk(fdatasyncMs) ? "slow" : "fast";
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { planElectionTimers } from "./disk-probe.ts";
+import { isSlowDisk } from "./disk-probe.ts";
 import { type EtcdArgumentsOptions, planEtcdArguments, planEtcdEnvironment } from "./etcd-arguments.ts";
 import type { PeerListener } from "./peer-listener.ts";
 import { formatEtcdVersion, isOlderMinor, parseEtcdVersion } from "./etcd-version.ts";
@@ -12,7 +12,6 @@ function argumentsFor(version: string, overrides: Partial<EtcdArgumentsOptions> 
     version: parsed,
     memberName: "blixard-1",
     dataDir: "/data/etcd/data",
-    electionTimers: "fast",
     quotaBytes: 1024,
     compactionRetentionMs: 600_000,
     ...overrides,
@@ -85,32 +84,14 @@ test("no version gets an unsupported argument", () => {
   }
 });
 
-test("the election timeout is three times as long for a slow disk", () => {
-  assert.ok(argumentsFor("3.5.30").includes("--election-timeout=1000"));
-  const slow = argumentsFor("3.5.30", { electionTimers: "slow" });
-  assert.ok(slow.includes("--election-timeout=3000"));
-  assert.ok(slow.includes("--heartbeat-interval=300"));
-});
-
 test("one slow write on a busy machine does not make a disk slow", () => {
-  const durations = [...Array.from({ length: 39 }, () => 0.4), 35];
-  assert.equal(planElectionTimers(durations, true), "fast");
+  assert.equal(isSlowDisk([...Array.from({ length: 39 }, () => 0.4), 35]), false);
+  assert.equal(isSlowDisk([1, 35]), true);
 });
 
-test("a single member becomes leader soon after its start, whatever its disk", () => {
-  const [fastDisk, slowDisk] = [
-    [0.2, 0.3],
-    [1, 35],
-  ];
-  assert.deepEqual(
-    [false, true].map((hasPeers) => planElectionTimers(fastDisk ?? [], hasPeers)),
-    ["alone", "fast"],
-  );
-  assert.deepEqual(
-    [false, true].map((hasPeers) => planElectionTimers(slowDisk ?? [], hasPeers)),
-    ["alone", "slow"],
-  );
-  assert.ok(argumentsFor("3.5.30", { electionTimers: "alone" }).includes("--election-timeout=200"));
+test("a single member becomes leader soon after its start, and one with peers waits a second for their leader", () => {
+  assert.ok(argumentsFor("3.5.30").includes("--election-timeout=200"));
+  assert.ok(argumentsFor("3.5.30", { peers }).includes("--election-timeout=1000"));
 });
 
 test("3.4 on arm64 gets the variable that enables it", () => {

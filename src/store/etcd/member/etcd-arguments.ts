@@ -6,31 +6,17 @@
  * because etcd refuses absolute paths.
  */
 import type { PeerMember } from "#model/cluster/consensus.ts";
+import { electionTimers } from "#model/cluster/lease-timing.ts";
 import type { EtcdVersion } from "./etcd-version.ts";
 import { type PeerListener, peerListenUrl, peerUrlOf } from "./peer-listener.ts";
 
 export const CLIENT_SOCKET_NAME = "localhost:2379";
 export const PEER_SOCKET_NAME = "localhost:2380";
 
-/**
- * Timeouts for heartbeats and elections. `fast`: an election takes about a second. `slow`: for disks whose fdatasync
- * takes longer than a heartbeat. An election takes up to twice the timeout, and must end before other nodes end their
- * guests, 12 s after their last heartbeat. `alone`: a single member only needs these timeouts after a restart, and then
- * leads again after 0.3 s instead of 1 to 2 s.
- */
-export type ElectionTimers = "alone" | "fast" | "slow";
-
-const timers: Readonly<Record<ElectionTimers, { readonly heartbeatMs: number; readonly electionMs: number }>> = {
-  alone: { heartbeatMs: 20, electionMs: 200 },
-  fast: { heartbeatMs: 100, electionMs: 1000 },
-  slow: { heartbeatMs: 300, electionMs: 3000 },
-};
-
 export interface EtcdArgumentsOptions {
   readonly version: EtcdVersion;
   readonly memberName: string;
   readonly dataDir: string;
-  readonly electionTimers: ElectionTimers;
   readonly quotaBytes: number;
   /** History to keep for watchers that fall behind. */
   readonly compactionRetentionMs: number;
@@ -49,10 +35,10 @@ export interface EtcdArgumentsOptions {
 
 export function planEtcdArguments(options: EtcdArgumentsOptions): string[] {
   const { version, memberName, dataDir, quotaBytes, compactionRetentionMs } = options;
-  const { heartbeatMs, electionMs } = timers[options.electionTimers];
   const clientUrl = `unix://${CLIENT_SOCKET_NAME}`;
   const socketUrl = `unix://${PEER_SOCKET_NAME}`;
   const { peers } = options;
+  const { heartbeatMs, electionMs } = peers === undefined ? electionTimers.alone : electionTimers.withPeers;
   const peerUrl = peers === undefined ? socketUrl : peerUrlOf(peers);
   const members = options.joins ?? [{ name: memberName, peerUrl }];
   return [

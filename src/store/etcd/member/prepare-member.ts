@@ -11,7 +11,7 @@ import { endProcess } from "#process/kill-ladder.ts";
 import { type ChildHandle, type ExitStatus, spawnProcess } from "#process/spawn.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createEtcdConnection } from "../client/connection.ts";
-import { isSlowDisk, measureFdatasync, percentile90, planElectionTimers } from "./disk-probe.ts";
+import { isSlowDisk, measureFdatasync, percentile90 } from "./disk-probe.ts";
 import type { EtcdEndpoint } from "../client/endpoint.ts";
 import {
   CLIENT_SOCKET_NAME,
@@ -112,7 +112,7 @@ export async function prepareMember(
   let file = await readUsableFile(paths, version, dataDir);
   if (file.openToPeers) requirePeers(options);
   await endPredecessor(paths);
-  const fdatasyncMs = await measureDisk(paths, options);
+  await warnOfSlowDisk(paths, options);
   await change({ etcdVersion: version });
   const log = openMemberLog({ path: paths.log });
   /** Certificate authorities that the running member trusts. */
@@ -129,7 +129,6 @@ export async function prepareMember(
       version,
       memberName: file.name,
       dataDir: paths.data,
-      electionTimers: planElectionTimers(fdatasyncMs, file.openToPeers),
       quotaBytes: options.quotaBytes ?? DEFAULT_QUOTA_BYTES,
       compactionRetentionMs: options.compactionRetentionMs ?? DEFAULT_RETENTION_MS,
       peers: file.openToPeers ? requirePeers(options) : undefined,
@@ -287,7 +286,7 @@ async function endPredecessor(paths: MemberPaths): Promise<void> {
   }
 }
 
-async function measureDisk(paths: MemberPaths, options: MemberOptions): Promise<readonly number[]> {
+async function warnOfSlowDisk(paths: MemberPaths, options: MemberOptions): Promise<void> {
   const { clock, logger } = options;
   const measure = options.measureDisk ?? ((directory: string) => measureFdatasync({ directory, clock }));
   try {
@@ -298,7 +297,6 @@ async function measureDisk(paths: MemberPaths, options: MemberOptions): Promise<
           "every change of a VM waits for this disk",
       );
     }
-    return durations;
   } catch (cause) {
     throw toDirectoryError(paths.root, cause);
   }

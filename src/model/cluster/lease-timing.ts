@@ -1,0 +1,58 @@
+/**
+ * The times that decide whether guests on healthy nodes survive an election of the consensus. They depend on each other,
+ * so they are defined together, and `lease-timing.test.ts` checks that the longest gap ends before the fencing deadline.
+ *
+ *   last heartbeat ─ interval ─► the leader fails ─ election ─► the store serves ─ recovery ─► next confirmation
+ *         └────────────────────────── TTL, less a margin (`fencing.ts`) ─────────────────────────────► deadline
+ */
+
+/** A node is lost when it has not renewed its lease for this long. */
+export const LEASE_TTL_MS = 15_000;
+
+export const heartbeatTiming = {
+  /** Also with a long lease: when the usual one is enough again, the node must learn it soon. */
+  intervalMs: LEASE_TTL_MS / 5,
+  /** If the node's server has not answered after this time, the other servers are asked too. */
+  askOthersAfterMs: 750,
+  /** A server that has not answered after this time is given up. */
+  timeoutMs: 2_500,
+  /** Delay after a heartbeat that no server has confirmed. */
+  retryMs: 500,
+} as const;
+
+/** Longest delay before the store's client repeats a call. */
+export const STORE_RETRY_MS = 500;
+
+/** Time that the budget allows for one heartbeat through a healthy server. It usually takes milliseconds. */
+const ANSWER_MS = 500;
+
+export interface ElectionTimers {
+  /** Interval of the leading member's heartbeats. */
+  readonly heartbeatMs: number;
+  /** Members begin an election after a random time between this timeout and twice as much. */
+  readonly electionMs: number;
+}
+
+/**
+ * A single member only holds an election after its restart, and then leads again after 0.3 s instead of 1 to 2 s. Members
+ * with peers use etcd's defaults, also on slow disks: no noticeably longer timeout fits within the deadline.
+ */
+export const electionTimers = {
+  alone: { heartbeatMs: 20, electionMs: 200 },
+  withPeers: { heartbeatMs: 100, electionMs: 1_000 },
+} as const satisfies Record<string, ElectionTimers>;
+
+/** Longest time without a serving leader, with one split vote. Source: etcd's raft, with check-quorum and pre-vote. */
+export function longestElectionMs({ electionMs }: ElectionTimers): number {
+  // A leader that can send but not hear keeps its followers quiet, until a whole period has passed without their answers.
+  const stepDownMs = 2 * electionMs;
+  const roundMs = 2 * electionMs;
+  return stepDownMs + 2 * roundMs;
+}
+
+/** Longest time from the moment when the store serves again until a node has a confirmed heartbeat. */
+export function longestRecoveryMs(): number {
+  // The heartbeat under way times out just before its answer. The next one first goes to the server that has failed.
+  const wastedMs = STORE_RETRY_MS + ANSWER_MS;
+  return wastedMs + heartbeatTiming.retryMs + heartbeatTiming.askOthersAfterMs + ANSWER_MS;
+}
