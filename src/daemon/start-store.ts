@@ -9,11 +9,8 @@ import { BlixardError } from "#base/errors.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
-import {
-  type AuthorityReloaderOptions,
-  createAuthorityReloader,
-  RESTART_ROLE,
-} from "#store/etcd/member/authority-reloader.ts";
+import { createAuthorityReloader } from "#store/etcd/member/authority-reloader.ts";
+import { createMemberTurns, RESTART_ROLE, type TakeTurn } from "#store/etcd/member/member-turn.ts";
 import { createEtcdConnection, type EtcdConnection } from "#store/etcd/client/connection.ts";
 import { endpointAddress, type EtcdEndpoint, parseEtcdEndpoint, unixEndpoint } from "#store/etcd/client/endpoint.ts";
 import { createEtcdConsensus, type EtcdConsensus } from "#store/etcd/member/etcd-consensus.ts";
@@ -142,8 +139,15 @@ export async function startStore(
   const servers = createServerRepository(store);
   const peerTls = environment.peers?.tls;
   const consensus = createEtcdConsensus({ maintenance, members, supervisor, socketPath, peerTls });
-  startAuthorityReloader(environment, { supervisor, consensus, store }, lifecycle);
-  watchMember(environment, { maintenance, members, socketPath, peerTls, nodeIdOf, servers, consensus }, lifecycle);
+  const holder = { nodeId: environment.identity.nodeId, instanceId: environment.instanceId, role: RESTART_ROLE };
+  const createLock = () => createLeadership({ ...holder, store, clock, random, logger: telemetry.logger });
+  const takeTurn = createMemberTurns({ consensus, createLock, clock });
+  startAuthorityReloader(environment, { supervisor, takeTurn }, lifecycle);
+  watchMember(
+    environment,
+    { maintenance, members, socketPath, peerTls, nodeIdOf, servers, consensus, takeTurn },
+    lifecycle,
+  );
   const choice = { connection, own: supervisor.endpoint, other };
   const memberFailure = (): BlixardError | undefined => {
     const { state } = supervisor;
@@ -154,18 +158,11 @@ export async function startStore(
 }
 
 function startAuthorityReloader(
-  { clock, random, telemetry, identity, instanceId }: StoreEnvironment,
-  { store, ...member }: Pick<AuthorityReloaderOptions, "supervisor" | "consensus"> & { readonly store: KeyValueStore },
+  { clock, telemetry }: StoreEnvironment,
+  member: { readonly supervisor: EtcdSupervisor; readonly takeTurn: TakeTurn },
   lifecycle: Lifecycle,
 ): void {
-  const { logger } = telemetry;
-  const { nodeId } = identity;
-  const reloader = createAuthorityReloader({
-    ...member,
-    createTurn: () => createLeadership({ store, clock, random, logger, nodeId, instanceId, role: RESTART_ROLE }),
-    clock,
-    logger,
-  });
+  const reloader = createAuthorityReloader({ ...member, clock, logger: telemetry.logger });
   telemetry.tracing.run(undefined, () => reloader.start());
   lifecycle.started({ name: "peers' authorities", stop: () => reloader.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
 }
@@ -174,22 +171,19 @@ interface OwnMember extends Pick<RaftMetricsSource, "members" | "socketPath" | "
   readonly maintenance: EtcdMaintenance;
   readonly servers: ServerRepository;
   readonly consensus: Pick<EtcdConsensus, "handOverLeadership">;
+  readonly takeTurn: TakeTurn;
 }
 
 /** The node monitors its own member, reports its status, and frees space when it is full. */
-function watchMember(
-  { clock, random, telemetry, identity }: StoreEnvironment,
-  member: OwnMember,
-  lifecycle: Lifecycle,
-): void {
+function watchMember({ clock, telemetry, identity }: StoreEnvironment, member: OwnMember, lifecycle: Lifecycle): void {
   const { nodeId } = identity;
   const { maintenance, servers } = member;
   const keeper = createSpaceKeeper({
     maintenance,
     handOverLeadership: (signal) => member.consensus.handOverLeadership(signal),
+    takeTurn: member.takeTurn,
     limitBytes: DEFAULT_QUOTA_BYTES,
     clock,
-    random,
     logger: telemetry.logger,
   });
   const reporter = createMemberReporter({ nodeId, maintenance, servers, clock });

@@ -6,7 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { Authority } from "#model/access/authority.ts";
-import { createAuthorityReloader, RESTART_ROLE } from "#store/etcd/member/authority-reloader.ts";
+import { createAuthorityReloader } from "#store/etcd/member/authority-reloader.ts";
+import { createMemberTurns, RESTART_ROLE } from "#store/etcd/member/member-turn.ts";
 import { findConnectedMembers } from "#store/etcd/member/connected-members.ts";
 import { endpointAddress } from "#store/etcd/client/endpoint.ts";
 import { createEtcdConsensus } from "#store/etcd/member/etcd-consensus.ts";
@@ -133,17 +134,18 @@ test("members restart one after the other for a new peer authority, while the cl
     const common = { clock: createSystemClock(), logger: telemetry.logger };
     const store = member.store();
     const identity = { nodeId: `node-${index + 1}`, instanceId: "test", random: Math.random, role: RESTART_ROLE };
+    const consensus = createEtcdConsensus({
+      maintenance,
+      members: known,
+      supervisor,
+      socketPath: endpointAddress(supervisor.endpoint),
+      peerTls: member.options.peers?.tls,
+    });
+    const createLock = () => createLeadership({ ...common, ...identity, store });
     return createAuthorityReloader({
       ...common,
       supervisor,
-      consensus: createEtcdConsensus({
-        maintenance,
-        members: known,
-        supervisor,
-        socketPath: endpointAddress(supervisor.endpoint),
-        peerTls: member.options.peers?.tls,
-      }),
-      createTurn: () => createLeadership({ ...common, ...identity, store }),
+      takeTurn: createMemberTurns({ ...common, consensus, createLock }),
       intervalMs: 100,
     });
   });

@@ -128,8 +128,8 @@ test("a full store reports this, and accepts writes again after it was compacted
   await using keeper = createSpaceKeeper({
     maintenance,
     handOverLeadership: async () => undefined,
+    takeTurn: async () => false,
     limitBytes: QUOTA_BYTES,
-    random: Math.random,
     clock: createSystemClock(),
     logger: etcd.telemetry.logger,
     intervalMs: 50,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import fc from "fast-check";
-import { quorumOf } from "#model/cluster/consensus.ts";
+import { quorumOf, toleratedLosses } from "#model/cluster/consensus.ts";
 import {
   planVoters,
   type VoterChange,
@@ -125,6 +125,34 @@ suite("the voters of a cluster", () => {
       /3 voters are enough/,
     ],
     [
+      "let a drained voter that was switched off go before its successor votes",
+      [...nodes("abd"), node("c", { cordoned: true })],
+      [...voters("ab"), voter("c", { unreachableForMs: 500 }), voter("d", { learner: true })],
+      "remove c",
+      /node c is unreachable; node d takes its place/,
+    ],
+    [
+      "do not raise the quorum while a voter restarts",
+      [...nodes("abd"), node("c", { cordoned: true })],
+      [...voters("ac"), voter("b", { unreachableForMs: 500 }), voter("d", { learner: true })],
+      "none",
+      /node d gets its vote when all voters are reachable/,
+    ],
+    [
+      "give no vote to a node that was drained while it joined",
+      [...nodes("ab"), node("c", { cordoned: true }), node("d", { cordoned: true })],
+      [...voters("abc"), voter("d", { learner: true })],
+      "remove d",
+      /node d was cordoned/,
+    ],
+    [
+      "replace a drained voter that is off as soon as a node can",
+      [...nodes("abd"), node("c", { cordoned: true, alive: false })],
+      [...voters("ab"), voter("c", { unreachableForMs: 20_000 })],
+      "remove c",
+      /node c is cordoned and off; node d/,
+    ],
+    [
       "keep the only server until the node that replaces it is one",
       [node("a", { cordoned: true }), node("b", { server: false })],
       voters("ab"),
@@ -181,6 +209,58 @@ suite("the voters of a cluster", () => {
 function describeChange(change: VoterChange | undefined): string {
   return change === undefined ? "none" : `${change.kind} ${change.nodeId ?? ""}`;
 }
+
+/** Every state of a node that matters: whether it runs, what the operator wants of it, and its member. */
+const nodeStates = [undefined, "voter", "learner"].flatMap((role) =>
+  ["up", "silent", "off", "failed"].flatMap((health) =>
+    ["willing", "cordoned", "barred"].map((wish) => ({ role, health, wish })),
+  ),
+);
+type NodeState = (typeof nodeStates)[number];
+
+/** Without regard to their order. */
+function* clustersOf(size: number, states: readonly NodeState[]): Generator<readonly NodeState[]> {
+  if (size === 0) return yield [];
+  for (const [index, state] of states.entries()) {
+    for (const rest of clustersOf(size - 1, states.slice(index))) yield [state, ...rest];
+  }
+}
+
+function checkNextChange(states: readonly NodeState[]): void {
+  const known = states.map(({ health, wish }, index) =>
+    node(`n${index}`, {
+      alive: health === "up" || health === "silent",
+      cordoned: wish === "cordoned",
+      ...(wish === "barred" ? { peerUrl: undefined } : {}),
+    }),
+  );
+  const members = states.flatMap(({ role, health }, index) => {
+    const unreachableForMs = health === "up" ? undefined : health === "failed" ? HOUR_MS : 1_000;
+    return role === undefined ? [] : [voter(`n${index}`, { learner: role === "learner", unreachableForMs })];
+  });
+  if (members.filter(({ learner }) => learner).length > 1) return;
+  const { change } = planVoters({ nodes: known, members }, limits);
+  if (change === undefined || change.kind === "add") return;
+  const before = members.filter(({ learner }) => !learner);
+  const changed = members.filter(({ id }) => id === change.memberId);
+  const after = change.kind === "promote" ? [...before, ...changed] : before.filter((one) => !changed.includes(one));
+  const running = (all: readonly VoterMember[]): number => all.filter((one) => !one.unreachableForMs).length;
+  const margin = (all: readonly VoterMember[]): number => toleratedLosses(all.length, running(all));
+  const wanted = voterCountFor(states.filter(({ wish }) => wish !== "barred").length);
+  const isSafe =
+    margin(after) >= Math.max(0, Math.min(margin(before), toleratedLosses(wanted, wanted))) &&
+    (quorumOf(after.length) <= quorumOf(before.length) || running(after) === after.length);
+  if (!isSafe) assert.fail(`${describeChange(change)} in ${JSON.stringify(states)}`);
+}
+
+test("no change lowers the number of failures that a cluster tolerates, or raises the quorum while a voter is down", () => {
+  for (const size of [1, 2, 3, 4]) for (const states of clustersOf(size, nodeStates)) checkNextChange(states);
+  // Larger clusters have too many states, so nodes without a member are alike, and only one kind of absence occurs.
+  const few = nodeStates.filter(({ role, health, wish }) =>
+    role === "voter" ? health === "up" || health === "off" : health === "up" && wish === "willing",
+  );
+  for (const size of [5, 6, 7, 8]) for (const states of clustersOf(size, few)) checkNextChange(states);
+});
 
 /** A cluster as etcd would change it, with nodes that fail, come back, are cordoned and leave. */
 class Model {

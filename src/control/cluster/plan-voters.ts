@@ -1,7 +1,7 @@
 /**
  * Decides which nodes vote in the consensus (one, three or five), and returns the next single change towards this.
- * Pure. It is called again after every change, so there is never more than one at a time. It never returns a change
- * that would cost the quorum.
+ * Pure. It is called again after every change, so there is never more than one at a time. After each change, the
+ * cluster tolerates as many failures as before, unless it has to shrink, or an operator has removed a running voter's node.
  *
  *   learner there?  promote it, or give it up ──┐
  *   voter gone or failed?  remove it            ├─► one change, or the reason why there is none
@@ -84,6 +84,28 @@ export function planVoters(snapshot: VotersSnapshot, limits: VoterLimits): Voter
   );
 }
 
+/** Enough to replace each of five voters. */
+const MAXIMUM_FORECAST_CHANGES = 20;
+
+/** The members after the changes that follow at once, if no machine fails or returns, and every new member starts. */
+export function forecastMembers(snapshot: VotersSnapshot): readonly VoterMember[] {
+  const limits = { graceMs: Infinity, learnerTimeoutMs: Infinity };
+  const nodes = snapshot.nodes.map((node) => ({ ...node, server: true }));
+  const started = { started: true, unreachableForMs: undefined };
+  const isAlive = (nodeId: string | undefined): boolean => nodes.some(({ id, alive }) => id === nodeId && alive);
+  let members = snapshot.members.map((one) => (one.learner && isAlive(one.nodeId) ? { ...one, ...started } : one));
+  for (let count = 0; count < MAXIMUM_FORECAST_CHANGES; count++) {
+    const { change } = planVoters({ nodes, members }, limits);
+    if (change === undefined) break;
+    if (change.kind === "add") {
+      const { nodeId } = change;
+      members.push({ ...started, id: `new-${nodeId}`, nodeId, learner: true, ageMs: 0, own: false });
+    } else if (change.kind === "remove") members = members.filter(({ id }) => id !== change.memberId);
+    else members = members.map((one) => (one.id === change.memberId ? { ...one, learner: false } : one));
+  }
+  return members;
+}
+
 interface Situation {
   readonly limits: VoterLimits;
   readonly nodeOf: (member: VoterMember) => VoterNode | undefined;
@@ -116,25 +138,37 @@ function understand({ nodes, members }: VotersSnapshot, limits: VoterLimits): Si
 }
 
 /** etcd allows one learner at a time. Other changes wait. */
-function settleLearner({ learner, limits, nodeOf, voters, connected }: Situation): VotersPlan | undefined {
+function settleLearner(situation: Situation): VotersPlan | undefined {
+  const { learner, limits, nodeOf, voters } = situation;
   if (learner === undefined) return undefined;
   const who = nameOf(learner);
   if (learner.nodeId !== undefined && nodeOf(learner)?.peerUrl === undefined) {
     return remove(learner, `${who} is no longer to take part`);
   }
-  const ready = learner.started && isConnected(learner);
-  if (ready && connected + 1 >= quorumOf(voters.length + 1)) return promote(learner, `${who} has started`);
-  if (learner.ageMs < limits.learnerTimeoutMs) return wait(`${who} is starting`);
-  return remove(learner, `${who} did not catch up within ${seconds(limits.learnerTimeoutMs)}`);
+  // A vote that makes the number odd costs nothing. One that makes it even raises the quorum.
+  const raisesQuorum = voters.length % 2 === 1;
+  if (raisesQuorum && isUnwanted(learner, situation)) return remove(learner, `${who} was cordoned`);
+  if (!learner.started || !isConnected(learner)) {
+    if (learner.ageMs < limits.learnerTimeoutMs) return wait(`${who} is starting`);
+    return remove(learner, `${who} did not catch up within ${seconds(limits.learnerTimeoutMs)}`);
+  }
+  const absent = voters.filter((voter) => !isConnected(voter));
+  if (!raisesQuorum || absent.length === 0) return promote(learner, `${who} has started`);
+  // Three of four would depend on one more machine than two of two, and on the one that has only just started.
+  const lost = absent.find(
+    (voter) => hasFailed(voter, situation) || isUnwanted(voter, situation) || nodeOf(voter)?.alive !== true,
+  );
+  if (lost === undefined) return wait(`${who} gets its vote when all voters are reachable`);
+  return remove(lost, `${nameOf(lost)} is unreachable; ${who} takes its place`);
 }
 
 function removeLost(situation: Situation): VotersPlan | undefined {
-  const { voters, nodeOf, limits, candidates } = situation;
+  const { voters, nodeOf, candidates } = situation;
   const gone = voters.find(
     (voter) => voter.nodeId !== undefined && nodeOf(voter) === undefined && isSafeToRemove(voter, situation),
   );
   if (gone !== undefined) return remove(gone, `${nameOf(gone)} has left the cluster`);
-  const failed = voters.filter(({ unreachableForMs = 0 }) => unreachableForMs >= limits.graceMs);
+  const failed = voters.filter((voter) => hasFailed(voter, situation));
   const [first] = failed.filter((voter) => isSafeToRemove(voter, situation));
   if (first === undefined) return undefined;
   const why = `${nameOf(first)} has been unreachable for ${seconds(first.unreachableForMs ?? 0)}`;
@@ -160,6 +194,10 @@ function replaceUnwanted(situation: Situation): VotersPlan | undefined {
   const unwanted = voters.find((voter) => isUnwanted(voter, situation));
   const [candidate] = candidates;
   if (unwanted === undefined || candidate === undefined) return undefined;
+  // It was switched off before another node could replace it, and etcd adds no member while a voter is unreachable.
+  if (!isConnected(unwanted) && situation.nodeOf(unwanted)?.alive === false && connected === voters.length - 1) {
+    return remove(unwanted, `${nameOf(unwanted)} is cordoned and off; node ${candidate.id} takes its place`);
+  }
   if (voters.length !== wantedCount || connected < voters.length) return undefined;
   return add(candidate, `${nameOf(unwanted)} is to be replaced`);
 }
@@ -187,6 +225,10 @@ function isEligible(node: VoterNode): boolean {
 
 function isConnected(member: VoterMember): boolean {
   return member.unreachableForMs === undefined;
+}
+
+function hasFailed({ unreachableForMs }: VoterMember, { limits }: Situation): boolean {
+  return unreachableForMs !== undefined && unreachableForMs >= limits.graceMs;
 }
 
 /** The others must have a quorum without it. */

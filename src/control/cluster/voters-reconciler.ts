@@ -12,7 +12,14 @@ import type { ServerRepository } from "#store/repositories/server-repository.ts"
 import { assignNodes, type NodeMember } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { planVoters, type VoterChange, type VoterLimits, type VotersPlan, type VotersSnapshot } from "./plan-voters.ts";
+import {
+  planVoters,
+  type VoterChange,
+  type VoterLimits,
+  type VoterNode,
+  type VotersPlan,
+  type VotersSnapshot,
+} from "./plan-voters.ts";
 import { joinOutcomes, nothingDone, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 
 export interface VotersReconcilerOptions {
@@ -143,22 +150,27 @@ interface Ages {
   readonly unreachableSinceMs: ReadonlyMap<string, number>;
 }
 
+/** All registered nodes. */
+export function voterNodesOf(view: Pick<StoreView, "nodes" | "serverParts" | "policy">): readonly VoterNode[] {
+  return view.nodes().map(({ id, alive, cordoned, server, peerUrl }) => {
+    const part = view.serverParts.get(id)?.value;
+    const barred = view.policy(id)?.barredFromConsensus === true;
+    return {
+      id,
+      alive,
+      cordoned,
+      server,
+      peerUrl: barred ? undefined : peerUrl,
+      givenUpTimeMs: part?.invitation === undefined ? part?.changeTimeMs : undefined,
+    };
+  });
+}
+
 function snapshotOf(view: StoreView, members: readonly NodeMember[], ages: Ages): VotersSnapshot {
   const partOf = (nodeId: string | undefined): ServerPart | undefined =>
     nodeId === undefined ? undefined : view.serverParts.get(nodeId)?.value;
   return {
-    nodes: view.nodes().map(({ id, alive, cordoned, server, peerUrl }) => {
-      const part = partOf(id);
-      const barred = view.policy(id)?.barredFromConsensus === true;
-      return {
-        id,
-        alive,
-        cordoned,
-        server,
-        peerUrl: barred ? undefined : peerUrl,
-        givenUpTimeMs: part?.invitation === undefined ? part?.changeTimeMs : undefined,
-      };
-    }),
+    nodes: voterNodesOf(view),
     members: members.map(({ id, nodeId, name, learner, own }) => {
       const sinceMs = ages.unreachableSinceMs.get(id);
       const unreachableForMs = sinceMs === undefined ? undefined : ages.monotonicMs - sinceMs;

@@ -16,7 +16,7 @@ function aCluster({ full, leader, dead = [] }: { full: string[]; leader: string;
     createSpaceKeeper({
       limitBytes: 4_000,
       clock,
-      random: () => 0,
+      takeTurn: () => assert.fail("a full store grants no lock"),
       logger: createMemoryTelemetry().logger,
       maintenance: {
         status: async () =>
@@ -45,35 +45,46 @@ test("space is freed on one full member after the other, and the leader hands ov
   await cluster.stop();
 });
 
-test("a file of mostly free pages is defragmented before the store is full", async () => {
+/** A member whose file consists mostly of free pages. `cleared` has the alarms that each defragmentation has cleared. */
+function aLargeMember(sizeBytes: bigint, canBeSpared: boolean) {
   const clock = createManualClock();
-  let sizeBytes = 3_000n;
+  const status = { memberId: "1", leaderId: "2", alarms: [], databaseSizeBytes: sizeBytes, databaseInUseBytes: 1_000n };
   const cleared: (readonly string[])[] = [];
-  await using keeper = createSpaceKeeper({
+  const keeper = createSpaceKeeper({
     limitBytes: 4_000,
     clock,
-    random: () => 0,
+    async takeTurn(work) {
+      if (canBeSpared) await work();
+      return canBeSpared;
+    },
     logger: createMemoryTelemetry().logger,
     maintenance: {
-      status: async () =>
-        ({
-          memberId: "1",
-          leaderId: "2",
-          alarms: [],
-          databaseSizeBytes: sizeBytes,
-          databaseInUseBytes: 1_000n,
-        }) as unknown as MemberStatus,
+      status: async () => status as unknown as MemberStatus,
       fullMembers: async () => [],
       async recoverSpace(memberIds) {
         cleared.push(memberIds);
-        sizeBytes = 1_000n;
+        status.databaseSizeBytes = 1_000n;
       },
     },
     handOverLeadership: () => assert.fail("it does not lead"),
   });
   keeper.start();
-  await clock.advance(600_000);
-  assert.deepEqual(cleared, [[]], "once, and without an alarm to clear");
+  return { clock, status, cleared, [Symbol.asyncDispose]: () => keeper.stop() };
+}
+
+test("a file of mostly free pages is defragmented before the store is full", async () => {
+  await using member = aLargeMember(3_000n, true);
+  await member.clock.advance(600_000);
+  assert.deepEqual(member.cleared, [[]], "once, and without an alarm to clear");
+});
+
+test("a member that the quorum needs is not defragmented until its store is almost full", async () => {
+  await using member = aLargeMember(3_000n, false);
+  await member.clock.advance(600_000);
+  assert.deepEqual(member.cleared, []);
+  member.status.databaseSizeBytes = 3_700n;
+  await member.clock.advance(10_000);
+  assert.deepEqual(member.cleared, [[]]);
 });
 
 test("a full member that is down does not prevent new writes to the store", async () => {

@@ -6,23 +6,23 @@
  * pages is defragmented before it reaches the limit.
  *
  * The member is blocked meanwhile. So if several are full, they take turns, and the leader is last, after it has
- * transferred leadership.
+ * transferred leadership. Before the limit, a member waits until the cluster can spare it (`member-turn.ts`).
  */
 import type { Clock } from "#base/clock.ts";
 import { type Repetition, repeatUntilStopped } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { MemberStatus } from "../../kv/key-value-store.ts";
 import type { EtcdMaintenance } from "../client/etcd-maintenance.ts";
+import type { TakeTurn } from "./member-turn.ts";
 
 export interface SpaceKeeperOptions {
   readonly maintenance: Pick<EtcdMaintenance, "status" | "fullMembers" | "recoverSpace">;
   /** Transfers leadership to another member, if there is one. */
   readonly handOverLeadership: (signal: AbortSignal) => Promise<unknown>;
+  readonly takeTurn: TakeTurn;
   /** Size of the database at which the member raises the alarm. */
   readonly limitBytes: number;
   readonly clock: Clock;
-  /** Between 0 (inclusive) and 1. */
-  readonly random: () => number;
   readonly logger: Logger;
   /** Interval of checks. Default 10 s. */
   readonly intervalMs?: number;
@@ -35,58 +35,56 @@ const RETRY_MS = 5 * 60_000;
 const TURN_TIMEOUT_MS = 2 * 60_000;
 /** Below the alert for operators. */
 const EARLY_SHARE = 0.7;
-/** At each check, so that the members rarely do it at the same time. */
-const EARLY_CHANCE = 0.1;
+/** From here on, it does not wait for missing members: a full store would stop writes for longer. */
+const URGENT_SHARE = 0.9;
 
 export function createSpaceKeeper(options: SpaceKeeperOptions): Repetition {
   const { maintenance, clock, logger } = options;
   /** Time of the monotonic clock. Undefined without an alarm. */
   let fullSinceMs: number | undefined;
 
-  function isEarly({ databaseSizeBytes, databaseInUseBytes }: MemberStatus): boolean {
-    const isLarge = Number(databaseSizeBytes) >= options.limitBytes * EARLY_SHARE;
-    return isLarge && databaseInUseBytes < databaseSizeBytes / 2n && options.random() < EARLY_CHANCE;
-  }
-
-  /** Undefined: it is not this member's turn, or there is nothing to do. Otherwise, the members whose alarm to clear. */
+  /** Undefined: it is not this member's turn. Otherwise, the members whose alarm to clear. */
   async function planTurn(status: MemberStatus, signal: AbortSignal): Promise<readonly string[] | undefined> {
-    if (!status.alarms.includes("NOSPACE")) {
-      fullSinceMs = undefined;
-      return isEarly(status) ? [] : undefined;
-    }
     const full = await maintenance.fullMembers(signal);
     fullSinceMs ??= clock.monotonicMs();
     if (clock.monotonicMs() - fullSinceMs >= TURN_TIMEOUT_MS) return full;
     return nextToFree(full, status.leaderId) === status.memberId ? [status.memberId] : undefined;
   }
 
-  /** Whether an attempt was made. */
-  async function freeSpace(signal: AbortSignal): Promise<boolean> {
-    let status: MemberStatus;
-    let memberIds: readonly string[] | undefined;
-    try {
-      status = await maintenance.status(signal);
-      memberIds = await planTurn(status, signal);
-    } catch {
-      // It does not respond, which other parts report.
-      return false;
-    }
-    if (memberIds === undefined) return false;
+  /** @param memberIds whose alarm to clear */
+  async function recover(memberIds: readonly string[], signal: AbortSignal): Promise<void> {
     try {
       const isFull = memberIds.length > 0;
       if (isFull) logger.warn("the store's database is full; compacting its history");
       else logger.info("the store's database has much free space; defragmenting it");
-      if (status.leaderId === status.memberId) await options.handOverLeadership(signal);
+      const { leaderId, memberId } = await maintenance.status(signal);
+      if (leaderId === memberId) await options.handOverLeadership(signal);
       await maintenance.recoverSpace(memberIds, signal);
       if (isFull) logger.warn("the store's database accepts writes again");
     } catch (error) {
       if (!signal.aborted) logger.error("compacting the store's database did not free enough space", {}, error);
     }
-    return true;
+  }
+
+  /** Whether an attempt was made. @throws if the member does not respond */
+  async function freeSpace(signal: AbortSignal): Promise<boolean> {
+    const status = await maintenance.status(signal);
+    if (status.alarms.includes("NOSPACE")) {
+      const memberIds = await planTurn(status, signal);
+      if (memberIds !== undefined) await recover(memberIds, signal);
+      return memberIds !== undefined;
+    }
+    fullSinceMs = undefined;
+    const share = Number(status.databaseSizeBytes) / options.limitBytes;
+    if (share < EARLY_SHARE || status.databaseInUseBytes >= status.databaseSizeBytes / 2n) return false;
+    if (await options.takeTurn(() => recover([], signal), signal)) return true;
+    if (share >= URGENT_SHARE) await recover([], signal);
+    return share >= URGENT_SHARE;
   }
 
   return repeatUntilStopped(clock, async (signal) => {
-    const tried = await freeSpace(signal);
+    // Other parts report a member that does not respond.
+    const tried = await freeSpace(signal).catch(() => false);
     return tried ? RETRY_MS : (options.intervalMs ?? DEFAULT_INTERVAL_MS);
   });
 }
