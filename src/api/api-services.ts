@@ -1,4 +1,9 @@
-/** Creates Blixard's own services from the ports of the composition root. */
+/**
+ * The list of Blixard's own services. A server answers all their methods. An agent answers those that are about itself,
+ * and forwards the others to a server.
+ */
+import type { DescService } from "@bufbuild/protobuf";
+import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
@@ -11,7 +16,10 @@ import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { forwardCalls, type ForwardCallsOptions } from "#peer/forward-calls.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { callKey } from "./call/call.ts";
+import { CALLER_HEADER, formatForwardedCaller } from "./call/forwarded-caller.ts";
 import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
 import { createClusterHandler, type ClusterHandlerOptions } from "./handlers/cluster-handler.ts";
 import { type ControlPlaneHandlerOptions, createControlPlaneHandler } from "./handlers/control-plane-handler.ts";
@@ -21,10 +29,15 @@ import { createMachineHandler, type MachineHandlerOptions } from "./handlers/mac
 import { createMembershipHandler, type MembershipHandlerOptions } from "./handlers/membership-handler.ts";
 import { createNodeHandler, type NodeHandlerOptions } from "./handlers/node-handler.ts";
 import { createOrphanHandler, type OrphanHandlerOptions } from "./handlers/orphan-handler.ts";
-import { createTelemetryHandler, type TelemetryHandlerOptions } from "./handlers/telemetry-handler.ts";
+import {
+  createNodeTelemetryHandler,
+  createTelemetryHandler,
+  type NodeTelemetryHandlerOptions,
+  type TelemetryHandlerOptions,
+} from "./handlers/telemetry-handler.ts";
 import { createTemplateHandler, type TemplateHandlerOptions } from "./handlers/template-handler.ts";
 import { createVmHandler, type VmHandlerOptions } from "./handlers/vm-handler.ts";
-import { serve, type ServedService } from "./routes.ts";
+import type { ServedService } from "./routes.ts";
 
 export interface ApiServicesOptions
   extends
@@ -47,19 +60,65 @@ export interface ApiServicesOptions
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision">;
 }
 
+export interface AgentServicesOptions
+  extends
+    NodeTelemetryHandlerOptions,
+    Pick<ForwardCallsOptions, "peers" | "servers">,
+    Pick<MachineHandlerOptions, "images" | "nodeId" | "clock"> {
+  readonly localMachines: MachineHandlerOptions["machines"];
+}
+
+interface ApiService<S extends DescService = DescService> {
+  readonly descriptor: S;
+  readonly onServer: (options: ApiServicesOptions) => ServiceImpl<S>;
+  /** The methods that an agent answers itself. `absent`: it neither answers nor forwards any. */
+  readonly onAgent: ((options: AgentServicesOptions) => Partial<ServiceImpl<S>>) | "absent";
+}
+
+function service<S extends DescService>(
+  descriptor: S,
+  onServer: ApiService<S>["onServer"],
+  onAgent: ApiService<S>["onAgent"] = () => ({}),
+): ApiService {
+  return { descriptor, onServer, onAgent };
+}
+
+export const apiServices: readonly ApiService[] = [
+  service(VmService, createVmHandler),
+  service(ImageService, createImageHandler),
+  service(TemplateService, createTemplateHandler),
+  service(NodeService, createNodeHandler),
+  service(ExplainService, createExplainHandler),
+  service(OrphanService, createOrphanHandler),
+  service(ClusterService, createClusterHandler),
+  service(AccessService, createAccessHandler),
+  service(MembershipService, createMembershipHandler),
+  // Nodes call a server directly, so that they notice when it is no longer one.
+  service(ControlPlaneService, createControlPlaneHandler, "absent"),
+  service(
+    MachineService,
+    (options) => createMachineHandler({ ...options, machines: options.localMachines }),
+    (options) => createMachineHandler({ ...options, machines: options.localMachines, controlLoops: () => [] }),
+  ),
+  service(TelemetryService, createTelemetryHandler, createNodeTelemetryHandler),
+];
+
+/** The services of a server. */
 export function createApiServices(options: ApiServicesOptions): readonly ServedService[] {
-  return [
-    serve(VmService, createVmHandler(options)),
-    serve(ImageService, createImageHandler(options)),
-    serve(TemplateService, createTemplateHandler(options)),
-    serve(NodeService, createNodeHandler(options)),
-    serve(ExplainService, createExplainHandler(options)),
-    serve(OrphanService, createOrphanHandler(options)),
-    serve(ClusterService, createClusterHandler(options)),
-    serve(AccessService, createAccessHandler(options)),
-    serve(MembershipService, createMembershipHandler(options)),
-    serve(ControlPlaneService, createControlPlaneHandler(options)),
-    serve(MachineService, createMachineHandler({ ...options, machines: options.localMachines })),
-    serve(TelemetryService, createTelemetryHandler(options)),
-  ];
+  return apiServices.map(({ descriptor, onServer }) => ({ descriptor, implementation: onServer(options) }));
+}
+
+export function createAgentServices(options: AgentServicesOptions): readonly ServedService[] {
+  return apiServices.flatMap(({ descriptor, onAgent }) => {
+    if (onAgent === "absent") return [];
+    const own = onAgent(options);
+    const implementation = { ...forwardCalls(descriptor, { ...options, headersOf: nameCaller }), ...own };
+    const forwarded = new Set(Object.keys(implementation).filter((name) => !(name in own)));
+    return { descriptor, implementation, forwarded };
+  });
+}
+
+function nameCaller({ values }: HandlerContext): Readonly<Record<string, string>> {
+  const caller = values.get(callKey)?.caller;
+  return { [CALLER_HEADER]: caller === undefined ? "anonymous" : formatForwardedCaller(caller) };
 }

@@ -19,15 +19,6 @@ export interface ServedService<S extends DescService = DescService> {
   readonly forwarded?: ReadonlySet<string>;
 }
 
-/** Connects an implementation to its descriptor's type. */
-export function serve<S extends DescService>(
-  descriptor: S,
-  implementation: Partial<ServiceImpl<S>>,
-  forwarded: ReadonlySet<string> = new Set(),
-): ServedService {
-  return { descriptor, implementation, forwarded };
-}
-
 export interface Routes {
   readonly handlers: readonly UniversalHandler[];
   readonly unknown: { readonly unary: UniversalHandler; readonly stream: UniversalHandler };

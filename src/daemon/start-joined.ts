@@ -3,33 +3,18 @@
  * list of servers. When the cluster gives it a consensus member, it prepares the member and restarts as a server.
  */
 import { join } from "node:path";
-import { createMachineHandler } from "#api/handlers/machine-handler.ts";
-import { createNodeTelemetryHandler } from "#api/handlers/telemetry-handler.ts";
-import { formatForwardedCaller } from "#api/call/forwarded-caller.ts";
-import { callKey } from "#api/call/call.ts";
-import { serve, type ServedService } from "#api/routes.ts";
-import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
+import { createAgentServices } from "#api/api-services.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
-import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
-import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
-import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
-import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
-import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
-import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { MemberInvitation } from "#model/cluster/consensus.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import { checkKeys } from "#peer/check-keys.ts";
-import { forwardCalls } from "#peer/forward-calls.ts";
 import { createMeshHealth } from "#peer/mesh-health.ts";
 import { acceptInvitation, readOwnMemberId, readRetiredMemberId } from "#store/etcd/member/membership.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { type TrustMaterial, readTrustMaterial, trustFilesIn, writeTrustMaterial } from "#trust/trust-material.ts";
-import type { ClusterSide, LocalNode, StartEnvironment } from "./cluster-side.ts";
+import type { ClusterSide, StartEnvironment } from "./cluster-side.ts";
 import { keepCertificate } from "./keep-certificate.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { observePeers } from "./telemetry/observe-peers.ts";
@@ -40,19 +25,6 @@ import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
 
 const MEMBER_STOP_TIMEOUT_MS = 10_000;
 const NEXT_TRY_MS = 10_000;
-
-/** A server answers their calls. The node answers a part of `TelemetryService` itself. */
-export const forwardedServices = [
-  VmService,
-  ImageService,
-  TemplateService,
-  NodeService,
-  ExplainService,
-  OrphanService,
-  ClusterService,
-  AccessService,
-  MembershipService,
-] as const;
 
 export interface StartJoinedOptions {
   /** `host:port`, at least one. */
@@ -174,50 +146,20 @@ export async function startJoined(
     imageHolders: () => list.all,
     // An agent gets images only from servers.
     restoreImages: () => Promise.resolve(),
-    services: (node) => createServices(environment, node, { peers, servers: list }),
-  };
-}
-
-function createServices(
-  { telemetry, clock, identity }: StartEnvironment,
-  { agent, images, doctor }: LocalNode,
-  to: Omit<Parameters<typeof forwardCalls>[1], "headersOf">,
-): readonly ServedService[] {
-  const options: Parameters<typeof forwardCalls>[1] = {
-    ...to,
-    headersOf({ values }) {
-      const caller = values.get(callKey)?.caller;
-      return { "blixard-caller": caller === undefined ? "anonymous" : formatForwardedCaller(caller) };
-    },
-  };
-  const own = createNodeTelemetryHandler({
-    traces: telemetry.recorder,
-    logLevel: telemetry,
-    doctor,
-    cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
-  });
-  return [
-    ...forwardedServices.map((service) =>
-      serve(service, forwardCalls(service, options), new Set(service.methods.map(({ localName }) => localName))),
-    ),
-    serve(
-      TelemetryService,
-      { ...forwardCalls(TelemetryService, options), ...own },
-      new Set(TelemetryService.methods.map(({ localName }) => localName).filter((name) => !(name in own))),
-    ),
-    serve(
-      MachineService,
-      createMachineHandler({
-        machines: agent,
-        traces: telemetry.recorder,
+    services: ({ agent, images, doctor }) =>
+      createAgentServices({
+        peers,
+        servers: list,
+        localMachines: agent,
         images,
-        nodeId: identity.nodeId,
+        doctor,
         clock,
-        // An agent never leads.
-        controlLoops: () => [],
+        nodeId: identity.nodeId,
+        traces: telemetry.recorder,
+        logLevel: telemetry,
+        cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
       }),
-    ),
-  ];
+  };
 }
 
 function withoutCertificate(directory: string): BlixardError {

@@ -1,5 +1,5 @@
 /**
- * 1,000 random and malformed calls over real sockets. Each gets success or a typed error, or its connection is closed,
+ * 1,000 random and malformed calls over real sockets, and well-formed ones with random values for every method. Each gets success or a typed error, or its connection is closed,
  * and the node keeps working.
  */
 import assert from "node:assert/strict";
@@ -8,11 +8,9 @@ import { test } from "node:test";
 import { fromBinary, toBinary, toJsonString, type DescMethod, type DescService } from "@bufbuild/protobuf";
 import { base64Decode } from "@bufbuild/protobuf/wire";
 import { findTrailerError } from "@connectrpc/connect/protocol-grpc";
-import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { apiServices } from "#api/api-services.ts";
+import { rulesOf } from "#api/call/method-rules.ts";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
-import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
-import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
-import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts";
@@ -29,17 +27,16 @@ import {
 } from "#test/support/http-calls.ts";
 import { createRandom, randomMessage, type Random } from "#test/support/random-message.ts";
 import { anImage, aRegistration } from "#test/support/store-fixtures.ts";
+import { createKeyPair } from "#trust/key-pair.ts";
+import { createCertificateRequest } from "#trust/x509.ts";
 
 const CALLS = 1000;
+const VALID_CALLS_PER_METHOD = 8;
 const CONCURRENCY = 16;
 const services: readonly [DescService, ...DescService[]] = [
-  VmService,
-  ImageService,
-  NodeService,
-  ClusterService,
-  TelemetryService,
   Health,
   ServerReflection,
+  ...apiServices.map(({ descriptor }) => descriptor),
 ];
 
 type Protocol = "json" | "proto" | "connect+json" | "connect+proto" | "grpc" | "grpc-web" | "odd";
@@ -84,6 +81,8 @@ interface Attempt {
   readonly call: PlainCall;
   readonly protocol: Protocol;
   readonly http2: boolean;
+  /** Only nodes may call its method. */
+  readonly isForNodes: boolean;
 }
 
 function randomAttempt(random: Random): Attempt {
@@ -101,6 +100,39 @@ function randomAttempt(random: Random): Attempt {
     },
     protocol,
     http2: random.next() < 0.5,
+    isForNodes: rulesOf(method).requiredRole === "node",
+  };
+}
+
+/** Values by field name that chance would never find. Without them, most calls would end at their first check. */
+async function createKeyValues({ addresses }: ApiFixture): Promise<Readonly<Record<string, unknown>>> {
+  const call = (method: string, request: object): Promise<PlainAnswer> =>
+    callPlain(addresses.unix, { method: `blixard.v1.${method}`, body: JSON.stringify(request) });
+  const vm = `vm-${randomInt(2 ** 31)}`;
+  const { name } = anImage();
+  await call("VmService/CreateVm", { name: vm, spec: { image: name } });
+  const { json } = await call("AccessService/CreateToken", {});
+  assert.ok(typeof json?.["secret"] === "string", JSON.stringify(json));
+  return {
+    vm,
+    token: json["secret"].split("@")[0],
+    certificateRequest: await createCertificateRequest(createKeyPair().privateKeyPem),
+    operationId: "",
+  };
+}
+
+/** Only its values are random, so it reaches the handler. */
+function validAttempt(method: DescMethod, keyValues: Readonly<Record<string, unknown>>, random: Random): Attempt {
+  const known = Object.entries(keyValues).filter(() => random.next() < 0.8);
+  const body = envelope(
+    toBinary(method.input, { ...randomMessage(method.input, random), ...Object.fromEntries(known) }),
+  );
+  const headers = { "content-type": "application/grpc", te: "trailers", "grpc-timeout": "400m" };
+  return {
+    call: { method: `${method.parent.typeName}/${method.name}`, body, headers },
+    protocol: "grpc",
+    http2: true,
+    isForNodes: rulesOf(method).requiredRole === "node",
   };
 }
 
@@ -269,19 +301,20 @@ async function babble(address: string, random: Random): Promise<void> {
 
 async function attempt(fixture: ApiFixture, random: Random): Promise<string> {
   const onTcp = random.next() < 0.3;
-  const address = onTcp ? fixture.addresses.tcp : fixture.addresses.unix;
-  if (random.next() < 0.1) {
-    await babble(address, random);
-    return "babble";
-  }
-  const plan = randomAttempt(random);
+  if (random.next() < 0.9) return send(fixture, randomAttempt(random), onTcp);
+  await babble(onTcp ? fixture.addresses.tcp : fixture.addresses.unix, random);
+  return "babble";
+}
+
+async function send(fixture: ApiFixture, plan: Attempt, onTcp: boolean): Promise<string> {
+  const address = onTcp || plan.isForNodes ? fixture.addresses.tcp : fixture.addresses.unix;
   const headers: Record<string, string> = { ...plan.call.headers };
-  if (onTcp) headers["authorization"] = `Bearer ${fixture.token}`;
+  if (onTcp && !plan.isForNodes) headers["authorization"] = `Bearer ${fixture.token}`;
   const { te: _te, ...plainHeaders } = headers;
   // gRPC needs HTTP/2 for its trailers.
-  const overHttp2 = plan.http2 || headers["content-type"]?.startsWith("application/grpc") === true;
+  const overHttp2 = plan.http2 || plan.isForNodes || headers["content-type"]?.startsWith("application/grpc") === true;
   const answer = overHttp2
-    ? await callHttp2(address, { ...plan.call, headers })
+    ? await callHttp2(address, { ...plan.call, headers }, plan.isForNodes ? fixture.asNode : undefined)
     : await callPlain(address, {
         ...plan.call,
         headers: plainHeaders,
@@ -298,10 +331,10 @@ async function attempt(fixture: ApiFixture, random: Random): Promise<string> {
   }
 }
 
-test("each of 1,000 random and malformed calls gets success or a typed error, and the node keeps working", async (context) => {
+test("each random or malformed call of any service gets success or a typed error, and the node keeps working", async (context) => {
   const seed = Number(process.env["BLIXARD_TEST_SEED"] ?? randomInt(2 ** 31));
   context.diagnostic(`BLIXARD_TEST_SEED=${seed}`);
-  const fixture = await startApi(context, { limits: { requestIdleTimeoutMs: 2000 } });
+  const fixture = await startApi(context, { trust: true, limits: { requestIdleTimeoutMs: 2000 } });
   const { revision } = await fixture.manifests.create(anImage());
   await fixture.nodes.register({ registration: aRegistration(), instanceId: "run-1", leaseTtlMs: 3_600_000 });
   await fixture.cache.waitForRevision(revision);
@@ -328,6 +361,12 @@ test("each of 1,000 random and malformed calls gets success or a typed error, an
       }
     }),
   );
+  for (const [index, method] of services.flatMap(({ methods }) => methods).entries()) {
+    const random = createRandom(seed + index);
+    const keyValues = await createKeyValues(fixture);
+    const attempts = Array.from({ length: VALID_CALLS_PER_METHOD }, () => validAttempt(method, keyValues, random));
+    await Promise.all(attempts.map((plan) => send(fixture, plan, false)));
+  }
   for (const address of [fixture.addresses.unix, fixture.addresses.tcp]) {
     const headers = { authorization: `Bearer ${fixture.token}` };
     assert.equal((await callPlain(address, { method: "blixard.v1.VmService/ListVms", headers })).status, 200);

@@ -2,6 +2,7 @@
 import { request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import { connect, type Socket } from "node:net";
+import type { ConnectionOptions } from "node:tls";
 
 export interface PlainAnswer {
   readonly status: number;
@@ -48,11 +49,11 @@ export async function callPlain(address: string, call: PlainCall): Promise<Plain
   });
 }
 
-/** Like `request`, but over HTTP/2 without TLS. */
-export async function callHttp2(address: string, call: PlainCall): Promise<PlainAnswer> {
+/** Like `callPlain`, but over HTTP/2. */
+export async function callHttp2(address: string, call: PlainCall, tls?: ConnectionOptions): Promise<PlainAnswer> {
   const session = address.startsWith("/")
     ? connectHttp2("http://localhost", { createConnection: () => connect(address) })
-    : connectHttp2(`http://${address}`);
+    : connectHttp2(`${tls === undefined ? "http" : "https"}://${address}`, tls);
   try {
     return await new Promise((resolve, reject) => {
       session.on("error", reject);
