@@ -10,6 +10,7 @@ import { runCommand } from "./run-command.mjs";
 // Debian packages that are unpacked, never installed: installed, they would start services or touch /boot.
 const ROOTS = [
   "busybox-static",
+  "cloud-init",
   "docker-registry",
   "etcd-client",
   "etcd-server",
@@ -22,11 +23,12 @@ const ROOTS = [
   "umoci",
 ];
 
-/** What of their dependencies comes along: the real kernel behind the meta package, Python, and nft's libraries. */
+/** Dependencies that come along: the kernel behind the meta package, Python, and libraries of nft and cloud-init. */
 const WANTED_DEPENDENCIES = [
   /^linux-(image|modules|binary)-[0-9].*-amd64$/,
   /^(lib)?python3(\.[0-9]+)?(-minimal|-stdlib|-decorator)?$/,
   /^libexpat1$/,
+  /^python3-(yaml|jinja2|markupsafe|jsonpatch|json-pointer|requests|urllib3|certifi|chardet|charset-normalizer|idna|six)$/,
   /^lib(nftables1|nftnl11|jansson4|mnl0|edit2|bsd0|md0|gmp10|xtables12)$/,
 ];
 

@@ -1,6 +1,6 @@
 /** The CLI as a process, started by its launcher: pipes, signals, terminals, shells. */
 import assert from "node:assert/strict";
-import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http2";
 import { join, resolve } from "node:path";
@@ -92,7 +92,7 @@ test("user data and SSH keys can come from other programs", async () => {
     return { vm: runningVm };
   };
   await using node = await FakeNode.start({ vms: { createVm } });
-  const key = `ssh-ed25519 ${"A".repeat(68)} ada`;
+  const key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKKvQfcPD3QyNmDpTo5WX0lVrXbVvXnZmtO1Lk0vC5nT ada";
   const create = `"${LAUNCHER}" vm create web --image debian --user-data - --ssh-key <(echo "${key}")`;
   const { ended, errors } = start(node, "bash", ["-c", `{ echo "#cloud-config"; echo "{}"; } | ${create}`]);
   assert.equal(await ended, 0, errors());
@@ -270,20 +270,12 @@ test("bash completes nouns, verbs, options, values and names of VMs", async () =
   ]);
 });
 
-test("every completion script is valid in its shell, if the shell is installed", async (t) => {
-  for (const shell of shells) {
-    const isThere = await exec("sh", ["-c", `command -v ${shell}`]).then(
-      () => true,
-      () => false,
-    );
-    if (!isThere) {
-      assert.notEqual(shell, "bash");
-      t.diagnostic(`${shell} is not on this machine`);
-      continue;
-    }
+for (const shell of shells) {
+  const isMissing = shell !== "bash" && spawnSync(shell, ["--version"]).error !== undefined;
+  test(`the completion script for ${shell} is valid`, { skip: isMissing && `${shell} is not installed` }, async () => {
     await exec(shell, ["-n", "-c", completionScripts[shell]]);
-  }
-});
+  });
+}
 
 test("the CLI works from any directory and through a link", async () => {
   await using node = await FakeNode.start({ vms: { listVms: () => ({ vms: [runningVm] }) } });

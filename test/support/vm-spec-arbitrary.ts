@@ -3,6 +3,8 @@ import fc from "fast-check";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { type VmField, vmFieldEntries, vmFields } from "#model/vm/vm-fields.ts";
 
+const PUBLIC_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKKvQfcPD3QyNmDpTo5WX0lVrXbVvXnZmtO1Lk0vC5nT";
+
 const text = fc.string({ maxLength: 20 });
 const word = fc.string({ minLength: 1, maxLength: 20 });
 const size = fc.maxSafeNat().map((value) => value + 1);
@@ -80,12 +82,9 @@ function inputOf(field: VmField): fc.Arbitrary<unknown> {
     case "labels":
       return fc.dictionary(fc.stringMatching(/^[a-z._/-]{1,8}$/), fc.string({ maxLength: 8 }), { maxKeys: 3 });
     case "keys":
-      return fc.array(
-        fc.constantFrom(`ssh-ed25519 ${"A".repeat(68)}`, `ssh-rsa ${"B".repeat(64)}== ada@laptop`, "ssh"),
-        {
-          maxLength: 2,
-        },
-      );
+      return fc.array(fc.constantFrom(PUBLIC_KEY, `${PUBLIC_KEY} ada@laptop`, "ssh"), {
+        maxLength: 2,
+      });
     case "document":
       return fc.constantFrom("#cloud-config\n{}", "#!/bin/sh\n", "hello");
     case "words":

@@ -2,8 +2,9 @@
  * Checks that cloud-init can parse YAML in user data. Otherwise, the guest would boot without the user's settings, and
  * report it only in a log that nobody can reach without them.
  */
-import { isMap, isSeq, Lexer, LineCounter, parseDocument } from "yaml";
+import { type Document, isAlias, isMap, isSeq, Lexer, LineCounter, parseDocument, visit, type YAMLError } from "yaml";
 import { invalid } from "#model/names.ts";
+import { markerOf } from "#model/vm/cloud-init.ts";
 
 /** Parsing takes a few microseconds for each. Texts of any length, such as scripts, count as one. */
 const MAXIMUM_TOKENS = 5_000;
@@ -13,20 +14,24 @@ const MAXIMUM_TOKENS = 5_000;
  * @throws BlixardError INVALID_ARGUMENT with the line
  */
 export function checkUserData(userData: string, field = "spec.userData"): void {
-  if (!/^#cloud-config(-archive)?\s*$/.test(userData.split("\n", 1)[0] ?? "")) return;
+  const marker = markerOf(userData);
+  if (marker !== "#cloud-config" && marker !== "#cloud-config-archive") return;
   if (new Lexer().lex(userData).drop(MAXIMUM_TOKENS).next().done !== true) return;
   const lineCounter = new LineCounter();
   // Like PyYAML, uses the last of several equal keys.
   const document = parseDocument(userData, { lineCounter, uniqueKeys: false, prettyErrors: false, version: "1.1" });
   const [error] = document.errors;
-  if (error !== undefined) {
-    const { line, col } = lineCounter.linePos(error.pos[0]);
+  if (error !== undefined && mayBeAccepted(error, userData)) return;
+  const problem =
+    error === undefined ? findUnknownName(document) : { offset: error.pos[0], message: withoutText(error.message) };
+  if (problem !== undefined) {
+    const { line, col } = lineCounter.linePos(problem.offset);
     const hint = "Correct the user data. `cloud-init schema --config-file FILE` checks its content too.";
-    throw invalid(field, `line ${line}, column ${col} is not valid YAML: ${withoutText(error.message)}`, hint);
+    throw invalid(field, `line ${line}, column ${col} is not valid YAML: ${problem.message}`, hint);
   }
   const { contents } = document;
   // cloud-init ignores anything else, with a warning that only appears in the guest.
-  const isArchive = userData.startsWith("#cloud-config-archive");
+  const isArchive = marker === "#cloud-config-archive";
   if (contents === null || (isArchive ? isSeq(contents) : isMap(contents))) return;
   throw invalid(
     field,
@@ -35,6 +40,28 @@ export function checkUserData(userData: string, field = "spec.userData"): void {
       ? "Write each part as `- type: …` and `content: …` below `#cloud-config-archive`."
       : "Write them as `key: value` below `#cloud-config`.",
   );
+}
+
+/**
+ * PyYAML, which cloud-init uses, is less strict than the standard: it accepts any indentation between brackets and
+ * quotes, and a comment directly after them. Our parser cannot continue there, so cloud-init checks such a text.
+ */
+function mayBeAccepted({ message, pos: [offset] }: YAMLError, text: string): boolean {
+  const closing = /(?:Missing closing |sufficiently indented and end with a )(["'\]}])/.exec(message)?.[1];
+  return closing === undefined ? message.startsWith("Comments must be separated") : text.includes(closing, offset);
+}
+
+/** A value without quotes that begins with `*` or `!`, such as a password, names an anchor or a tag. */
+function findUnknownName(document: Document): { readonly offset: number; readonly message: string } | undefined {
+  const anchors = new Set<string | undefined>();
+  let offset: number | undefined;
+  visit(document, {
+    Node(_key, node) {
+      if (isAlias(node) ? !anchors.has(node.source) : /^!./.test(node.tag ?? "")) offset ??= node.range?.[0];
+      anchors.add(node.anchor);
+    },
+  });
+  return offset === undefined ? undefined : { offset, message: "a value that begins with * or ! needs quotes" };
 }
 
 /** Some messages repeat the text, which may be a password. */

@@ -16,16 +16,6 @@ function refusalOf(parse: () => unknown): BlixardError {
 const body = "AAAAC3NzaC1lZDI1NTE5AAAAIKKvQfcPD3QyNmDpTo5WX0lVrXbVvXnZmtO1Lk0vC5nT";
 
 describe("SSH keys", () => {
-  it("are lines of OpenSSH's public keys, of every type", () => {
-    const keys = [
-      `ssh-ed25519 ${body}`,
-      `ssh-ed25519 ${body} ada@laptop, at home`,
-      `ecdsa-sha2-nistp256 ${body}=`,
-      `sk-ssh-ed25519@openssh.com ${body}==`,
-    ];
-    assert.deepEqual(parseSshKeys(keys, "keys"), keys);
-  });
-
   it("are refused without being shown if they are private keys", () => {
     const text = "-----BEGIN OPENSSH PRIVATE KEY-----\nsecret";
     const { message, hint = "" } = refusalOf(() => parseSshKeys([text], "keys"));
@@ -36,16 +26,11 @@ describe("SSH keys", () => {
 
   it("cannot add options or lines to the guest's list", () => {
     for (const text of [`command="x" ssh-ed25519 ${body}`, `ssh-ed25519 ${body} a\nssh-rsa ${body}`, "ssh-rsa", ""])
-      assert.match(refusalOf(() => parseSshKeys([text], "keys")).message, /not a public key/);
+      assert.match(refusalOf(() => parseSshKeys([text], "keys")).message, /not a complete public key/);
   });
 });
 
 describe("user data", () => {
-  it("is refused if cloud-init would ignore it", () => {
-    for (const text of ["packages: [nginx]", "\n#cloud-config\n", "#cloud-confg\n{}", "hello"])
-      assert.match(refusalOf(() => parseUserData(text, "userData")).message, /would ignore/);
-  });
-
   it("has a limit in bytes, not in characters", () => {
     const text = `#!/bin/sh\n#${"ü".repeat(MAXIMUM_USER_DATA_BYTES / 2)}`;
     assert.match(refusalOf(() => parseUserData(text, "userData")).message, /too many/);

@@ -1,4 +1,7 @@
-/** Public keys and user data for a guest's first boot, read by cloud-init. */
+/**
+ * Public keys and user data for a guest's first boot, read by cloud-init. `test/integration/foreign-rules.test.ts`
+ * compares these checks with cloud-init and OpenSSH.
+ */
 import { hasControlCharacter, invalid } from "../names.ts";
 
 export const MAXIMUM_SSH_KEYS = 32;
@@ -6,11 +9,9 @@ export const MAXIMUM_SSH_KEYS = 32;
 const MAXIMUM_SSH_KEY_LENGTH = 4096;
 export const MAXIMUM_USER_DATA_BYTES = 64 * 1024;
 
-const SSH_KEY = /^(?:sk-)?(?:ssh|ecdsa)-[a-z0-9@.-]+ [A-Za-z0-9+/]{32,}={0,3}(?: .*)?$/;
-
 /** Whether the text looks like a public key (valid or not) and not like a file's path. */
 export function looksLikeSshKey(text: string): boolean {
-  return /^(?:sk-)?(?:ssh|ecdsa)-[a-z0-9@.-]+ /.test(text);
+  return /^(?:sk-)?(?:ssh|ecdsa)-[a-z0-9@.-]+[ \t]/.test(text);
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
@@ -25,25 +26,81 @@ export function parseSshKeys(value: unknown, path: string): readonly string[] {
 
 /** Errors do not contain the text, because it may be a private key. */
 function parseSshKey(value: unknown, path: string): string {
-  const text = typeof value === "string" ? value.trim() : "";
+  const text = typeof value === "string" ? value.trim().replaceAll("\t", " ") : "";
   if (text.includes("PRIVATE KEY")) {
     throw invalid(path, "this is a private key", "Give the public key, which is in the file that ends in .pub.");
   }
-  if (text.length <= MAXIMUM_SSH_KEY_LENGTH && !hasControlCharacter(text) && SSH_KEY.test(text)) return text;
+  if (text.length <= MAXIMUM_SSH_KEY_LENGTH && !hasControlCharacter(text) && isWholeKey(text)) return text;
   throw invalid(
     path,
-    "this is not a public key of OpenSSH",
+    "this is not a complete public key of OpenSSH",
     "Give a line like `ssh-ed25519 AAAA… comment`, as in ~/.ssh/id_ed25519.pub.",
   );
 }
 
-/** How cloud-init recognizes user data. It ignores everything else, with a warning that only appears in the guest. */
-const USER_DATA_KINDS: readonly RegExp[] = [
-  /^#!/,
-  /^#(?:cloud-config|cloud-config-archive|cloud-config-jsonp|cloud-boothook|include|include-once|part-handler)\s*$/,
-  /^## template: ?jinja\s*$/i,
-  /^(?:content-type|mime-version|from|to|subject): ?\S/i,
-];
+/** The fields of each type of key after its name, with their minimum length in bytes. Source: PROTOCOL of OpenSSH. */
+const KEY_FIELDS: ReadonlyMap<string, readonly number[]> = new Map([
+  ["ssh-ed25519", [32]],
+  ["ssh-rsa", [1, 128]],
+  ["ssh-dss", [1, 1, 1, 1]],
+  ["ecdsa-sha2-nistp256", [8, 65]],
+  ["ecdsa-sha2-nistp384", [8, 97]],
+  ["ecdsa-sha2-nistp521", [8, 133]],
+  ["sk-ssh-ed25519@openssh.com", [32, 0]],
+  ["sk-ecdsa-sha2-nistp256@openssh.com", [8, 65, 0]],
+]);
+
+/** A key that lost characters when it was copied still looks like one, but nobody could log in with it. */
+function isWholeKey(line: string): boolean {
+  const [type = "", base64 = ""] = line.split(/ +/, 2);
+  const lengths = KEY_FIELDS.get(type);
+  if (lengths === undefined || base64.length % 4 !== 0 || !/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return false;
+  const bytes = Uint8Array.fromBase64(base64);
+  const view = new DataView(bytes.buffer);
+  let offset = 0;
+  for (const minimum of [type.length, ...lengths]) {
+    if (offset + 4 > bytes.length || view.getUint32(offset) < minimum) return false;
+    offset += 4 + view.getUint32(offset);
+  }
+  return offset === bytes.length && String.fromCharCode(...bytes.subarray(4, 4 + view.getUint32(0))) === type;
+}
+
+/** How cloud-init recognizes the kind of user data. A longer marker comes before one that it begins with. */
+const USER_DATA_MARKERS = [
+  "#!",
+  "#cloud-config-archive",
+  "#cloud-config-jsonp",
+  "#cloud-config",
+  "#cloud-boothook",
+  "#include",
+  "#part-handler",
+  "## template: jinja",
+] as const;
+
+/** cloud-init ignores case and white space at the beginning. Unlike for JavaScript, a byte order mark is not white space. */
+export function markerOf(userData: string): (typeof USER_DATA_MARKERS)[number] | undefined {
+  const start = userData.replace(/^[^\S\ufeff]+/, "").toLowerCase();
+  return USER_DATA_MARKERS.find((marker) => start.startsWith(marker));
+}
+
+/** Why cloud-init would ignore it, with a warning that only appears in the guest. */
+function whyIgnored(userData: string): string | undefined {
+  const marker = markerOf(userData);
+  if (marker === "## template: jinja") {
+    const body = /^## template: jinja[ \t\r]*\n(.*)$/is.exec(userData)?.[1];
+    if (body === undefined) return "`## template: jinja` is not its whole first line";
+    // The template may compute its first line.
+    return markerOf(body) !== undefined || /^\s*\{[{%#]/.test(body)
+      ? undefined
+      : "its second line does not say what it is";
+  }
+  if (marker !== undefined) return undefined;
+  if (userData.startsWith("\ufeff")) return "it begins with a byte order mark";
+  if (!/^(?:(?:content-[\w-]+|mime-version|from|to|subject|date|x-[\w-]+):|From )/i.test(userData)) {
+    return "its first line does not say what it is";
+  }
+  return /mime-version:/i.test(userData.slice(0, 4096)) ? undefined : "the message has no header MIME-Version";
+}
 
 /** Checks the general format. `control/vm/user-data.ts` checks the YAML syntax. @throws BlixardError INVALID_ARGUMENT */
 export function parseUserData(value: unknown, path: string): string {
@@ -60,11 +117,12 @@ export function parseUserData(value: unknown, path: string): string {
       `Use at most ${MAXIMUM_USER_DATA_BYTES} bytes, and let the guest download the rest.`,
     );
   }
-  const firstLine = (value.split("\n", 1)[0] ?? "").trimEnd();
-  if (USER_DATA_KINDS.some((kind) => kind.test(firstLine))) return value;
+  const reason = whyIgnored(value);
+  // cloud-init recognizes a script after white space, but the kernel would refuse to run it.
+  if (reason === undefined) return markerOf(value) === "#!" ? value.trimStart() : value;
   throw invalid(
     path,
-    "cloud-init would ignore this user data, because its first line does not say what it is",
+    `cloud-init would ignore this user data, because ${reason}`,
     "Begin with `#cloud-config`, with `#!/bin/sh` for a script, or with the headers of a multi-part message.",
   );
 }
