@@ -1,7 +1,7 @@
 // Boots the demo image under QEMU without KVM, on both machine types.
 
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { type Socket, connect } from "node:net";
@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
 import type { DemoImage } from "../../images/demo/build.ts";
+import { readHostTscKhz } from "#runtime/qemu/host/host-tsc.ts";
 import { demoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -33,11 +34,7 @@ after(async () => {
 const LIFE = "reports that it is ready, responds, serves a page and powers off";
 
 describe("a demo guest on a microvm", () => {
-  test(LIFE, async (t) => {
-    const guest = await startGuest({ machine: "microvm" });
-    if (guest === undefined) return t.diagnostic("not run: the TSC frequency is not in the kernel log");
-    await livesAndEnds(guest);
-  });
+  test(LIFE, async () => livesAndEnds(await startGuest({ machine: "microvm" })));
 });
 
 describe("a demo guest on q35 with an address from the network", () => {
@@ -157,16 +154,13 @@ interface GuestOptions {
   devices?: boolean;
 }
 
-async function startQ35(cmdline = "", options: { devices?: boolean } = {}): Promise<Guest> {
-  const guest = await startGuest({ machine: "q35", cmdline, ...options });
-  assert.ok(guest);
-  return guest;
+function startQ35(cmdline = "", options: { devices?: boolean } = {}): Promise<Guest> {
+  return startGuest({ machine: "q35", cmdline, ...options });
 }
 
-/** Undefined on a microvm if the host hides its TSC frequency, because such guests hang at random. */
-async function startGuest({ machine, cmdline = "", devices = true }: GuestOptions): Promise<Guest | undefined> {
-  const tscKhz = machine === "microvm" ? readTscKhz() : undefined;
-  if (machine === "microvm" && tscKhz === undefined) return undefined;
+async function startGuest({ machine, cmdline = "", devices = true }: GuestOptions): Promise<Guest> {
+  // Without a frequency, guests on a microvm hang at random. With a wrong one, only their clock is too fast or too slow.
+  const tscKhz = machine === "microvm" ? (readHostTscKhz() ?? 2_000_000) : undefined;
   const dir = mkdtempSync(join(workDir, "guest-"));
   const bus = machine === "microvm" ? "device" : "pci";
   const words = [image.commandLine, cmdline, ...(tscKhz === undefined ? [] : [`tsc_early_khz=${tscKhz}`])];
@@ -343,10 +337,4 @@ class LineSocket {
   destroy(): void {
     this.#socket.destroy();
   }
-}
-
-function readTscKhz(): number | undefined {
-  const log = spawnSync("dmesg", { encoding: "utf8" }).stdout ?? "";
-  const mhz = /tsc: (?:Refined TSC clocksource calibration|Detected):? ([0-9.]+) MHz/.exec(log)?.[1];
-  return mhz === undefined ? undefined : Math.round(Number(mhz) * 1000);
 }

@@ -101,7 +101,8 @@ describe("a person with a token", () => {
     for (const result of results) {
       if (result.status === "rejected") assert.match(String(result.reason), /the token was used by ada-laptop at/);
     }
-    if (results[0]?.status === "fulfilled") assert.equal((await logIn(token, request)).user.name, "ada-laptop");
+    assert.equal(results[0]?.status, "fulfilled");
+    assert.equal((await logIn(token, request)).user.name, "ada-laptop");
   });
 
   it("becomes only one user even if the store's response was lost", async () => {

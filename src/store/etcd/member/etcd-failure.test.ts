@@ -63,7 +63,6 @@ test("the error contains the relevant lines, without stack traces", () => {
     "/data",
   );
   assert.equal(end.kind, "failed");
-  if (end.kind !== "failed") return;
   const text = causeChain(end.error).join("\n");
   assert.match(text, /panic: failed to open database/);
   assert.doesNotMatch(text, /frame\.go/);
