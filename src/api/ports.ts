@@ -54,6 +54,7 @@ export interface ImageHeaderInput {
     readonly sha256?: string | undefined;
     readonly sha512?: string | undefined;
     readonly firmware?: DiskFirmware | undefined;
+    readonly containerImage?: string | undefined;
   }[];
   readonly commandLine?: string | undefined;
   readonly guestAgent?: boolean | undefined;

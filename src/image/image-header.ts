@@ -20,6 +20,7 @@ export interface ImageFileInput {
   readonly sha256?: string | undefined;
   readonly sha512?: string | undefined;
   readonly firmware?: DiskFirmware | undefined;
+  readonly containerImage?: string | undefined;
 }
 
 export interface ImageHeader {
@@ -38,6 +39,8 @@ export interface AnnouncedFile {
   readonly sums: readonly ExpectedSum[];
   /** Only for a disk. Undefined: determined from its content. */
   readonly firmware: DiskFirmware | undefined;
+  /** Name of the image to take from a container archive. */
+  readonly containerImage?: string;
   /** Blixard's own hypervisor wrote it: nothing is guessed from its content, which a guest may have chosen. */
   readonly isSaved?: boolean;
 }
@@ -58,6 +61,7 @@ export const MAXIMUM_FILE_BYTES: Readonly<Record<ImageFileRole, number>> = {
   memory: 64 * 2 ** 30,
   devices: 256 * 2 ** 20,
 };
+const MAXIMUM_CONTAINER_NAME_LENGTH = 512;
 const ROLES = ["kernel", "initrd", "disk"] as const satisfies readonly ImageFileRole[];
 
 /** Linux reads at most 2,048 characters on x86. Half of them are for the command line of the VM. */
@@ -98,7 +102,12 @@ function parseFile(input: ImageFileInput, index: number): AnnouncedFile {
     );
   }
   const sums = [...parseSum("sha256", input, field), ...parseSum("sha512", input, field)];
-  return { role, sizeBytes, sums, firmware: role === "disk" ? input.firmware : undefined };
+  const { containerImage = "" } = input;
+  if (containerImage.length > MAXIMUM_CONTAINER_NAME_LENGTH || hasControlCharacter(containerImage)) {
+    throw invalid(`${field}.containerImage`, "is not the name of a container image", "Give a name such as app:v1.");
+  }
+  const firmware = role === "disk" ? input.firmware : undefined;
+  return { role, sizeBytes, sums, firmware, ...(containerImage === "" ? {} : { containerImage }) };
 }
 
 const HEX_DIGITS = { sha256: 64, sha512: 128 } as const;

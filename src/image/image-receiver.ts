@@ -55,7 +55,8 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
     const sent = createByteReader(readAnnounced(reader, announced), signal);
     let content = sent;
     try {
-      if (announced.role === "disk" && announced.isSaved !== true) content = await openDisk(sent, options, signal);
+      const { role, isSaved = false, containerImage } = announced;
+      if (role === "disk" && !isSaved) content = await openDisk(sent, { ...options, containerImage }, signal);
       return await storeFile(announced, startsAlone, content, content === sent ? announced.sizeBytes : undefined);
     } finally {
       content.close();

@@ -12,6 +12,7 @@ import { gzipSync, zstdCompressSync } from "node:zlib";
 import type { ImageStore } from "#image/image-store.ts";
 import { BlixardError } from "#base/errors.ts";
 import { formatTarHeader } from "#base/tar-header.ts";
+import { findTool } from "#process/find-tool.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import { aKernel, imageTools, openImageStore } from "#test/support/image-files.ts";
 import { archiveOfLayers, type LayerEntry, tarOf } from "#test/support/layer-image.ts";
@@ -32,11 +33,11 @@ after(async () => {
 });
 
 /** @returns the output of a command of debugfs on the image's disk */
-async function importLayers(archive: Buffer): Promise<(command: string) => Promise<string>> {
+async function importLayers(archive: Buffer, containerImage = ""): Promise<(command: string) => Promise<string>> {
   const kernel = aKernel(2048);
   const files = [
     { role: "kernel", sizeBytes: kernel.length },
-    { role: "disk", sizeBytes: archive.length },
+    { role: "disk", sizeBytes: archive.length, containerImage },
   ];
   using imported = await images.import(
     { name: "app", files, operationId: "op" },
@@ -256,4 +257,25 @@ test("damaged layers are refused, and nothing of them is left", async (context) 
     assert.equal(error.code, "IMAGE_INVALID", what);
     assert.match(String(error.cause), message, what);
   }
+});
+
+test("the node looks for the image that the caller has chosen", async (context) => {
+  if (!isRoot(context)) return;
+  await assert.rejects(importLayers(archiveOfLayers([layer(app)]), "web:v2"), { message: /has no image "web:v2"/ });
+});
+
+test("files that end with zeros keep their size, whatever the host's mke2fs.conf says", async (context) => {
+  if (!isRoot(context)) return;
+  // This mkfs.ext4 reads other settings where the real one would read those of the host.
+  const tools = await mkdtemp(join(directory, "tools-"));
+  await writeFile(join(tools, "conf"), "[fs_types]\next4 = {\nfeatures = extent,inline_data\n}\n");
+  const script = `#!/bin/sh\nMKE2FS_CONFIG=\${MKE2FS_CONFIG:-${tools}/conf} exec ${findTool("mkfs.ext4", imageTools.tools)} "$@"\n`;
+  await writeFile(join(tools, "mkfs.ext4"), script, { mode: 0o755 });
+  await images.stop();
+  const path = `${tools}:${imageTools.tools.path}`;
+  images = await openImageStore(join(directory, "images"), { tools: { ...imageTools.tools, path } });
+  const content = Buffer.concat([Buffer.from("start"), Buffer.alloc(100_000)]);
+  const look = await importLayers(archiveOfLayers([layer(app, { name: "data", content })]));
+  assert.doesNotMatch(await look("stats -h"), /inline_data/);
+  assert.equal((await look("cat /data")).length, content.length);
 });

@@ -80,8 +80,10 @@ test("a container image is read from a directory, by its tag if there are severa
   await run(umoci, ["config", "--image", "layers:app", "--config.user", "root"], { cwd: directory });
   await assert.rejects(openLayoutDirectory(join(directory, "layers"), undefined), {
     code: "IMAGE_INVALID",
-    message: /it has several images: .*old/,
+    message: /has several images: .*old/,
   });
-  await assert.rejects(openLayoutDirectory(join(directory, "layers"), "new"), { message: /no image "new": .*old/ });
+  await assert.rejects(openLayoutDirectory(join(directory, "layers"), "new"), {
+    message: /no image "new", only: .*old/,
+  });
   assert.equal(await readAdded(await openLayoutDirectory(join(directory, "layers"), "old")), "new");
 });

@@ -120,6 +120,7 @@ function headerInputOf(message: ImportImageHeader, operationId: string): ImageHe
       sha256: file.sha256,
       sha512: file.sha512,
       firmware: diskFirmwareCodec.fromWire(file.firmware),
+      containerImage: file.containerImage,
     })),
     commandLine: message.commandLine,
     guestAgent: message.guestAgent,

@@ -4,8 +4,10 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import * as z from "zod/mini";
 import { homeDirectory } from "#config/paths.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { omittable, parseJson } from "#base/json.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";
 
 export interface RegistryCredentials {
@@ -23,18 +25,15 @@ export interface FoundCredentials {
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-interface AuthFile {
-  readonly auths?: Readonly<Record<string, AuthEntry>>;
-  readonly credHelpers?: Readonly<Record<string, string>>;
-  readonly credsStore?: string;
-}
-
-interface AuthEntry {
-  readonly auth?: string;
-  readonly username?: string;
-  readonly password?: string;
-  readonly identitytoken?: string;
-}
+const text = omittable(z.string());
+const entrySchema = z.object({ auth: text, username: text, password: text, identitytoken: text });
+const fileSchema = z.object({
+  auths: omittable(z.record(z.string(), omittable(entrySchema))),
+  credHelpers: omittable(z.record(z.string(), text)),
+  credsStore: text,
+});
+type AuthEntry = z.output<typeof entrySchema>;
+type AuthFile = z.output<typeof fileSchema>;
 
 /**
  * @param file given by the user; undefined: the usual places
@@ -67,16 +66,17 @@ function usualFiles(environment: Environment): readonly string[] {
 }
 
 async function readAuthFile(path: string, isRequired: boolean): Promise<AuthFile> {
-  try {
-    return (JSON.parse(await readFile(path, "utf8")) ?? {}) as AuthFile;
-  } catch (error) {
-    const isAbsent = error instanceof Error && "code" in error && error.code === "ENOENT";
-    if (isAbsent && !isRequired) return {};
-    // The cause could quote the file's secrets.
-    throw new BlixardError("FILE_UNUSABLE", `the credentials in ${path} cannot be read`, {
-      hint: "Check that the file exists and contains JSON, or log in again, for example with `docker login`.",
+  const unusable = (problem: string): BlixardError =>
+    new BlixardError("FILE_UNUSABLE", `the credentials in ${path} cannot be read: ${problem}`, {
+      hint: "Correct the file, or log in again, for example with `docker login`.",
     });
-  }
+  const json = await readFile(path, "utf8").catch((error: unknown) => {
+    const isAbsent = error instanceof Error && "code" in error && error.code === "ENOENT";
+    if (isAbsent && !isRequired) return "";
+    throw unusable(isAbsent ? "the file does not exist" : toBlixardError(error).message);
+  });
+  // Docker accepts an empty file.
+  return json.trim() === "" ? {} : (parseJson(omittable(fileSchema), json, unusable) ?? {});
 }
 
 /** The most specific entry counts: podman stores credentials for a repository or a part of its path too. */

@@ -7,6 +7,7 @@ import {
   MAXIMUM_OCI_JSON_BYTES,
   type OciDescriptor,
   type OciManifest,
+  ociManifestSchema,
   parseOciJson,
   sha256OfDigest,
 } from "#model/image/oci-image.ts";
@@ -18,17 +19,17 @@ import { type ContainerArchive, createContainerArchive } from "./container-archi
  */
 export async function openLayoutDirectory(directory: string, name: string | undefined): Promise<ContainerArchive> {
   const pathOf = ({ digest }: OciDescriptor): string => join(directory, "blobs", "sha256", sha256OfDigest(digest));
-  const index: OciManifest = await readJson(join(directory, "index.json"));
-  const image = await findOciImage(index, (descriptor) => readJson(pathOf(descriptor)), name);
+  const index = await readManifest(join(directory, "index.json"));
+  const image = await findOciImage(index, (descriptor) => readManifest(pathOf(descriptor)), name);
   for (const descriptor of [image.config, ...image.layers]) {
     if ((await sizeOf(pathOf(descriptor))) !== descriptor.size) throw invalidOciImage("a part of it is incomplete");
   }
   return createContainerArchive(image, pathOf);
 }
 
-async function readJson(path: string): Promise<object> {
+async function readManifest(path: string): Promise<OciManifest> {
   if ((await sizeOf(path)) > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its description is too large");
-  return parseOciJson(await readFile(path, "utf8"));
+  return parseOciJson(ociManifestSchema, await readFile(path, "utf8"), path);
 }
 
 async function sizeOf(path: string): Promise<number> {

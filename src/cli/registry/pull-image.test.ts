@@ -9,6 +9,8 @@ import { dirname, join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { BlixardError } from "#base/errors.ts";
 import { type RegistryDouble, startRegistryDouble } from "#test/support/registry-double.ts";
+import { assertWrongTypesRefused, withWrongTypes } from "#test/support/wrong-types.ts";
+import { findCredentials } from "./credentials.ts";
 import { pullContainerImage, type PullOptions } from "./pull-image.ts";
 
 const layer = randomBytes(2_000_000);
@@ -186,5 +188,36 @@ test("unusable images are refused early with a reason, and leave no files", asyn
   for (const name of await readdir(join(options.io.environment["HOME"] ?? "", "downloads"))) {
     const { size } = await stat(join(options.io.environment["HOME"] ?? "", "downloads", name, "content"));
     assert.ok(size < 1000);
+  }
+});
+
+test("no value of any type in credentials or in the answers of a registry causes an internal error", async (context) => {
+  await using registry = await startRegistryDouble();
+  const options = await makeOptions(context);
+  const authFile = join(options.io.environment["HOME"] ?? "", "auth.json");
+  const auths = { "ghcr.io": { auth, ...login, identitytoken: "s3cret" } };
+  const find = async (json: string): Promise<unknown> => {
+    await writeFile(authFile, json);
+    return findCredentials({ registry: "ghcr.io", repository: "app", reference: "v1" }, authFile, {});
+  };
+  await assertWrongTypesRefused({ auths, credHelpers: { "gcr.io": "gcloud" }, credsStore: "" }, "FILE_UNUSABLE", find);
+  await assert.rejects(
+    find('{"auths":{"ghcr.io":{"auth":["s3cret"]}}}'),
+    failsWith("FILE_UNUSABLE", /auth\.json cannot be read: "auths\["ghcr\.io"\]\.auth" is not a string/, /log in/),
+  );
+
+  const pull = (): Promise<unknown> =>
+    pullContainerImage(`docker://${registry.host}/team/app:v1`, { ...options, plainHttp: true });
+  // The registry does not know these tokens, so a refusal means that the answer was read.
+  const isRefused = failsWith("DOWNLOAD_REFUSED", /refuses access/, /Check/);
+  await assertWrongTypesRefused({ token: "a", access_token: "b" }, "DOWNLOAD_FAILED", async (json) => {
+    registry.answerOnce(/^\/token/, (_request, response) => void response.end(json));
+    await pull().catch((error: unknown) => {
+      if (!(error instanceof BlixardError) || error.code !== "DOWNLOAD_REFUSED") throw error;
+    });
+  });
+  for (const answer of withWrongTypes({ errors: [{ message: "denied" }] })) {
+    registry.answerOnce(/manifests/, (_request, response) => void response.writeHead(403).end(JSON.stringify(answer)));
+    await assert.rejects(pull(), isRefused);
   }
 });

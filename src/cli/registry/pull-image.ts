@@ -6,9 +6,12 @@ import { pipeline } from "node:stream/promises";
 import { BlixardError } from "#base/errors.ts";
 import {
   findOciImage,
+  invalidOciImage,
   MAXIMUM_OCI_JSON_BYTES,
   type OciDescriptor,
   type OciManifest,
+  ociConfigSchema,
+  ociManifestSchema,
   parseOciJson,
   requireOciPlatform,
   sha256OfDigest,
@@ -51,6 +54,7 @@ export async function pullContainerImage(source: string, options: PullOptions): 
       hint: `Use an image of at most ${approximateSize(MAXIMUM_IMAGE_BYTES)}.`,
     });
   }
+  if (image.config.size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
   let completeBytes = 0;
   for (const blob of blobs.values()) {
     const onProgress = (bytes: number): void => options.onProgress(completeBytes + bytes, totalBytes);
@@ -58,7 +62,9 @@ export async function pullContainerImage(source: string, options: PullOptions): 
     files.set(blob.digest, file);
     completeBytes += blob.size;
     // The config comes first, and says for which machines the layers are.
-    if (blob === image.config) requireOciPlatform(parseOciJson(await readFile(file.path, "utf8")));
+    if (blob === image.config) {
+      requireOciPlatform(parseOciJson(ociConfigSchema, await readFile(file.path, "utf8"), `config ${blob.digest}`));
+    }
   }
   return {
     ...createContainerArchive(image, ({ digest }) => files.get(digest)?.path ?? ""),
@@ -73,7 +79,7 @@ async function readManifest(registry: RegistryClient, reference: string, signal:
   const response = await registry.get(path, { accept: MANIFEST_TYPES.join(", ") });
   const text = await readText(registry.addressOf(path), response, MAXIMUM_OCI_JSON_BYTES, signal);
   if (reference.startsWith("sha256:")) requireDigest(createHash("sha256").update(text), reference);
-  return parseOciJson(text);
+  return parseOciJson(ociManifestSchema, text, `manifest ${reference}`);
 }
 
 async function downloadBlob(

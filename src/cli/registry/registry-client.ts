@@ -1,6 +1,8 @@
 /** Requests to one repository of a container registry, with the login that it asks for. Source: OCI distribution specification 1.1. */
 import type { IncomingMessage } from "node:http";
+import * as z from "zod/mini";
 import { BlixardError, causeChain } from "#base/errors.ts";
+import { matchJson, omittable, parseJson } from "#base/json.ts";
 import { httpGet, httpGetText, isLoopback, readText } from "../download/http-get.ts";
 import { type FoundCredentials, findCredentials } from "./credentials.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";
@@ -120,25 +122,19 @@ async function requestToken(challenge: string, basic: string | undefined, login:
     if (error instanceof BlixardError && error.code === "DOWNLOAD_REFUSED") throw refusal(image, 401, "", found, error);
     throw error;
   });
-  const token = tokenOf(answer);
-  if (token !== undefined) return token;
-  throw new BlixardError("DOWNLOAD_FAILED", `the login at ${url.host} returned no token`, { hint: "Try again later." });
+  const failed = (problem: string): BlixardError =>
+    new BlixardError("DOWNLOAD_FAILED", `the login at ${url.host} returned no token: ${problem}`, {
+      hint: "Try again later.",
+    });
+  const { token, access_token: accessToken } = parseJson(tokenAnswer, answer, failed);
+  const given = token || accessToken;
+  if (given) return given;
+  throw failed('"token" is missing');
 }
 
-function tokenOf(answer: string): string | undefined {
-  const { token, access_token: accessToken } = parseObject(answer) as { token?: unknown; access_token?: unknown };
-  return [token, accessToken].find((value) => typeof value === "string" && /^[\x21-\x7e]+$/.test(value)) as
-    | string
-    | undefined;
-}
-
-function parseObject(text: string): object {
-  try {
-    return Object(JSON.parse(text)) as object;
-  } catch {
-    return {};
-  }
-}
+/** It becomes part of a header. */
+const tokenText = omittable(z.string().check(z.regex(/^[\x21-\x7e]*$/)));
+const tokenAnswer = z.object({ token: tokenText, access_token: tokenText });
 
 // --- Refusals
 
@@ -157,15 +153,15 @@ function refusal(
       hint: "Check the name and the tag.",
     });
   }
-  const { errors } = parseObject(answer) as { errors?: readonly { readonly message?: unknown }[] };
-  const said = Array.isArray(errors) ? errors[0]?.message : undefined;
-  const reason = typeof said === "string" ? `: ${said.slice(0, MAXIMUM_REASON_LENGTH)}` : "";
+  const said = matchJson(errorAnswer, answer)?.errors[0]?.message;
+  const reason = said === undefined ? "" : `: ${said.slice(0, MAXIMUM_REASON_LENGTH)}`;
   return new BlixardError("DOWNLOAD_REFUSED", `${registry} refuses access to ${name}, or it does not exist${reason}`, {
     cause,
     hint: hintFor(registry, credentials !== undefined, helper),
   });
 }
 
+const errorAnswer = z.object({ errors: z.array(z.object({ message: omittable(z.string()) })) });
 const MAXIMUM_REASON_LENGTH = 200;
 
 function hintFor(registry: string, hasCredentials: boolean, helper: string | undefined): string {

@@ -8,13 +8,17 @@ import { createHash, type Hash, randomUUID } from "node:crypto";
 import { open, readFile, rename } from "node:fs/promises";
 import { join, posix } from "node:path";
 import {
+  chooseDockerImage,
+  dockerManifestSchema,
   findOciImage,
   invalidOciImage,
   MAXIMUM_OCI_JSON_BYTES,
   type OciManifest,
+  ociManifestSchema,
   parseOciJson,
   sha256OfDigest,
 } from "#model/image/oci-image.ts";
+import { describe } from "#model/names.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { ByteReader } from "../formats/byte-reader.ts";
 import { tooLargeImage } from "./container-layers.ts";
@@ -38,12 +42,14 @@ const MAXIMUM_LINKS = 8;
 /**
  * @param directory gets a file for each checksum
  * @param maximumBytes for all files, because a small archive may be compressed and contain a lot
+ * @param imageName selects one of several images
  * @throws BlixardError IMAGE_INVALID, DISK_FULL; what `source` throws
  */
 export async function storeContainerArchive(
   source: ByteReader,
   directory: string,
   maximumBytes: number,
+  imageName: string | undefined,
 ): Promise<ArchivedImage> {
   const files = new Map<string, StoredFile>();
   const links = new Map<string, string>();
@@ -58,7 +64,7 @@ export async function storeContainerArchive(
     if (type === "2") links.set(path, posix.join(posix.dirname(path), linkName));
     if (files.size + links.size > MAXIMUM_FILES) throw invalidOciImage(`it has more than ${MAXIMUM_FILES} files`);
   }
-  return findImage(directory, (name) => {
+  return findImage(directory, imageName, (name) => {
     let path = posix.normalize(name);
     for (let steps = 0; steps < MAXIMUM_LINKS && !files.has(path); steps++) path = links.get(path) ?? path;
     return files.get(path);
@@ -89,38 +95,32 @@ async function writeHashed(path: string, hash: Hash, content: AsyncIterable<Uint
 
 type FindFile = (name: string) => StoredFile | undefined;
 
-async function findImage(directory: string, find: FindFile): Promise<ArchivedImage> {
-  const readJson = async (name: string): Promise<object> => {
+async function findImage(directory: string, imageName: string | undefined, find: FindFile): Promise<ArchivedImage> {
+  const stored = (name: string): StoredFile => {
     const file = find(name);
-    if (file === undefined) throw invalidOciImage("a part of it is missing");
-    if (file.sizeBytes > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its description is too large");
-    return parseOciJson(await readFile(join(directory, file.sha256), "utf8"));
+    if (file === undefined) throw invalidOciImage(`${describe(name)} is missing in it`);
+    return file;
   };
-  if (find("index.json") === undefined) return findDockerImage(await readJson("manifest.json"), find);
-  const blob = (digest: unknown): string => {
+  const readText = async (name: string): Promise<string> => {
+    const { sha256, sizeBytes } = stored(name);
+    if (sizeBytes > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage(`${name} is too large`);
+    return readFile(join(directory, sha256), "utf8");
+  };
+  const readManifest = async (name: string): Promise<OciManifest> =>
+    parseOciJson(ociManifestSchema, await readText(name), name);
+  const index = find("index.json") === undefined ? undefined : await readManifest("index.json");
+  // Docker 25 writes an empty index for an image without a tag (moby#47210).
+  if (index === undefined || (!index.manifests?.length && find("manifest.json") !== undefined)) {
+    const images = parseOciJson(dockerManifestSchema, await readText("manifest.json"), "manifest.json");
+    const { Config, Layers = [] } = chooseDockerImage(images, imageName);
+    if (Layers.length === 0) throw invalidOciImage('manifest.json: the image has no "Layers"');
+    return { config: stored(Config).sha256, layers: Layers.map((name) => stored(name).sha256) };
+  }
+  const blob = (digest: string): string => {
     const sha256 = sha256OfDigest(digest);
     if (find(`blobs/sha256/${sha256}`)?.sha256 === sha256) return sha256;
     throw invalidOciImage("a part of it is missing or damaged");
   };
-  const root: OciManifest = await readJson("index.json");
-  const image = await findOciImage(root, ({ digest }) => readJson(`blobs/sha256/${blob(digest)}`));
+  const image = await findOciImage(index, ({ digest }) => readManifest(`blobs/sha256/${blob(digest)}`), imageName);
   return { config: blob(image.config.digest), layers: image.layers.map(({ digest }) => blob(digest)) };
-}
-
-interface DockerImage {
-  readonly Config?: unknown;
-  readonly RepoTags?: unknown;
-  readonly Layers?: unknown;
-}
-
-function findDockerImage(images: object, find: FindFile): ArchivedImage {
-  const [image, ...others] = (Array.isArray(images) ? images : []) as readonly DockerImage[];
-  if (others.length > 0) throw invalidOciImage("it has several images");
-  const stored = (name: unknown): string => {
-    const file = typeof name === "string" ? find(name) : undefined;
-    if (file === undefined) throw invalidOciImage("a part of it is missing");
-    return file.sha256;
-  };
-  if (!Array.isArray(image?.Layers)) throw invalidOciImage("it has no image");
-  return { config: stored(image.Config), layers: image.Layers.map(stored) };
 }

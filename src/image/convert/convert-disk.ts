@@ -51,6 +51,8 @@ export interface ConvertOptions extends ToolOptions {
   readonly temporaryDirectory: string;
   /** Maximum size of the source in bytes. */
   readonly maximumBytes: number;
+  /** Selects one of several images in a container archive. */
+  readonly containerImage?: string | undefined;
   /** For tests: opens files for writing. */
   readonly open?: OpenFile | undefined;
 }

@@ -18,16 +18,20 @@ test("the disk of a large container image is not larger than the tools may write
 test("the program of a container image gets its volumes and its stop signal", () => {
   const process = { args: ["/app"], cwd: "/srv" };
   const program = planProgram(process, { config: { StopSignal: "SIGQUIT", Volumes: { "/it's": {}, "/data": {} } } });
-  assert.match(program, /stop_signal=QUIT$/m);
+  assert.match(program, /stop_signal=3$/m);
   assert.match(program, / mkdir -p \/srv '\/it'\\''s' \/data; \}$/m);
   for (const [signal, expected] of [
-    [undefined, "TERM"],
+    [undefined, "15"],
+    ["int", "2"],
+    ["RTMAX-1", "63"],
     ["9", "9"],
     ["SIGRTMIN+3", "37"],
   ]) {
     assert.match(planProgram(process, { config: { StopSignal: signal } }), new RegExp(`stop_signal=${expected}$`, "m"));
   }
-  assert.throws(() => planProgram(process, { config: { StopSignal: "$(reboot)" } }), /unknown stop signal/);
+  for (const StopSignal of ["$(reboot)", "SIGFOO", "0", "65"]) {
+    assert.throws(() => planProgram(process, { config: { StopSignal } }), /unknown stop signal/);
+  }
   const whole = { args: ["/run.sh", "serve", "all files"], env: ["A=it's"], cwd: "/srv" };
   const lines = planProgram(whole, { config: { Entrypoint: ["/run.sh"] } }).split("\n");
   assert.equal(lines[2], String.raw`enter_image() { enter_container /srv HOME=/ 'A=it'\''s' "$@"; }`);

@@ -4,9 +4,20 @@
  */
 import { createHash } from "node:crypto";
 import { mkdir, mkdtemp, open, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { constants } from "node:os";
 import { join } from "node:path";
+import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
-import { type OciDescriptor, parseOciJson, requireOciPlatform } from "#model/image/oci-image.ts";
+import { omittable } from "#base/json.ts";
+import {
+  invalidOciImage,
+  MAXIMUM_OCI_JSON_BYTES,
+  type OciConfig,
+  ociConfigSchema,
+  type OciDescriptor,
+  parseOciJson,
+  requireOciPlatform,
+} from "#model/image/oci-image.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { type DiskUsage, measureDiskUsage } from "#process/disk-usage.ts";
 import { messageOf } from "#process/tool-failure.ts";
@@ -25,8 +36,25 @@ const MINIMUM_DISK_BYTES = 1024 * MEBIBYTE;
 const DISK_BYTES_PER_INODE = 16_384;
 /** As C libraries number them on Linux. */
 const FIRST_REAL_TIME_SIGNAL = 34;
+const LAST_SIGNAL = 64;
 const UNKNOWN_USER = "Its USER is not in its /etc/passwd or /etc/group. Create the user in the image, or use a number.";
 const AGAIN = "Save it again, and compare its checksum with that of its source.";
+
+/**
+ * Replaces the host's settings. They may enable features that the guest's kernel lacks, or `inline_data`, which cuts
+ * sparse files (findings/mke2fs-cuts-sparse-files.sh). The guest needs blocks of 4 KiB to grow the file system.
+ */
+const MKE2FS_CONFIG = `[defaults]
+base_features = sparse_super,large_file,filetype,resize_inode,dir_index,ext_attr
+default_mntopts = acl,user_xattr
+enable_periodic_fsck = 0
+blocksize = 4096
+inode_size = 256
+[fs_types]
+ext4 = {
+features = has_journal,extent,huge_file,flex_bg,metadata_csum,64bit,dir_nlink,extra_isize
+}
+`;
 
 /** @throws BlixardError IMAGE_INVALID; errors of `source` and `runTool`; the signal's reason */
 export async function* convertOciArchive(
@@ -57,8 +85,10 @@ async function makeDisk(
   options: ConvertOptions,
   signal: AbortSignal,
 ): Promise<void> {
+  const environment = { MKE2FS_CONFIG: join(directory, "mke2fs.conf") };
+  await writeFile(environment.MKE2FS_CONFIG, MKE2FS_CONFIG);
   const run = async (tool: string, args: readonly string[], hint: string, output?: string): Promise<void> => {
-    const call = { tool, args, confine: confineAsRoot, cwd: directory, timeoutMs: TIMEOUT_MS };
+    const call = { tool, args, environment, confine: confineAsRoot, cwd: directory, timeoutMs: TIMEOUT_MS };
     const rejection = await runTool(output === undefined ? call : { ...call, output }, options, signal);
     if (rejection === undefined) return;
     const cause = new BlixardError("INTERNAL", messageOf(tool, rejection));
@@ -68,8 +98,10 @@ async function makeDisk(
   };
   const blobs = join(directory, "layout", "blobs", "sha256");
   await mkdir(blobs, { recursive: true });
-  const image = await storeContainerArchive(source, blobs, options.maximumBytes);
-  const config = parseOciJson(await readFile(join(blobs, image.config), "utf8"));
+  const image = await storeContainerArchive(source, blobs, options.maximumBytes, options.containerImage);
+  const configPath = join(blobs, image.config);
+  if ((await stat(configPath)).size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
+  const config = parseOciJson(ociConfigSchema, await readFile(configPath, "utf8"), `config sha256:${image.config}`);
   requireOciPlatform(config);
   await writeLayout(directory, image.config, await prepareLayers(blobs, image.layers, options, signal));
   await run("umoci", ["unpack", "--image", `layout:${NAME}`, "bundle"], AGAIN, join(directory, "bundle"));
@@ -111,21 +143,18 @@ async function writeLayout(directory: string, config: string, layers: readonly P
   await writeFile(join(layout, "oci-layout"), '{"imageLayoutVersion":"1.0.0"}');
 }
 
-interface ProcessConfig {
-  readonly user?: { readonly uid?: number; readonly gid?: number };
-  readonly args?: readonly string[];
-  readonly env?: readonly string[];
-  readonly cwd?: string;
-}
-
-/** What umoci does not pass on: see the OCI image specification. */
-interface ImageConfig {
-  readonly config?: { readonly StopSignal?: unknown; readonly Volumes?: unknown; readonly Entrypoint?: unknown };
-}
+/** What umoci makes of the image's config: see the OCI runtime specification. */
+const processSchema = z.object({
+  user: omittable(z.object({ uid: omittable(z.int()), gid: omittable(z.int()) })),
+  args: omittable(z.array(z.string())),
+  env: omittable(z.array(z.string())),
+  cwd: omittable(z.string()),
+});
+const bundleSchema = z.object({ process: omittable(processSchema) });
 
 /** The guest's first process runs this script: see images/demo/container. */
-async function writeStart(configPath: string, root: string, image: ImageConfig): Promise<void> {
-  const { process = {} } = JSON.parse(await readFile(configPath, "utf8")) as { process?: ProcessConfig };
+async function writeStart(configPath: string, root: string, image: OciConfig): Promise<void> {
+  const { process = {} } = parseOciJson(bundleSchema, await readFile(configPath, "utf8"), "config.json of umoci");
   const program = planProgram(process, image);
   // An existing file with this name is not followed, because a link could lead out of the image.
   const folder = join(root, ".blixard");
@@ -140,8 +169,8 @@ async function writeStart(configPath: string, root: string, image: ImageConfig):
 
 /** The functions that images/demo/enter-container describes. Pure. @throws BlixardError IMAGE_INVALID */
 export function planProgram(
-  { args = [], env = [], cwd = "/", user = {} }: ProcessConfig,
-  { config = {} }: ImageConfig,
+  { args = [], env = [], cwd = "/", user = {} }: z.output<typeof processSchema>,
+  { config = {} }: OciConfig,
 ): string {
   if (args.length === 0) {
     throw new BlixardError("IMAGE_INVALID", "the container image does not say which program to start", {
@@ -149,8 +178,8 @@ export function planProgram(
     });
   }
   // umoci joins it with the command.
-  const entrypoint = args.slice(0, Array.isArray(config.Entrypoint) ? config.Entrypoint.length : 0);
-  const volumes = typeof config.Volumes === "object" ? Object.keys(config.Volumes ?? {}) : [];
+  const entrypoint = args.slice(0, config.Entrypoint?.length ?? 0);
+  const volumes = Object.keys(config.Volumes ?? {});
   return [
     `user=${user.uid ?? 0}:${user.gid ?? 0} stop_signal=${parseStopSignal(config.StopSignal)}`,
     `make_folders() { chroot /container /run/blixard/busybox mkdir -p ${quoteWordsForShell([cwd, ...volumes])}; }`,
@@ -160,12 +189,15 @@ export function planProgram(
   ].join("\n");
 }
 
-/** @returns a name or number that busybox's `kill` accepts */
-function parseStopSignal(value: unknown): string {
-  const text = typeof value === "string" && value !== "" ? value.replace(/^SIG/i, "").toUpperCase() : "TERM";
-  const realTime = /^RTMIN(?:\+(\d{1,2}))?$/.exec(text);
-  if (realTime !== null) return String(FIRST_REAL_TIME_SIGNAL + Number(realTime[1] ?? 0));
-  if (/^(?:[A-Z][A-Z0-9]{1,9}|[1-9]\d?)$/.test(text)) return text;
+/** Accepts what Docker accepts. @returns the number, because the guest's `kill` does not know all names */
+function parseStopSignal(value = ""): number {
+  const text = value.replace(/^SIG/i, "").toUpperCase() || "TERM";
+  const [, end, offset = 0] = /^RT(MIN|MAX)([+-]\d{1,2})?$/.exec(text) ?? [];
+  const realTime =
+    end === undefined ? undefined : (end === "MIN" ? FIRST_REAL_TIME_SIGNAL : LAST_SIGNAL) + Number(offset);
+  const named = Object.entries(constants.signals).find(([name]) => name === `SIG${text}`)?.[1];
+  const signal = realTime ?? named ?? Number(text);
+  if (Number.isInteger(signal) && signal >= 1 && signal <= LAST_SIGNAL) return signal;
   throw new BlixardError("IMAGE_INVALID", `the container image has the unknown stop signal "${text.slice(0, 40)}"`, {
     hint: "Use a name such as SIGTERM.",
   });

@@ -16,6 +16,8 @@ export interface ToolRun extends Pick<RunOptions, "cwd" | "extra" | "timeoutMs">
   readonly tool: string;
   readonly args: readonly string[];
   readonly confine: (confined: Confined, command: string, args: readonly string[]) => CommandLine;
+  /** In addition to that of `confine`. */
+  readonly environment?: Readonly<Record<string, string>>;
   /** Removed before the tool runs again. */
   readonly output?: string;
 }
@@ -47,7 +49,8 @@ export async function runTool(
 async function runOnce(run: ToolRun, options: ToolOptions, signal: AbortSignal): Promise<ToolResult | undefined> {
   const { tool, args, confine, cwd, extra, timeoutMs } = run;
   const commandLine = confine(options, findTool(tool, options.tools), args);
-  const result = await runCommand({ ...commandLine, cwd, extra, timeoutMs, signal });
+  const environment = { ...commandLine.environment, ...run.environment };
+  const result = await runCommand({ ...commandLine, environment, cwd, extra, timeoutMs, signal });
   const failure = hostFailureOf(tool, result);
   if (failure !== undefined) throw failure;
   return result.code === 0 ? undefined : result;

@@ -1,21 +1,50 @@
-/** Finds the image for guests in an OCI index. Accepts Docker's older media types too. Pure. Source: OCI image specification 1.1. */
+/**
+ * The documents of container images, and how to find the image for guests in them. Accepts Docker's older media types
+ * too. Pure. Source: OCI image specification 1.1.
+ */
+import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
+import { omittable, parseJson } from "#base/json.ts";
 
-export interface OciDescriptor {
-  readonly mediaType?: string;
-  readonly digest: string;
-  readonly size: number;
-  readonly platform?: { readonly os?: string; readonly architecture?: string; readonly variant?: string };
-  readonly annotations?: Readonly<Record<string, string>>;
-}
+const text = omittable(z.string());
+const texts = omittable(z.array(z.string()));
+
+const platformSchema = z.object({ os: text, architecture: text, variant: text });
+
+const descriptorSchema = z.object({
+  mediaType: text,
+  digest: z.string(),
+  size: z.int().check(z.gte(0)),
+  platform: omittable(platformSchema),
+  annotations: omittable(z.record(z.string(), z.string())),
+});
+export type OciDescriptor = z.output<typeof descriptorSchema>;
 
 /** A manifest has a config and layers, an index has other manifests. */
-export interface OciManifest {
-  readonly mediaType?: string;
-  readonly manifests?: readonly OciDescriptor[];
-  readonly config?: OciDescriptor;
-  readonly layers?: readonly OciDescriptor[];
-}
+export const ociManifestSchema = z.object({
+  manifests: omittable(z.array(descriptorSchema)),
+  config: omittable(descriptorSchema),
+  layers: omittable(z.array(descriptorSchema)),
+});
+export type OciManifest = z.output<typeof ociManifestSchema>;
+
+export const ociConfigSchema = z.extend(platformSchema, {
+  config: omittable(
+    z.object({
+      User: text,
+      Env: texts,
+      Entrypoint: texts,
+      Cmd: texts,
+      WorkingDir: text,
+      Volumes: omittable(z.record(z.string(), z.unknown())),
+      StopSignal: text,
+    }),
+  ),
+});
+export type OciConfig = z.output<typeof ociConfigSchema>;
+
+/** `manifest.json` of `docker save`. It names files of the archive. */
+export const dockerManifestSchema = z.array(z.object({ Config: z.string(), RepoTags: texts, Layers: texts }));
 
 export interface OciImage {
   readonly config: OciDescriptor;
@@ -44,7 +73,8 @@ export async function findOciImage(
     manifest = await read(chooseManifest(manifest.manifests, depth === 0 ? name : undefined));
   }
   const { config, layers } = manifest;
-  if (!Array.isArray(layers) || config === undefined) throw invalidOciImage("its manifest has no layers");
+  if (layers === undefined || config === undefined)
+    throw invalidOciImage('its manifest has no "config" or no "layers"');
   if (!/^$|^application\/vnd\.(?:oci\.image|docker\.container\.image)\b/.test(config.mediaType ?? "")) {
     throw new BlixardError("IMAGE_INVALID", `this is not a container image, but contains ${config.mediaType}`, {
       hint: "Check its name.",
@@ -53,16 +83,17 @@ export async function findOciImage(
   if (layers.length > MAXIMUM_LAYERS) {
     throw invalidOciImage(`it has ${layers.length} layers, and at most ${MAXIMUM_LAYERS} are allowed`);
   }
-  return { config, layers: layers as readonly OciDescriptor[] };
+  return { config, layers };
 }
 
 function chooseManifest(all: readonly OciDescriptor[], name: string | undefined): OciDescriptor {
-  const named = name === undefined ? all : all.filter((descriptor) => namesOf(descriptor).includes(name));
-  const names = new Set(all.flatMap(namesOf));
-  if (named.length === 0 && name !== undefined) throw invalidOciImage(`it has no image "${name}"${listOf(names)}`);
-  const ours = named.filter(({ platform }) => platform === undefined || isForGuests(platform));
-  const digests = new Set(ours.filter((descriptor) => namesOf(descriptor).length > 0).map(({ digest }) => digest));
-  if (digests.size > 1) throw invalidOciImage(`it has several images${listOf(names)}`);
+  const named = withName(all, namesOf, name);
+  const usable = named.filter(({ platform }) => platform === undefined || isForGuests(platform));
+  // Signatures have neither a name nor a platform.
+  const ours = usable.some(hasName) ? usable.filter(hasName) : usable;
+  // Entries with a platform and without a name are variants of one image.
+  const images = ours.some((each) => !hasName(each) && each.platform !== undefined) ? [] : ours;
+  if (new Set(images.map(({ digest }) => digest)).size > 1) throw severalImages(images.map(namesOf));
   // Variants such as v3 need newer processors.
   const [found] = ours.toSorted((left, right) => variantOf(left).localeCompare(variantOf(right)));
   if (found !== undefined) return found;
@@ -72,21 +103,66 @@ function chooseManifest(all: readonly OciDescriptor[], name: string | undefined)
   throw invalidOciImage("it has no image");
 }
 
-const NAMES = ["org.opencontainers.image.ref.name", "io.containerd.image.name"];
-
-function namesOf({ annotations = {} }: OciDescriptor): readonly string[] {
-  return NAMES.flatMap((key) => annotations[key] ?? []);
+/** @param name one of its tags. @throws BlixardError IMAGE_INVALID */
+export function chooseDockerImage<Image extends z.output<typeof dockerManifestSchema>[number]>(
+  all: readonly Image[],
+  name: string | undefined,
+): Image {
+  // An image without a tag has only its ID, which is the checksum of its config.
+  const tagsOf = ({ RepoTags = [], Config }: Image): readonly string[] => [
+    ...RepoTags,
+    `sha256:${/[0-9a-f]{64}/.exec(Config)?.[0] ?? Config}`,
+  ];
+  const images = withName(all, tagsOf, name);
+  if (images.length > 1) throw severalImages(images.map(tagsOf));
+  if (images[0] === undefined) throw invalidOciImage("it has no image");
+  return images[0];
 }
 
-const MAXIMUM_NAMES = 10;
+/** The full name comes first, because Docker writes only the tag to the second one. */
+const NAMES = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
 
-function listOf(names: ReadonlySet<string>): string {
-  return names.size === 0 ? "" : `: ${[...names].slice(0, MAXIMUM_NAMES).join(", ")}`;
+function namesOf({ annotations = {}, digest }: OciDescriptor): readonly string[] {
+  return [...NAMES.flatMap((key) => annotations[key] ?? []), digest];
+}
+
+const hasName = (descriptor: OciDescriptor): boolean => namesOf(descriptor).length > 1;
+
+/** `app` and `docker.io/library/app:latest` are the same name. */
+function shortName(name: string): string {
+  return name.replace(/^docker\.io\/(?:library\/)?/, "").replace(/:latest$/, "");
+}
+
+function withName<Image>(
+  all: readonly Image[],
+  namesOfImage: (image: Image) => readonly string[],
+  name: string | undefined,
+): readonly Image[] {
+  if (name === undefined) return all;
+  const found = all.filter((image) => namesOfImage(image).map(shortName).includes(shortName(name)));
+  if (found.length > 0) return found;
+  throw mustChoose(`the container image file has no image "${name}", only`, all.map(namesOfImage));
+}
+
+function severalImages(names: readonly (readonly string[])[]): BlixardError {
+  return mustChoose("the container image file has several images", names);
+}
+
+const MAXIMUM_NAMES = 20;
+const MAXIMUM_NAME_LENGTH = 300;
+
+/** @param names of each image */
+function mustChoose(problem: string, names: readonly (readonly string[])[]): BlixardError {
+  const all = [...new Set(names.map(([first = ""]) => first.slice(0, MAXIMUM_NAME_LENGTH)))];
+  const more = all.length > MAXIMUM_NAMES ? ` and ${all.length - MAXIMUM_NAMES} more` : "";
+  return new BlixardError("IMAGE_INVALID", `${problem}: ${all.slice(0, MAXIMUM_NAMES).join(", ")}${more}`, {
+    hint: "Choose one: write docker-archive:FILE:NAME or oci-archive:FILE:NAME for an archive, and oci:DIRECTORY:NAME for a directory.",
+  });
 }
 
 const variantOf = ({ platform }: OciDescriptor): string => platform?.variant ?? "";
 
-type Platform = NonNullable<OciDescriptor["platform"]>;
+type Platform = z.output<typeof platformSchema>;
 
 function isForGuests({ os, architecture }: Platform): boolean {
   return os === "linux" && architecture === "amd64";
@@ -103,20 +179,18 @@ export function requireOciPlatform({ os = "linux", architecture = "amd64" }: Pla
 }
 
 /** @throws BlixardError IMAGE_INVALID if the digest is invalid: it becomes part of paths and addresses */
-export function sha256OfDigest(digest: unknown): string {
-  if (typeof digest === "string" && /^sha256:[0-9a-f]{64}$/.test(digest)) return digest.slice("sha256:".length);
+export function sha256OfDigest(digest: string): string {
+  if (/^sha256:[0-9a-f]{64}$/.test(digest)) return digest.slice("sha256:".length);
   throw invalidOciImage("it refers to content without a SHA-256 digest");
 }
 
-/** @throws BlixardError IMAGE_INVALID */
-export function parseOciJson(text: string): object {
-  try {
-    const value: unknown = JSON.parse(text);
-    if (typeof value === "object" && value !== null) return value;
-  } catch (cause) {
-    throw invalidOciImage("its description is not JSON", cause);
-  }
-  throw invalidOciImage("its description is not an object");
+/** @param file names the document in errors. @throws BlixardError IMAGE_INVALID */
+export function parseOciJson<Schema extends z.ZodMiniType>(
+  schema: Schema,
+  json: string,
+  file: string,
+): z.output<Schema> {
+  return parseJson(schema, json, (problem) => invalidOciImage(`${file}: ${problem}`));
 }
 
 /** @param why a clause */

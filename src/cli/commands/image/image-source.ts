@@ -20,6 +20,8 @@ interface FoundFile {
   read(): AsyncIterable<Uint8Array>;
   /** It needs a kernel of Blixard's. */
   readonly isContainerImage: boolean;
+  /** The image that the node takes from an archive with several. */
+  readonly containerImage?: string | undefined;
   /** Deletes a download that is no longer needed. */
   readonly remove?: () => Promise<void>;
 }
@@ -125,16 +127,16 @@ async function findLocalFile(source: string): Promise<FoundFile> {
   if (status.isDirectory() && (await isLayout(path))) {
     return { isContainerImage: true, ...(await openLayoutDirectory(path, tag)) };
   }
-  if (status.isFile() && status.size > 0) return describeFile(path, status.size);
+  if (status.isFile() && status.size > 0) return { ...(await describeFile(path, status.size)), containerImage: tag };
   throw new BlixardError("IMAGE_INVALID", `${path} is empty, or neither a regular file nor a container image`, {
     hint: "Give a kernel, an initrd, a disk, or the directory of a container image (OCI layout).",
   });
 }
 
-/** A path, or a container image as skopeo and podman name it: `oci:DIRECTORY:TAG`, `docker-archive:FILE`. */
+/** A path, or a container image as skopeo and podman name it: `oci:DIRECTORY:TAG`, `docker-archive:FILE:NAME`. */
 function parseLocalSource(source: string): { readonly path: string; readonly tag: string | undefined } {
   const [, transport, path = source, tag] =
-    /^(oci|oci-archive|docker-archive|docker-daemon|containers-storage):(.+?)(?::([^:/]+))?$/.exec(source) ?? [];
+    /^(oci|oci-archive|docker-archive|docker-daemon|containers-storage):([^:]+)(?::(.+))?$/.exec(source) ?? [];
   if (transport !== "docker-daemon" && transport !== "containers-storage") return { path, tag };
   const tool = transport === "docker-daemon" ? "docker" : "podman";
   throw new BlixardError("IMAGE_INVALID", `images of ${tool} on this machine cannot be read directly`, {

@@ -48,6 +48,10 @@ export const imageImport = defineCommand({
     { command: "blixard image import nginx docker://nginx", explanation: "Import a container image from its registry" },
     { command: "blixard image import app app.tar", explanation: "Import a container image that was saved to a file" },
     {
+      command: "blixard image import app docker-archive:all.tar:app:v1",
+      explanation: "Import one of several container images in a file",
+    },
+    {
       command: "blixard image import demo --kernel vmlinux --initrd initrd.cpio.gz --guest-agent",
       explanation: "Import a kernel with its initrd",
     },

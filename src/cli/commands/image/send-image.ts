@@ -69,12 +69,13 @@ function headerOf(
       case: "header",
       value: {
         name,
-        files: files.map(({ role, sizeBytes, sha256, sha512, firmware }) => ({
+        files: files.map(({ role, sizeBytes, sha256, sha512, firmware, containerImage = "" }) => ({
           role,
           sizeBytes: BigInt(sizeBytes),
           sha256,
           sha512,
           firmware,
+          containerImage,
         })),
         commandLine: cmdline,
         guestAgent,

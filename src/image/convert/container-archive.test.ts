@@ -1,0 +1,97 @@
+import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { after, test } from "node:test";
+import { ociConfigSchema, parseOciJson, requireOciPlatform } from "#model/image/oci-image.ts";
+import { tarOf } from "#test/support/layer-image.ts";
+import { assertWrongTypesRefused } from "#test/support/wrong-types.ts";
+import { createByteReader } from "../formats/byte-reader.ts";
+import { type ArchivedImage, storeContainerArchive } from "./container-archive.ts";
+import { planProgram } from "./convert-oci.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "blixard-archive-"));
+after(() => rmSync(directory, { recursive: true }));
+
+const sumOf = (content: string): string => hash("sha256", content);
+const pathOf = (content: string): string => `blobs/sha256/${sumOf(content)}`;
+const descriptorOf = (content: string) => ({ mediaType: "", digest: `sha256:${sumOf(content)}`, size: content.length });
+const manifestOf = (config: string) => ({ config: descriptorOf(config), layers: [descriptorOf("layer")] });
+const dockerEntryOf = (config: string, RepoTags: readonly string[] | null) => ({
+  Config: pathOf(config),
+  RepoTags,
+  Layers: [pathOf("layer")],
+});
+
+/** As Docker 25 and later write it. */
+function indexEntryOf(config: string, name: string): object {
+  return {
+    ...descriptorOf(JSON.stringify(manifestOf(config))),
+    platform: { os: "linux", architecture: "amd64", variant: "" },
+    annotations: { "io.containerd.image.name": name, "org.opencontainers.image.ref.name": name.split(":")[1] },
+  };
+}
+
+/** The archive also has a layer, the configs "web" and "db", and their manifests. */
+function read(files: Readonly<Record<string, string | object>>, name?: string): Promise<ArchivedImage> {
+  const blobs = ["layer", ...["web", "db"].flatMap((config) => [config, JSON.stringify(manifestOf(config))])];
+  const archive = tarOf([
+    ...blobs.map((content) => ({ name: pathOf(content), content })),
+    ...Object.entries(files).map(([path, value]) => ({
+      name: path,
+      content: typeof value === "string" ? value : JSON.stringify(value),
+    })),
+  ]);
+  const source = createByteReader(Readable.from([archive]), new AbortController().signal);
+  return storeContainerArchive(source, directory, 2 ** 20, name);
+}
+
+test("an archive of Docker 25 is imported, although its index has no images", async () => {
+  for (const manifests of [null, []]) {
+    const files = { "index.json": { schemaVersion: 2, manifests }, "manifest.json": [dockerEntryOf("web", null)] };
+    assert.deepEqual(await read(files), { config: sumOf("web"), layers: [sumOf("layer")] });
+  }
+});
+
+test("an archive with several images is refused with their names, and each name chooses one", async () => {
+  const named = [indexEntryOf("web", "docker.io/library/web:latest"), indexEntryOf("db", "ghcr.io/team/db:latest")];
+  const unnamed = ["web", "db"].map((config) => descriptorOf(JSON.stringify(manifestOf(config))));
+  for (const files of [
+    { "index.json": { manifests: named } },
+    { "index.json": { manifests: unnamed } },
+    { "manifest.json": [dockerEntryOf("web", ["web:latest"]), dockerEntryOf("db", null)] },
+  ]) {
+    const refusal = await read(files).then(() => "", String);
+    const names = /has several images: (.*)/.exec(refusal)?.[1]?.split(", ") ?? [];
+    const chosen = await Promise.all(names.map(async (name) => (await read(files, name)).config));
+    assert.deepEqual(chosen, [sumOf("web"), sumOf("db")], refusal);
+    await assert.rejects(read(files, "other"), { code: "IMAGE_INVALID", message: /has no image "other"/ });
+  }
+  assert.equal((await read({ "index.json": { manifests: named } }, "web")).config, sumOf("web"));
+});
+
+test("a value of the wrong type is refused with the names of its file and its field", async () => {
+  await assert.rejects(read({ "index.json": { manifests: [{ ...descriptorOf(""), size: "1" }] } }), {
+    code: "IMAGE_INVALID",
+    message: /index\.json: "manifests\[0\]\.size" is not a number/,
+  });
+});
+
+test("no value of any type in the documents of an archive causes an internal error", async () => {
+  const index = { manifests: [indexEntryOf("web", "web:v1")] };
+  await assertWrongTypesRefused(index, "IMAGE_INVALID", (json) => read({ "index.json": json }));
+  await assertWrongTypesRefused([dockerEntryOf("web", ["web:v1"])], "IMAGE_INVALID", (json) =>
+    read({ "manifest.json": json }),
+  );
+  await assertWrongTypesRefused(manifestOf("web"), "IMAGE_INVALID", (json) =>
+    read({ "index.json": { manifests: [descriptorOf(json)] }, [pathOf(json)]: json }),
+  );
+  const config = { Entrypoint: ["sh"], Cmd: ["-c"], Env: ["A=1"], Volumes: { "/data": {} }, StopSignal: "SIGQUIT" };
+  await assertWrongTypesRefused({ os: "linux", architecture: "amd64", config }, "IMAGE_INVALID", (json) => {
+    const image = parseOciJson(ociConfigSchema, json, "config");
+    requireOciPlatform(image);
+    planProgram({ args: ["sh", "-c"] }, image);
+  });
+});
