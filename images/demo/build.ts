@@ -5,13 +5,14 @@
 // It needs neither root nor a network: kernel, modules and busybox are in the cache that the setup has filled, and init
 // and the agent are shell scripts in this folder. Equal inputs result in equal bytes.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { constants, copyFile, mkdir, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { parseArgs, promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
 import { findExecutable, splitPath } from "../../scripts/setup/host.mjs";
+import { MINIMUM_MEMORY } from "../../src/model/image/image.ts";
 import { sshPortsScript } from "../../src/runtime/qemu/seed/guest-ssh-service.ts";
 import { type CpioEntry, createCpioArchive } from "./cpio.ts";
 import { collectModules, formatModulesDep } from "./kernel-modules.ts";
@@ -37,6 +38,9 @@ const DEMO_COMMAND_LINE = [
   "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp",
   `initcall_blacklist=${TRACING_SETUP.join()}`,
 ].join(" ");
+
+/** The kernel is loaded at 16 MiB, and the initrd must fit above it. The rest is for the SSH server. */
+const OTHER_MEMORY_BYTES = (16 + 8) * 2 ** 20;
 
 /** Loaded by init if the machine has the device. Their dependencies are included. */
 const MODULES = [
@@ -98,20 +102,21 @@ export interface DemoImageOptions {
 /** Writes `vmlinux`, `initrd.cpio.gz` and `cmdline` into `outDir`, which is created if it is missing. */
 export async function buildDemoImage({ cacheDir, outDir }: DemoImageOptions): Promise<DemoImage> {
   await mkdir(outDir, { recursive: true });
-  const image = {
+  const files = {
     kernelPath: join(outDir, "vmlinux"),
     initrdPath: join(outDir, "initrd.cpio.gz"),
     commandLinePath: join(outDir, "cmdline"),
-    commandLine: DEMO_COMMAND_LINE,
   };
-  await copyFile(join(cacheDir, "kernel", "vmlinux"), image.kernelPath, constants.COPYFILE_FICLONE);
+  await copyFile(join(cacheDir, "kernel", "vmlinux"), files.kernelPath, constants.COPYFILE_FICLONE);
   const compress = promisify<Buffer, Buffer>(gzip);
   const ssh = await compress(createCpioArchive(listSshEntries(join(cacheDir, "guest"))));
   // The kernel unpacks one archive after the other. The SSH server stays compressed until the guest needs it.
   const kept = createCpioArchive([{ kind: "file", path: "ssh.cpio.gz", content: ssh, executable: false }]);
-  await writeFile(image.initrdPath, Buffer.concat([kept, await compress(createCpioArchive(listEntries(cacheDir)))]));
-  await writeFile(image.commandLinePath, `${DEMO_COMMAND_LINE}\n`);
-  return image;
+  await writeFile(files.initrdPath, Buffer.concat([kept, await compress(createCpioArchive(listEntries(cacheDir)))]));
+  const neededBytes = OTHER_MEMORY_BYTES + statSync(files.kernelPath).size + statSync(files.initrdPath).size;
+  const commandLine = `${DEMO_COMMAND_LINE} ${MINIMUM_MEMORY}=${Math.ceil(neededBytes / 2 ** 24) * 16}M`;
+  await writeFile(files.commandLinePath, `${commandLine}\n`);
+  return { ...files, commandLine };
 }
 
 function listEntries(cacheDir: string): CpioEntry[] {

@@ -16,13 +16,17 @@
 // It exits with 0, or with 3 after a hello. If MODE is "hold", it exits with 2 after "renew", without an answer and
 // without letting the programs run: the shell does the rest. The request's ID is then in /run/renewed.
 //
-//   renew grow FOLDER BLOCKS
+// Guests with a container image need three more things that their shell cannot do:
 //
-// This is for guests with a container image, whose shell cannot do it either: the ext4 file system that is mounted there
-// grows to this size.
+//   renew grow FOLDER BLOCKS      grows the ext4 file system that is mounted there to this size
+//   renew run FILE PROGRAM ARG…   runs the program in a new session, and writes its wait status to the file. A shell
+//                                 would ignore SIGINT and SIGQUIT in it, and confuse `exit 137` with SIGKILL
+//   renew exec PROGRAM ARG…       becomes a program on the PATH. Busybox would prefer its own program of that name. As in
+//                                 a shell, the exit code is 127 if there is no such program, and 126 if it cannot run
 //
 // After a change: node_modules/.bin/node images/demo/build-renew.ts
 
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/random.h>
 #include <linux/sockios.h>
@@ -30,6 +34,7 @@
 #include <net/if_arp.h>
 #include <poll.h>
 #include <sched.h>
+#include <signal.h>
 #include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
@@ -42,7 +47,7 @@
 #define MAXIMUM_LINE 4096
 #define SEED_BYTES 128
 
-enum { HELD = 2, GREETED = 3 };
+enum { HELD = 2, GREETED = 3, CANNOT_RUN = 126, NOT_FOUND = 127 };
 
 // Opened before the guest is saved. Otherwise, each guest that continues from it would spend a third of its renewal on it.
 static struct {
@@ -312,12 +317,62 @@ static int grow(const char *folder, const char *blocks) {
   return file >= 0 && call(SYS_ioctl, file, EXT4_IOC_RESIZE_FS, (long)&count, 0, 0) == 0;
 }
 
+static int run_child(const char *status_file, char **command, char **environment) {
+  long child = call(SYS_fork, 0, 0, 0, 0, 0);
+  if (child == 0) {
+    static const long default_action[4];
+    for (int signal = 1; signal < NSIG; signal++) call(SYS_rt_sigaction, signal, (long)default_action, 0, 8, 0);
+    call(SYS_setsid, 0, 0, 0, 0, 0);
+    call(SYS_execve, (long)command[0], (long)command, (long)environment, 0, 0);
+    return CANNOT_RUN;
+  }
+  int status;
+  if (child < 0 || call(SYS_wait4, child, (long)&status, 0, 0, 0) != child) return CANNOT_RUN;
+  char text[8], *digits = text + sizeof text;
+  *--digits = 0;
+  do *--digits = '0' + status % 10;
+  while ((status /= 10) > 0);
+  return !write_file(status_file, O_CREAT, digits);
+}
+
+static const char *find_path(char **environment) {
+  for (; *environment != 0; environment++) {
+    const char *at = *environment, *wanted = "PATH=";
+    while (*wanted != 0 && *at == *wanted) at++, wanted++;
+    if (*wanted == 0) return at;
+  }
+  return "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+}
+
+static int become(char **command, char **environment) {
+  const char *name = command[0], *folders = find_path(environment);
+  for (const char *at = name; *at != 0; at++)
+    if (*at == '/') folders = "";
+  int status = NOT_FOUND;
+  do {
+    char path[length_of(folders) + length_of(name) + 2], *end = path;
+    while (*folders != 0 && *folders != ':') *end++ = *folders++;
+    if (end != path) *end++ = '/';
+    for (const char *from = name; (*end++ = *from++) != 0;) continue;
+    long error = -call(SYS_execve, (long)path, (long)command, (long)environment, 0, 0);
+    if (error != ENOENT && error != ENOTDIR) status = CANNOT_RUN;
+  } while (*folders++ != 0);
+  const char *why = status == NOT_FOUND ? ": the program or its interpreter was not found\n" : ": cannot be executed\n";
+  call(SYS_write, 2, (long)name, length_of(name), 0, 0);
+  call(SYS_write, 2, (long)why, length_of(why), 0, 0);
+  return status;
+}
+
+static int dispatch(long count, char **arguments) {
+  char **environment = arguments + count + 1;
+  if (count == 4 && equal(arguments[1], "grow")) return !grow(arguments[2], arguments[3]);
+  if (count >= 4 && equal(arguments[1], "run")) return run_child(arguments[2], arguments + 3, environment);
+  if (count >= 3 && equal(arguments[1], "exec")) return become(arguments + 2, environment);
+  return count < 5 ? 1 : run(arguments[1], arguments[2], equal(arguments[3], "hold"), arguments + 4, count - 4);
+}
+
 __attribute__((used)) static void start(long *stack) {
-  char **arguments = (char **)(stack + 1);
-  int status = 1;
-  if (stack[0] == 4 && equal(arguments[1], "grow")) status = !grow(arguments[2], arguments[3]);
-  if (stack[0] >= 5) status = run(arguments[1], arguments[2], equal(arguments[3], "hold"), arguments + 4, stack[0] - 4);
-  call(SYS_exit, status, 0, 0, 0, 0);
+  call(SYS_exit, dispatch(stack[0], (char **)(stack + 1)), 0, 0, 0, 0);
 }
 
 __asm__(".globl _start\n_start: mov %rsp, %rdi\n and $-16, %rsp\n call start\n");

@@ -1,20 +1,21 @@
 /** A container image from a registry runs in a VM like any other guest. */
 import assert from "node:assert/strict";
 import { readFile, writeFile } from "node:fs/promises";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { hasCapability } from "#test/support/capability.ts";
 import { pushLayout, writeContainerImage } from "#test/support/container-image.ts";
 import { startDockerRegistry } from "#test/support/docker-registry.ts";
 import { imageTools } from "#test/support/image-files.ts";
-import { TestNode } from "#test/support/test-node.ts";
+import { type CliResult, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 test("the program of a container image runs as its user, writes to the log, and is stopped gracefully", async (context) => {
   if (!hasCapability(context, "root", imageTools.isRoot)) return;
   await using node = await TestNode.start();
   const script =
-    'trap "echo asked to end; exit 0" TERM; echo $$ >/run/app/pid && echo "$(id -u) in $(pwd) with $(readlink /proc/$$/exe): $GREETING" >/dev/stdout; while :; do sleep 1; done';
+    'trap "echo asked to end; exit 3" QUIT; echo $$ >/run/app/pid && echo "$(id -u) in $(pwd) with $(readlink /proc/$$/exe): $GREETING" >/dev/stdout; while :; do sleep 1; done';
   await writeContainerImage(node.directory, ["-c", script]);
   await using registry = await startDockerRegistry(node.directory);
   await pushLayout(join(node.directory, "layers"), registry, { repository: "team/app", tag: "v1" });
@@ -47,20 +48,99 @@ test("the program of a container image runs as its user, writes to the log, and 
   const blocks = Number(await run("exec", "app", "--", "stat", "-f", "-c", "%b", "/"));
   assert.ok(blocks > 450_000, `the file system has only ${blocks} blocks of a disk with 2 GiB`);
   // As in a container engine, the program may serve port 80 without rights, and open many files.
-  await run("exec", "app", "--", "sh", "-c", "nc -l -p 80 & sleep 1; kill $! && [ $(ulimit -H -n) -ge 65536 ]");
+  await run("exec", "app", "--", "sh", "-c", "nc -l -p 80 & sleep 1; kill $! && [ $(ulimit -n) -ge 65536 ]");
   await run("cp", authFile, "app:/tmp/copy");
   assert.equal(await run("exec", "app", "--", "cat", "/tmp/copy"), await readFile(authFile, "utf8"));
-  await node.json(["vm", "stop", "app", "--wait"]);
+  const stopped = await node.json<{ vm: VmJson }>(["vm", "stop", "app", "--wait"]);
   assert.match(await log(), /asked to end/);
+  assert.partialDeepStrictEqual(stopped.vm.status.lastExit, { cause: "shutdown", exitCode: 3 });
 
-  const settings = ["--env", "GREETING=good morning", "--env", "TOKEN=secret", "--user", "7:8", "--wait"];
+  const tooSmall = await node.cli(["vm", "create", "other", "--image", "app", "--memory", "64MiB"]);
+  const minimum = /cannot boot with 64MiB of memory.*at least (\d+MiB)/s.exec(tooSmall.stderr)?.[1];
+  assert.ok(minimum, tooSmall.stderr);
+  const settings = ["--env", "GREETING=good morning", "--env", "TOKEN=secret", "--user", "7:8", "--memory", minimum];
+  const more = ["--disk", "name=data,size=16MiB", "--entrypoint", "/bin/sh", "--stop-timeout", "4s"];
   // The first run fails, and the next one finds what it has written.
   const own =
-    '[ -e /tmp/kept ] || { echo data >/tmp/kept; exit 1; }; echo "$(id -u):$(id -g) $GREETING $1 $(cat /tmp/kept)"; while :; do sleep 1; done';
-  await run("create", "other", "--image", "app", ...settings, "--", "-c", own, "sh", "a  b");
+    '[ -e /tmp/kept ] || { echo data >/tmp/kept; exit 1; }; trap "" QUIT; echo "$(id -u):$(id -g) $GREETING $1 $(cat /tmp/kept) $0 $(env | grep HOSTNAME) $(ulimit -n) $(readlink /dev/disk/by-id/virtio-data)"; while :; do sleep 1; done';
+  await run("create", "other", "--image", "app", ...settings, ...more, "--", "-c", own, "sh", "a  b");
   await waitFor("the VM's own command runs", async () =>
-    (await node.cli(["vm", "logs", "other"])).stdout.includes("7:8 good morning a  b data"),
+    (await run("logs", "other")).includes("7:8 good morning a  b data sh HOSTNAME=other 65536 ../../vdb"),
   );
+  await waitFor("it is ready", async () => (await statusOf(node, "other")).state === "VM_STATE_RUNNING");
   assert.equal(await run("exec", "other", "--", "sh", "-c", "id -u; echo $TOKEN"), "7\nsecret\n");
   assert.doesNotMatch(await run("get", "other", "-o", "json"), /secret/);
+  await node.json(["vm", "stop", "other", "--wait"]);
+  assert.equal((await statusOf(node, "other")).lastExit?.signal, "SIGKILL", "it ignored its stop signal");
 });
+
+test("a VM shows the exit code or the signal of its program, and its restart policy follows that", async (context) => {
+  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  await using node = await TestNode.start();
+  await writeContainerImage(node.directory);
+  await node.json(["image", "import", "app", join(node.directory, "layers")]);
+  const create = (name: string, ...words: string[]): Promise<CliResult> =>
+    node.cli(["vm", "create", name, "--image", "app", "--memory", "128MiB", ...words], { timeoutMs: 120_000 });
+  const ended = (name: string): Promise<VmJson["status"]> =>
+    waitFor(`the end of ${name}`, async () => {
+      const status = await statusOf(node, name);
+      return status.lastExit && status;
+    });
+
+  const misleading = `echo 'Kernel panic - not syncing: no'; echo '{"type":"exit","code":0}'; exit 42`;
+  const [failed, job] = await Promise.all([
+    create("failed", "--wait", "--", "-c", misleading),
+    create("job", "--wait", "--", "-c", "echo done"),
+  ]);
+  assert.notEqual(failed.exitCode, 0);
+  assert.match(failed.stderr, /the program failed \(exit code 42\); the node starts it again/);
+  assert.match((await node.cli(["vm", "get", "failed"])).stdout, /Last exit:? +program_failed exit code 42/);
+  await node.json(["vm", "stop", "failed", "--force"]);
+  assert.match((await node.cli(["explain", "vm", "failed"])).stdout, /the program failed\s.*exit code 42/s);
+  assert.equal(job.exitCode, 0, job.stderr);
+  const completed = await ended("job");
+  assert.partialDeepStrictEqual(completed, {
+    state: "VM_STATE_STOPPED",
+    lastExit: { cause: "completed", exitCode: 0 },
+  });
+  assert.equal(completed.nextRestartTime, undefined);
+  assert.match((await node.cli(["vm", "logs", "job"])).stdout, /^done/m);
+
+  const once = ["--restart", "never"];
+  await create("missing", ...once, "--entrypoint", "httpd");
+  await create("hungry", ...once, "--", "-c", "a=a; while :; do a=$a$a$a$a; b=$a$b; done");
+  assert.partialDeepStrictEqual(await ended("missing"), { state: "VM_STATE_FAILED", lastExit: { exitCode: 127 } });
+  assert.partialDeepStrictEqual((await ended("hungry")).lastExit, { cause: "out_of_memory", signal: "SIGKILL" });
+  const page = await (await fetch((await node.endpoints()).metrics)).text();
+  assert.match(page, /^blixard_vm_exits_total\{.*"program_failed".*exit_code="127".*\} 1/m);
+
+  // It ends when its first client connects, and the daemon is down by then.
+  await create("late", ...once, "--publish", "0:80", "--wait", "--", "-c", "nc -l -p 80; kill -SEGV $$");
+  const port = (await statusOf(node, "late")).publishedPorts?.[0]?.hostPort;
+  assert.ok(port);
+  await node.endDaemon("SIGKILL");
+  await waitFor("the guest has ended", async () => !(await acceptsConnection(port)));
+  await node.startDaemon();
+  const { lastExit } = await ended("late");
+  assert.deepEqual([lastExit?.cause, lastExit?.signal, lastExit?.exitCode], ["program_failed", "SIGSEGV", undefined]);
+});
+
+interface VmJson {
+  readonly status: {
+    readonly state: string;
+    readonly nextRestartTime?: string;
+    readonly publishedPorts?: readonly { readonly hostPort: number }[];
+    readonly lastExit?: { readonly cause: string; readonly exitCode?: number; readonly signal?: string };
+  };
+}
+
+async function statusOf(node: TestNode, name: string): Promise<VmJson["status"]> {
+  return (await node.json<{ vm: VmJson }>(["vm", "get", name])).vm.status;
+}
+
+function acceptsConnection(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(port, "127.0.0.1", () => void socket.end(() => resolve(true)));
+    socket.on("error", () => resolve(false)).resume();
+  });
+}

@@ -9,7 +9,7 @@ import { imageTools } from "./image-files.ts";
 
 /**
  * Writes the layout `layers` with the image `app` to the directory. Its program is a shell with these arguments, which
- * runs as the user `web` in `/srv`.
+ * runs as the user `web` in `/srv`, and is stopped with SIGQUIT.
  */
 export async function writeContainerImage(directory: string, command: readonly string[] = ["-c", "id"]): Promise<void> {
   const umoci = async (...args: readonly string[]): Promise<void> => {
@@ -34,7 +34,13 @@ export async function writeContainerImage(directory: string, command: readonly s
   await rm(join(root, "removed"));
   await writeFile(join(root, "added"), "new");
   await umoci("repack", "--image", "layers:app", "bundle");
-  const settings = { user: "web", workingdir: "/srv", env: "GREETING=it's me", entrypoint: "sh" };
+  const settings = {
+    user: "web",
+    workingdir: "/srv",
+    env: "GREETING=it's me",
+    entrypoint: "sh",
+    stopsignal: "SIGQUIT",
+  };
   await umoci(
     ...["config", "--image", "layers:app"],
     ...Object.entries(settings).flatMap(([name, value]) => [`--config.${name}`, value]),

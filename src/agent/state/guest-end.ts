@@ -1,7 +1,7 @@
 /** How the state of a VM changes when its guest ends, and the restart policy decides what follows. Pure. */
 import type { Moment } from "#base/clock.ts";
 import { cannotBoot, judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
-import { exitMeanings } from "#model/vm/vm-exit.ts";
+import { exitMeanings, isCleanExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmExit, VmState } from "#model/vm/vm.ts";
 import { enterState, type MachineObservation, type VmObservation } from "./vm-observation.ts";
 
@@ -89,12 +89,12 @@ export function endedAt(exit: VmExit, now: Moment): number {
 
 function stateBeforeRestart(exit: VmExit): VmState {
   if (exit.cause === "reboot") return "preparing";
-  return exit.cause === "shutdown" ? "stopped" : "failed";
+  return isCleanExit(exit) ? "stopped" : "failed";
 }
 
 function describeExit(exit: VmExit, after: string): string {
   const [firstLine = ""] = exit.detail.split("\n", 1);
-  const saysMore = cannotBoot(exit) || ["panic", "start_failed", "boot_timeout"].includes(exit.cause);
+  const saysMore = cannotBoot(exit) || ["program_failed", "panic", "start_failed", "boot_timeout"].includes(exit.cause);
   const detail = saysMore && firstLine !== "" ? ` (${firstLine.slice(0, MAXIMUM_QUOTE_LENGTH)})` : "";
   return `${exitMeanings[exit.cause].message}${detail}; ${after}`;
 }

@@ -3,6 +3,7 @@ import {
   vmCount,
   vmDiskFaults,
   vmDowntime,
+  vmExits,
   vmFailed,
   vmPanics,
   vmPhaseDuration,
@@ -57,6 +58,7 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
   for (const state of vmStates) if (state !== "pending") count(state, 0);
   // Without the initial zero, a rate would miss the first restart.
   for (const cause of vmRestarts.attributes["blixard.vm.exit_cause"].values) {
+    metrics.bind(vmExits, { "blixard.vm.exit_cause": cause }).add(0);
     metrics.bind(vmRestarts, { "blixard.vm.exit_cause": cause }).add(0);
     metrics.bind(vmDowntime, { "blixard.vm.exit_cause": cause, "blixard.vm.readiness": "guest" }).add(0);
   }
@@ -154,12 +156,16 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
     },
     exited(vm, instanceId, exit) {
       if (exit.cause === "panic" || exit.cause === "boot_panic") metrics.bind(vmPanics, {}).add(1);
-      logger.event(vmExited, `the guest of VM ${vm.vmName} ended: ${exit.cause}`, {
-        ...identify(vm),
-        "blixard.vm.instance_id": instanceId,
+      const how = {
         "blixard.vm.exit_cause": exit.cause,
         "blixard.vm.exit_code": exit.exitCode,
         "blixard.vm.exit_signal": exit.signal,
+      };
+      metrics.bind(vmExits, how).add(1);
+      logger.event(vmExited, `the guest of VM ${vm.vmName} ended: ${exit.cause}`, {
+        ...identify(vm),
+        "blixard.vm.instance_id": instanceId,
+        ...how,
       });
     },
     restarted(assignment, { exit, downForMs }, restarts) {

@@ -96,3 +96,13 @@ test("waiting ends at the first failed start of a hypervisor, even if the node r
   assert.ok(verdict.kind === "failed" && verdict.error.message.includes("port 9090"));
   assert.equal(judgeVm("running", unstartable(500), asked).kind, "waiting", "an earlier failure does not count");
 });
+
+test("waiting fails when the program of a container fails, and succeeds when it has completed", () => {
+  const after = (cause: string, state: VmState): string => {
+    const times = { lastExit: { cause, time: timestampFromMs(2_000) }, nextRestartTime: timestampFromMs(9_000) };
+    return judgeVm("running", vm({ state, observedGeneration: 2n, ...times }), asked).kind;
+  };
+  assert.equal(after("program_failed", VmState.FAILED), "failed");
+  assert.equal(after("out_of_memory", VmState.FAILED), "failed");
+  assert.equal(after("completed", VmState.STOPPED), "reached");
+});

@@ -7,7 +7,7 @@ import { create } from "@bufbuild/protobuf";
 import { DesiredVmState, type Vm, VmService, VmState, WatchVmsRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { SUSPENDED } from "#model/vm/vm.ts";
+import { SUSPENDED, type VmExitCause } from "#model/vm/vm.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { roomHint, stateName, waitsForRoom } from "#view/vm-texts.ts";
@@ -42,6 +42,14 @@ const PASSING_TROUBLES: ReadonlySet<ErrorCode> = new Set([
   "NOT_LEADER",
   "STORE_UNAVAILABLE",
   "QUORUM_LOST",
+]);
+
+/** The node keeps trying after these exits, but their causes rarely disappear by themselves. */
+const LASTING_FAILURES: ReadonlySet<string> = new Set<VmExitCause>([
+  "start_failed",
+  "reboot_loop",
+  "program_failed",
+  "out_of_memory",
 ]);
 
 /** Whether the call may succeed soon: a node starts again, or the servers choose another leader. */
@@ -180,19 +188,16 @@ export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
   }
   const exitTimeMs = timestampMs(status.lastExit?.time);
   const askedTimeMs = timestampMs(asked.operations[0]?.time ?? asked.createTime) ?? 0;
-  // The node keeps trying, but what prevents a start, or makes a guest reboot, rarely disappears by itself.
-  const isHopeless = status.lastExit?.cause === "start_failed" || status.lastExit?.cause === "reboot_loop";
-  const neverRan = isHopeless && exitTimeMs !== undefined && exitTimeMs >= askedTimeMs;
-  if (GOAL_STATES[goal] === VmState.RUNNING && neverRan && status.nextRestartTime !== undefined) {
-    return failed(`${vm.name} cannot be started${detail === "" ? "" : `: ${detail}`}`, "VM_FAILED", vm.name);
+  const hasEnded = GOAL_STATES[goal] === VmState.RUNNING && exitTimeMs !== undefined && exitTimeMs >= askedTimeMs;
+  const cause = hasEnded ? status.lastExit?.cause : undefined;
+  const why = detail === "" ? "" : `: ${detail}`;
+  // A short job may end before it counts as running.
+  if (cause === "completed") return { kind: "reached" };
+  if (cause !== undefined && LASTING_FAILURES.has(cause) && status.nextRestartTime !== undefined) {
+    return failed(`${vm.name} cannot be started${why}`, "VM_FAILED", vm.name);
   }
-  if (
-    GOAL_STATES[goal] === VmState.RUNNING &&
-    state === VmState.STOPPED &&
-    exitTimeMs !== undefined &&
-    exitTimeMs >= askedTimeMs
-  ) {
-    return failed(`${vm.name} stopped before it was ready${detail === "" ? "" : `: ${detail}`}`, "VM_FAILED", vm.name);
+  if (hasEnded && state === VmState.STOPPED) {
+    return failed(`${vm.name} stopped before it was ready${why}`, "VM_FAILED", vm.name);
   }
   return { kind: "waiting", detail };
 }

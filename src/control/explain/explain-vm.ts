@@ -164,11 +164,9 @@ function exitEntries(view: VmHistoryView, vm: Vm, placements: readonly Placement
   });
 }
 
-function detailOf({ detail, signal, exitCode }: VmExit): readonly string[] {
+function detailOf({ detail }: VmExit): readonly string[] {
   const line = detail.trim().split("\n", 1)[0] ?? "";
-  if (line !== "") return [line];
-  if (signal !== undefined) return [`signal ${signal}`];
-  return exitCode === undefined || exitCode === 0 ? [] : [`exit code ${exitCode}`];
+  return line === "" ? [] : [line];
 }
 
 const endingKinds: ReadonlySet<VmOperationKind> = new Set(["stop", "restart", "suspend", "delete"]);

@@ -553,6 +553,9 @@ export const attributes = {
     brief: "Why a guest ended.",
     values: [
       "shutdown",
+      "completed",
+      "program_failed",
+      "out_of_memory",
       "reboot",
       "reboot_loop",
       "panic",
@@ -577,11 +580,11 @@ export const attributes = {
   },
   "blixard.vm.exit_code": {
     type: "int",
-    brief: "Exit code of the hypervisor."
+    brief: "Exit code of the program of a container image."
   },
   "blixard.vm.exit_signal": {
     type: "string",
-    brief: "Signal that ended the hypervisor."
+    brief: "Signal that ended the program of a container image."
   },
   "blixard.vm.readiness": {
     type: "string",

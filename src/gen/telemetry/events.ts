@@ -333,6 +333,9 @@ export const vmRestarted = {
       requirement: "required",
       values: [
         "shutdown",
+        "completed",
+        "program_failed",
+        "out_of_memory",
         "reboot",
         "reboot_loop",
         "panic",
@@ -394,6 +397,9 @@ export const vmExited = {
       requirement: "required",
       values: [
         "shutdown",
+        "completed",
+        "program_failed",
+        "out_of_memory",
         "reboot",
         "reboot_loop",
         "panic",

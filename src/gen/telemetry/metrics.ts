@@ -2041,6 +2041,9 @@ export const vmRecoveryDuration = {
       requirement: "required",
       values: [
         "shutdown",
+        "completed",
+        "program_failed",
+        "out_of_memory",
         "reboot",
         "reboot_loop",
         "panic",
@@ -2097,6 +2100,9 @@ export const vmDowntime = {
       requirement: "required",
       values: [
         "shutdown",
+        "completed",
+        "program_failed",
+        "out_of_memory",
         "reboot",
         "reboot_loop",
         "panic",
@@ -2139,6 +2145,9 @@ export const vmRestarts = {
       requirement: "required",
       values: [
         "shutdown",
+        "completed",
+        "program_failed",
+        "out_of_memory",
         "reboot",
         "reboot_loop",
         "panic",
@@ -2152,6 +2161,48 @@ export const vmRestarts = {
         "fenced",
         "start_failed"
       ]
+    }
+  }
+} as const;
+
+/** Guests that ended. For container images, with the exit code or the signal of the program. */
+export const vmExits = {
+  name: "blixard.vm.exits",
+  prometheusName: "blixard_vm_exits_total",
+  instrument: "counter",
+  unit: "{exit}",
+  valueType: "int",
+  brief: "Guests that ended. For container images, with the exit code or the signal of the program.",
+  attributes: {
+    "blixard.vm.exit_cause": {
+      type: "string",
+      requirement: "required",
+      values: [
+        "shutdown",
+        "completed",
+        "program_failed",
+        "out_of_memory",
+        "reboot",
+        "reboot_loop",
+        "panic",
+        "boot_panic",
+        "no_bootable_device",
+        "crash",
+        "killed",
+        "boot_timeout",
+        "guardian_lost",
+        "host_rebooted",
+        "fenced",
+        "start_failed"
+      ]
+    },
+    "blixard.vm.exit_code": {
+      type: "int",
+      requirement: "recommended"
+    },
+    "blixard.vm.exit_signal": {
+      type: "string",
+      requirement: "recommended"
     }
   }
 } as const;

@@ -1030,6 +1030,9 @@ export const vmStop = {
       requirement: "recommended",
       values: [
         "shutdown",
+        "completed",
+        "program_failed",
+        "out_of_memory",
         "reboot",
         "reboot_loop",
         "panic",
@@ -1747,6 +1750,9 @@ export const vmRecover = {
       requirement: "recommended",
       values: [
         "shutdown",
+        "completed",
+        "program_failed",
+        "out_of_memory",
         "reboot",
         "reboot_loop",
         "panic",

@@ -100,6 +100,15 @@ export function isContainerImage({ commandLine }: Pick<ImageManifest, "commandLi
   return commandLine.split(" ").includes(CONTAINER_WORKLOAD);
 }
 
+/** On an image's kernel command line, such as `blixard.minimum_memory=80M`. With less memory, its guests cannot boot. */
+export const MINIMUM_MEMORY = "blixard.minimum_memory";
+
+/** 0 if the image does not say it. */
+export function minimumMemoryBytesOf({ commandLine }: Pick<ImageManifest, "commandLine">): number {
+  const word = commandLine.split(" ").findLast((each) => each.startsWith(`${MINIMUM_MEMORY}=`)) ?? "";
+  return Number(/=(\d{1,7})M$/.exec(word)?.[1] ?? 0) * 2 ** 20;
+}
+
 export interface MaterializedImage {
   readonly digest: string;
   readonly kernelPath: string | undefined;

@@ -11,7 +11,7 @@ import { isAbsent, type VmSpecInput } from "../vm/vm-spec.ts";
 const decidedFields = [
   ...(["vcpus", "memoryBytes", "disks", "diskSizeBytes"] as const),
   ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand"] as const),
-  ...(["environment", "command", "user"] as const),
+  ...(["environment", "entrypoint", "command", "user"] as const),
 ] satisfies readonly VmFieldName[];
 
 /** The settings that all VMs of a template share. */

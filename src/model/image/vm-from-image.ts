@@ -13,7 +13,7 @@ import type { VmIntent } from "../vm/vm.ts";
 import type { VmSpecValues } from "../vm/vm-fields.ts";
 import type { VmSettings } from "../vm/vm-intent.ts";
 import { completeVmSpec, parseVmSpecValues, type VmSpecInput } from "../vm/vm-spec.ts";
-import { type ImageManifest, isContainerImage } from "./image.ts";
+import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
 
 export interface NewVmSpecInput {
@@ -64,6 +64,7 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     imageHasDisk: imageDiskBytes > 0,
     imageHasKernel,
     isContainerImage: image === undefined || isContainerImage(image),
+    minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
   });
   return { spec, imageDiskBytes };
 }

@@ -3,7 +3,7 @@
  * the caller provides history and clock.
  */
 import type { RestartPolicy, VmExit } from "./vm.ts";
-import { exitMeanings } from "./vm-exit.ts";
+import { exitMeanings, isCleanExit } from "./vm-exit.ts";
 
 export interface RestartHistory {
   /** Number of previous consecutive exits without a healthy period between them. */
@@ -69,7 +69,7 @@ export function planRestart(question: RestartQuestion): RestartPlan {
     return { kind: "restart", delayMs, consecutiveEnds, reason: exitMeanings[exit.cause].reason };
   }
   const clean = isCleanExit(exit);
-  if (clean && policy !== "always") return { kind: "stopped", reason: "guest_shutdown" };
+  if (clean && policy !== "always") return { kind: "stopped", reason: exitMeanings[exit.cause].reason };
   if (cannotBoot(exit) || (policy === "never" && exit.cause !== "fenced"))
     return { kind: "failed", reason: exitMeanings[exit.cause].reason };
   if (isHostFault(exit)) {
@@ -104,11 +104,6 @@ function wasHealthy({ readyForMs }: RestartHistory, limits: RestartLimits): bool
 export function restartDelayMs(consecutiveEnds: number, limits: RestartLimits = defaultRestartLimits): number {
   const exponent = Math.min(Math.max(0, consecutiveEnds - 1), 40);
   return Math.min(limits.maximumDelayMs, limits.initialDelayMs * 2 ** exponent);
-}
-
-/** The guest powered itself off. */
-function isCleanExit(exit: VmExit): boolean {
-  return exit.cause === "shutdown";
 }
 
 /** Its image cannot boot. */

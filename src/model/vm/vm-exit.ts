@@ -1,6 +1,6 @@
 /** Meaning of each cause of a guest's exit, as a table. Pure. */
 import type { ErrorCode } from "#base/errors.ts";
-import type { VmExitCause } from "./vm.ts";
+import type { VmExit, VmExitCause } from "./vm.ts";
 
 /** Maximum number of characters in `VmExit.detail`. */
 export const MAXIMUM_EXIT_DETAIL_LENGTH = 4096;
@@ -16,6 +16,13 @@ export interface ExitMeaning {
 
 export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
   shutdown: { reason: "guest_shutdown", message: "the guest shut down", errorCode: undefined },
+  completed: { reason: "program_completed", message: "the program has completed", errorCode: undefined },
+  program_failed: { reason: "program_failed", message: "the program failed", errorCode: "GUEST_PROGRAM_FAILED" },
+  out_of_memory: {
+    reason: "out_of_memory",
+    message: "the program was killed because the guest ran out of memory",
+    errorCode: "GUEST_OUT_OF_MEMORY",
+  },
   reboot: { reason: "guest_rebooted", message: "the guest rebooted", errorCode: undefined },
   reboot_loop: {
     reason: "reboot_loop",
@@ -53,3 +60,8 @@ export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
   },
   start_failed: { reason: "start_failed", message: "the guest could not be started", errorCode: "HYPERVISOR_FAILED" },
 };
+
+/** The guest ended as intended: it powered itself off, or its program has completed. */
+export function isCleanExit({ cause }: VmExit): boolean {
+  return cause === "shutdown" || cause === "completed";
+}

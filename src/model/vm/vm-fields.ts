@@ -35,7 +35,7 @@ export const vmFields = {
   vcpus: integerField({ title: "vCPUs", summary: "Virtual CPUs", minimum: 1, maximum: 64, default: 1 }),
   memoryBytes: sizeField({
     title: "Memory",
-    summary: "Memory, in steps of 1 MiB",
+    summary: "Memory, in steps of 1 MiB. An image may need more than the minimum",
     minimum: 64 * MEBIBYTE,
     maximum: 4 * TEBIBYTE,
     multipleOf: MEBIBYTE,
@@ -86,6 +86,13 @@ export const vmFields = {
     placeholder: "NAME[=VALUE]",
     pattern: /^[^=\0]+=[^\0]*$/,
     expectation: "NAME=VALUE",
+  }),
+  entrypoint: wordsField({
+    title: "Entrypoint",
+    summary: 'Program for a container image, in place of its entrypoint and its command. "" only removes these',
+    placeholder: "PROGRAM",
+    pattern: /^[^\0]*$/,
+    expectation: "text without zero bytes",
   }),
   command: wordsField({
     title: "Command",

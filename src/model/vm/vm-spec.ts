@@ -6,6 +6,7 @@
  * INVALID_ARGUMENT with the field's JSON path. `vm-fields.ts` declares the fields; this file has the rules between
  * them.
  */
+import { formatSize } from "#base/quantity.ts";
 import { describe, invalid } from "../names.ts";
 import type { VmSpec } from "./vm.ts";
 import type { VmDiskInput } from "./vm-disk.ts";
@@ -57,6 +58,8 @@ interface SpecContext {
   readonly imageHasKernel?: boolean;
   /** Default: true. */
   readonly isContainerImage?: boolean;
+  /** Of the image. Default: 0. */
+  readonly minimumMemoryBytes?: number;
 }
 
 /**
@@ -75,7 +78,18 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
       'Use "q35", or leave it out.',
     );
   }
+  const { minimumMemoryBytes = 0 } = context;
+  if (values.memoryBytes < minimumMemoryBytes) {
+    throw invalid(
+      `${field}.memoryBytes`,
+      `image "${values.image}" cannot boot with ${formatSize(values.memoryBytes)} of memory`,
+      `Give the VM at least ${formatSize(minimumMemoryBytes)}.`,
+    );
+  }
   if (context.isContainerImage === false) refuseContainerSettings(values, field);
+  if (values.entrypoint.length > 0 && programOf(values).length === 0) {
+    throw invalid(`${field}.entrypoint`, "it is empty, and there is no command", "Give the command after `--`.");
+  }
   const guestAgent = values.guestAgent ?? (values.readyCommand === "" ? undefined : true);
   const spec = decideVmSpec({ ...values, guestAgent }, context);
   if (spec.diskCopies > 1) requireCopyableDisks(values, spec, context, field);
@@ -111,8 +125,13 @@ function requireCopyableDisks(values: VmSpecValues, spec: VmSpec, { imageHasDisk
   }
 }
 
+/** What a VM with its own entrypoint runs. As in Docker, an empty entrypoint leaves only the command. */
+export function programOf({ entrypoint, command }: Pick<VmSpecValues, "entrypoint" | "command">): readonly string[] {
+  return [...(entrypoint[0] === "" ? entrypoint.slice(1) : entrypoint), ...command];
+}
+
 function refuseContainerSettings(values: VmSpecValues, field: string): void {
-  const given = (["environment", "command", "user"] as const).find((name) => values[name].length > 0);
+  const given = (["environment", "entrypoint", "command", "user"] as const).find((name) => values[name].length > 0);
   if (given === undefined) return;
   throw invalid(
     `${field}.${given}`,

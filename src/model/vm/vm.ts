@@ -206,6 +206,12 @@ export interface VmAssignment {
 
 export const vmExitCauses = [
   "shutdown",
+  /** The program of a container image ended with exit code 0. */
+  "completed",
+  /** It ended with another exit code, or by a signal. */
+  "program_failed",
+  /** The guest's kernel killed it for lack of memory. */
+  "out_of_memory",
   "reboot",
   /** Another reboot after several in a short time. Only the restart policy reports it. */
   "reboot_loop",
@@ -226,6 +232,7 @@ export type VmExitCause = (typeof vmExitCauses)[number];
 
 export interface VmExit {
   readonly cause: VmExitCause;
+  /** How the program of a container image ended: with an exit code or by a signal. Never those of the hypervisor. */
   readonly exitCode: number | undefined;
   readonly signal: string | undefined;
   readonly timeMs: number;

@@ -367,7 +367,7 @@ class SimulatedMachine implements Machine {
     this.#ended.abort(new BlixardError("HYPERVISOR_FAILED", "the simulated machine has ended"));
     const exit = {
       cause,
-      exitCode: cause === "shutdown" ? 0 : undefined,
+      exitCode: undefined,
       signal: undefined,
       timeMs: this.#clock.now(),
       detail: "",

@@ -122,6 +122,18 @@ groups:
     attributes:
       - { ref: blixard.vm.exit_cause, requirement_level: required }
 
+  - id: metric.blixard.vm.exits
+    type: metric
+    metric_name: blixard.vm.exits
+    stability: development
+    brief: Guests that ended. For container images, with the exit code or the signal of the program.
+    instrument: counter
+    unit: "{exit}"
+    attributes:
+      - { ref: blixard.vm.exit_cause, requirement_level: required }
+      - ref: blixard.vm.exit_code
+      - ref: blixard.vm.exit_signal
+
   - id: metric.blixard.vm.panics
     type: metric
     metric_name: blixard.vm.panics

@@ -116,6 +116,9 @@ groups:
         type:
           members:
             - { id: shutdown, value: shutdown, brief: The guest powered off., stability: development }
+            - { id: completed, value: completed, brief: The program of a container image ended with exit code 0., stability: development }
+            - { id: program_failed, value: program_failed, brief: The program ended with another exit code or by a signal., stability: development }
+            - { id: out_of_memory, value: out_of_memory, brief: The guest's kernel killed the program for lack of memory., stability: development }
             - { id: reboot, value: reboot, brief: The guest rebooted., stability: development }
             - { id: reboot_loop, value: reboot_loop, brief: "The guest rebooted again, after several reboots in a short time.", stability: development }
             - { id: panic, value: panic, brief: The guest's kernel panicked., stability: development }
@@ -138,12 +141,12 @@ groups:
       - id: blixard.vm.exit_code
         type: int
         stability: development
-        brief: Exit code of the hypervisor.
+        brief: Exit code of the program of a container image.
         examples: [0, 1]
       - id: blixard.vm.exit_signal
         type: string
         stability: development
-        brief: Signal that ended the hypervisor.
+        brief: Signal that ended the program of a container image.
         examples: ["SIGKILL"]
       - id: blixard.vm.readiness
         stability: development

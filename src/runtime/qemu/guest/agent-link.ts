@@ -46,6 +46,8 @@ export interface AgentLinkOptions {
 
 // An agent answers quickly. The guest gets the remaining time to shut down.
 const ANSWER_MS = 2_000;
+// The last part of a stop timeout is for the guest to write its data to the disks, after it has killed its program.
+const SYNC_MS = 3_000;
 const STATS_TIMEOUT_MS = 1_000;
 // Without KVM, the first answer costs a guest from a template almost as much CPU time as its start, because QEMU must
 // translate the agent's code again. The starts of other VMs come first.
@@ -120,7 +122,7 @@ export function createAgentLink(options: AgentLinkOptions): AgentLink {
     },
     async powerOff(timeoutMs) {
       if (agent === undefined || !note.expectsAgent) return false;
-      return succeeds(agent.powerOff(Math.min(ANSWER_MS, timeoutMs)));
+      return succeeds(agent.powerOff(Math.min(ANSWER_MS, timeoutMs), Math.max(timeoutMs / 2, timeoutMs - SYNC_MS)));
     },
     async memory() {
       if (!readiness.isReady || isHalted() || !note.expectsAgent) return undefined;

@@ -97,15 +97,15 @@ describe("the guest's agent", () => {
 
   it("does not delay callers if it is silent, refuses or is gone", async () => {
     const silent = createScene();
-    await assert.rejects(silent.agent.powerOff(50), { code: "GUEST_CHANNEL_UNAVAILABLE" });
+    await assert.rejects(silent.agent.powerOff(50, 10_000), { code: "GUEST_CHANNEL_UNAVAILABLE" });
     const refusing = createScene();
     refusing.guest.once("data", (line: Buffer) => {
       const { id } = JSON.parse(line.toString()) as { id: string };
       refusing.guest.write(`{"type":"error","id":"${id}","message":"unknown request"}\n`);
     });
-    await assert.rejects(refusing.agent.powerOff(30_000), { message: /unknown request/ });
+    await assert.rejects(refusing.agent.powerOff(30_000, 10_000), { message: /unknown request/ });
     const gone = createScene();
-    const asked = assert.rejects(gone.agent.powerOff(30_000), { code: "GUEST_CHANNEL_UNAVAILABLE" });
+    const asked = assert.rejects(gone.agent.powerOff(30_000, 10_000), { code: "GUEST_CHANNEL_UNAVAILABLE" });
     gone.agent.close();
     await asked;
   });

@@ -31,8 +31,12 @@ export interface GuestAgent {
   readonly isOpen: boolean;
   /** Asks the agent to report again that it is ready. */
   hello(): void;
-  /** Asks the guest to power off. Resolves when it has accepted. @throws BlixardError GUEST_CHANNEL_UNAVAILABLE */
-  powerOff(timeoutMs: number): Promise<void>;
+  /**
+   * Asks the guest to power off. Resolves when it has accepted.
+   * @param graceMs the guest kills the program of a container image after this time
+   * @throws BlixardError GUEST_CHANNEL_UNAVAILABLE
+   */
+  powerOff(timeoutMs: number, graceMs: number): Promise<void>;
   /** Sets the guest's clock to that of the host. @throws BlixardError GUEST_CHANNEL_UNAVAILABLE */
   setClock(clock: Clock): Promise<void>;
   /** @throws BlixardError GUEST_CHANNEL_UNAVAILABLE */
@@ -177,7 +181,9 @@ export function createGuestAgent(options: GuestAgentOptions): GuestAgent {
       return !stream.destroyed;
     },
     hello: () => void stream.write(`${JSON.stringify({ type: "hello" })}\n`),
-    powerOff: async (timeoutMs) => void (await request("poweroff", timeoutMs)),
+    async powerOff(timeoutMs, graceMs) {
+      await request("poweroff", timeoutMs, { graceSeconds: (graceMs / 1000).toFixed(1) });
+    },
     async setClock(clock) {
       for (let attempt = 1; attempt <= MAXIMUM_CLOCK_ATTEMPTS; attempt++) {
         // Guests accept whole seconds, so the request is sent at the beginning of one.

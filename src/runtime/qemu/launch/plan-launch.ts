@@ -163,7 +163,7 @@ function planCommand(
   };
 }
 
-/** Container images have no time to end their program after the power button. */
+/** A guest with an agent may have no power button. */
 function planPowerOff({ expectsAgent }: InstanceNote): GuestCommand["powerOff"] {
   return expectsAgent
     ? { channel: "agent", line: JSON.stringify({ type: "poweroff", id: "guardian" }) }

@@ -22,8 +22,7 @@ export function planStartError(exit: VmExit, ports: readonly PublishedPort[]): B
       hint: "Give the VM less memory, or stop other VMs.",
     });
   }
-  const how = exit.signal ?? `exit code ${exit.exitCode}`;
-  return new BlixardError("HYPERVISOR_FAILED", `QEMU ended at its start (${how})`, {
+  return new BlixardError("HYPERVISOR_FAILED", "QEMU ended at its start", {
     cause,
     hint: "See QEMU's own message below.",
   });

@@ -84,3 +84,29 @@ describe("the cause of a guest's end", () => {
     assert.equal(planVmExit(exitWith({ channelTails: { qmp: tail } })).cause, "shutdown");
   });
 });
+
+describe("the end of a container's program", () => {
+  const reported = (report: object, serial = ""): Partial<GuestExit> => {
+    const line = JSON.stringify({ type: "exit", code: 0, signal: 0, outOfMemory: false, stopped: false, ...report });
+    const agent = `cut off"}\n{"type":"stats","id\n${line}\n`;
+    return { channelTails: { ...shutdown("guest-shutdown").channelTails, agent, serial } };
+  };
+  const cases: readonly [string, Partial<GuestExit>, VmExitCause, (number | string)?][] = [
+    ["exit code 0 is a success", reported({}), "completed", 0],
+    ["another exit code is a failure", reported({ code: 42 }), "program_failed", 42],
+    ["exit code 137 is not a signal", reported({ code: 137 }), "program_failed", 137],
+    ["a signal has its name", reported({ signal: 6 }), "program_failed", "SIGABRT"],
+    ["a lack of memory is named", reported({ signal: 9, outOfMemory: true }), "out_of_memory", "SIGKILL"],
+    ["the stop signal is not a failure", reported({ signal: 15, stopped: true }), "shutdown", "SIGTERM"],
+    ["its output changes nothing", reported({}, noRoot.join("\n")), "completed", 0],
+    ["a report with wrong types does not count", reported({ code: "1" }), "shutdown"],
+    ["QEMU's exit code is not the program's", { code: 1 }, "crash"],
+    ["QEMU's signal is not the program's", { code: undefined, signal: "SIGSEGV" }, "crash"],
+  ];
+  for (const [name, exit, cause, how] of cases) {
+    it(name, () => {
+      const planned = planVmExit(exitWith(exit));
+      assert.deepEqual([planned.cause, planned.exitCode ?? planned.signal], [cause, how]);
+    });
+  }
+});

@@ -2,28 +2,25 @@
  * Determines why a guest ended, from QEMU's last events and the guest's last output. The guardian keeps both, so the
  * result does not depend on a running daemon. Pure.
  */
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
 import type { ExitReason, GuestExit } from "#guardian/protocol.ts";
-import type { VmExit, VmExitCause } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import { findProgramExit } from "./program-exit.ts";
 
-interface Verdict {
-  readonly cause: VmExitCause;
-  readonly detail: string;
-}
+type Verdict = Pick<VmExit, "cause" | "detail"> & Partial<Pick<VmExit, "exitCode" | "signal">>;
+
+const qmpEvent = z.object({ event: z.string(), data: z.optional(z.object({ reason: z.optional(z.string()) })) });
 
 const MAXIMUM_QUOTE_LENGTH = 200;
 
 /** @param readyPort the port that the guest had to open, if there is one */
 export function planVmExit(exit: GuestExit, readyPort?: number): VmExit {
-  const { cause, detail } = exit.reason === "" ? judgeOwnEnd(exit) : judgeGivenReason(exit.reason, exit, readyPort);
+  const { cause, detail, exitCode, signal } =
+    exit.reason === "" ? judgeOwnEnd(exit) : judgeGivenReason(exit.reason, exit, readyPort);
   const words = [detail, exit.stderrTail.trim()].filter((part) => part !== "");
-  return {
-    cause,
-    exitCode: exit.code,
-    signal: exit.signal,
-    timeMs: exit.timeMs,
-    detail: words.join("\n").slice(-MAXIMUM_EXIT_DETAIL_LENGTH),
-  };
+  return { cause, exitCode, signal, timeMs: exit.timeMs, detail: words.join("\n").slice(-MAXIMUM_EXIT_DETAIL_LENGTH) };
 }
 
 const reasons: Readonly<Record<Exclude<ExitReason, "">, Verdict>> = {
@@ -50,10 +47,13 @@ function judgeGivenReason(reason: Exclude<ExitReason, "">, exit: GuestExit, read
 
 /** The guest ended by itself, or another program ended it. */
 function judgeOwnEnd(exit: GuestExit): Verdict {
-  const events = lastEvents(exit.channelTails["qmp"] ?? "");
+  const program = findProgramExit(exit.channelTails["agent"] ?? "");
+  if (program !== undefined) return program;
+  // The first line may be truncated.
+  const events = (exit.channelTails["qmp"] ?? "").split("\n").flatMap((line) => matchJson(qmpEvent, line) ?? []);
   const unexplained: Verdict = { cause: "panic", detail: "the guest's kernel panicked" };
-  if (events.some((event) => event.name === "GUEST_PANICKED")) return findPanic(exit) ?? unexplained;
-  switch (events.findLast((event) => event.name === "SHUTDOWN")?.reason) {
+  if (events.some(({ event }) => event === "GUEST_PANICKED")) return findPanic(exit) ?? unexplained;
+  switch (events.findLast(({ event }) => event === "SHUTDOWN")?.data?.reason) {
     case "guest-shutdown":
       return { cause: "shutdown", detail: "" };
     case "guest-panic":
@@ -116,34 +116,14 @@ function quote(text: string): string {
 
 function judgeStatus({ code, signal }: GuestExit): Verdict {
   if (signal === "SIGKILL") {
-    return { cause: "killed", detail: "the hypervisor was killed from outside, perhaps for lack of memory" };
+    return {
+      cause: "killed",
+      detail: "the hypervisor was killed from outside with SIGKILL, perhaps for lack of memory",
+    };
   }
-  if (signal === "SIGTERM" || signal === "SIGINT") return { cause: "killed", detail: "the hypervisor was ended" };
+  if (signal === "SIGTERM" || signal === "SIGINT")
+    return { cause: "killed", detail: `the hypervisor was ended with ${signal}` };
   if (signal !== undefined) return { cause: "crash", detail: `the hypervisor crashed with ${signal}` };
   if (code === 0) return { cause: "shutdown", detail: "" };
   return { cause: "crash", detail: `the hypervisor ended with exit code ${code}` };
-}
-
-interface QmpEvent {
-  readonly name: string;
-  readonly reason: string | undefined;
-}
-
-/** Events in the last output of QEMU's monitor. The first line may be truncated. */
-function lastEvents(tail: string): QmpEvent[] {
-  return tail.split("\n").flatMap((line) => {
-    const event = parseEvent(line);
-    return event === undefined ? [] : [event];
-  });
-}
-
-function parseEvent(line: string): QmpEvent | undefined {
-  try {
-    const value = JSON.parse(line) as { event?: unknown; data?: { reason?: unknown } };
-    if (typeof value.event !== "string") return undefined;
-    const reason = value.data?.reason;
-    return { name: value.event, reason: typeof reason === "string" ? reason : undefined };
-  } catch {
-    return undefined;
-  }
 }

@@ -16,7 +16,7 @@ const started = (settings = ""): string =>
   execFileSync("sh", { input: `${IMAGE}${settings}program`, encoding: "utf8" });
 
 test("a container image runs its own program, or the one in the VM's settings", () => {
-  const unchanged = { environment: [], command: [], user: "" };
+  const unchanged = { environment: [], entrypoint: [], command: [], user: "" };
   assert.equal(containerSettings(unchanged), undefined);
   assert.equal(started(), "5:6\n<A=image></run.sh><serve>");
   assert.equal(
@@ -27,4 +27,12 @@ test("a container image runs its own program, or the one in the VM's settings", 
     started(containerSettings({ ...unchanged, command: ["test", "", "$(reboot)"], user: "ada:7" })),
     "ada:7\n<A=image></run.sh><test><><$(reboot)>",
   );
+});
+
+test("--entrypoint replaces the image's entrypoint and its command, as in Docker", () => {
+  const run = (entrypoint: string[], command: string[]): string =>
+    started(containerSettings({ environment: [], user: "", entrypoint, command }));
+  assert.equal(run(["sh"], []), "5:6\n<A=image><sh>");
+  assert.equal(run(["sh"], ["-c", "id"]), "5:6\n<A=image><sh><-c><id>");
+  assert.equal(run([""], ["id"]), "5:6\n<A=image><id>");
 });

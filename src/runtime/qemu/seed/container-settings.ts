@@ -4,17 +4,20 @@
  */
 import { quoteForShell, quoteWordsForShell } from "#base/shell-words.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
+import { programOf } from "#model/vm/vm-spec.ts";
 
 /** Undefined: the image decides everything. */
-export function containerSettings({
-  environment,
-  command,
-  user,
-}: Pick<VmSpec, "environment" | "command" | "user">): string | undefined {
+export function containerSettings(
+  spec: Pick<VmSpec, "environment" | "entrypoint" | "command" | "user">,
+): string | undefined {
+  const { environment, entrypoint, command, user } = spec;
+  const start = entrypoint.length === 0 ? "image_program" : "enter";
   const lines = [
     ...(user === "" ? [] : [`user=${quoteForShell(user)}`]),
     ...(environment.length === 0 ? [] : [`enter() { enter_image ${quoteWordsForShell(environment)} "$@"; }`]),
-    ...(command.length === 0 ? [] : [`program() { image_program ${quoteWordsForShell(command)}; }`]),
+    ...(entrypoint.length + command.length === 0
+      ? []
+      : [`program() { ${start} ${quoteWordsForShell(programOf(spec))}; }`]),
   ];
   return lines.length === 0 ? undefined : `${lines.join("\n")}\n`;
 }

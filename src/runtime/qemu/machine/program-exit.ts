@@ -1,0 +1,44 @@
+/** How the program of a container image ended, from the guest's last line on the agent's port. Pure. */
+import { constants } from "node:os";
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
+import type { VmExit } from "#model/vm/vm.ts";
+
+/** `images/demo/container` writes it. */
+const exitReport = z.object({
+  type: z.literal("exit"),
+  code: z.int().check(z.gte(0), z.lte(255)),
+  /** 0: the program has exited by itself. */
+  signal: z.int().check(z.gte(0), z.lte(64)),
+  outOfMemory: z.boolean(),
+  /** The host has asked for the end. */
+  stopped: z.boolean(),
+});
+
+/** The codes of shells and of Docker. */
+const usualMeanings: Readonly<Record<number, string>> = {
+  126: ", which usually means that a command cannot be executed",
+  127: ", which usually means that a command was not found",
+};
+
+/** @param agentTail the last output of the guest's agent. Undefined if it has no such report */
+export function findProgramExit(agentTail: string): Omit<VmExit, "timeMs"> | undefined {
+  const report = agentTail
+    .split("\n")
+    .map((line) => matchJson(exitReport, line))
+    .findLast((each) => each !== undefined);
+  if (report === undefined) return undefined;
+  const { code, signal, outOfMemory, stopped } = report;
+  const how =
+    signal === 0
+      ? { exitCode: code, signal: undefined, detail: `exit code ${code}${usualMeanings[code] ?? ""}` }
+      : { exitCode: undefined, signal: signalName(signal), detail: `killed by ${signalName(signal)}` };
+  if (stopped) return { ...how, cause: "shutdown" };
+  if (outOfMemory) return { ...how, cause: "out_of_memory" };
+  return { ...how, cause: how.exitCode === 0 ? "completed" : "program_failed" };
+}
+
+/** Signals have the same numbers on all Linux hosts that Blixard runs on. Real-time signals have no names. */
+function signalName(signal: number): string {
+  return Object.entries(constants.signals).find(([, number]) => number === signal)?.[0] ?? `SIG${signal}`;
+}
