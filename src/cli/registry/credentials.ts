@@ -68,7 +68,7 @@ function usualFiles(environment: Environment): readonly string[] {
 async function readAuthFile(path: string, isRequired: boolean): Promise<AuthFile> {
   const unusable = (problem: string): BlixardError =>
     new BlixardError("FILE_UNUSABLE", `the credentials in ${path} cannot be read: ${problem}`, {
-      hint: "Correct the file, or log in again, for example with `docker login`.",
+      hint: "Check the file, or log in again, for example with `docker login`.",
     });
   const json = await readFile(path, "utf8").catch((error: unknown) => {
     const isAbsent = error instanceof Error && "code" in error && error.code === "ENOENT";
