@@ -2,6 +2,7 @@
  * A command as data: its arguments, options, examples and action. `parse-command-line.ts` derives the parser and the
  * help page, `completion/` the completions, and scripts/generate docs/reference/cli.md.
  */
+import { findRepeatedKey } from "#model/names.ts";
 import { usageError } from "./usage-error.ts";
 import type { CommandContext } from "./context.ts";
 import type { Successor } from "./io.ts";
@@ -14,6 +15,8 @@ export interface ArgumentDefinition {
   readonly optional?: boolean;
   /** Takes all remaining words. Only allowed for the last argument. */
   readonly variadic?: boolean;
+  /** Its words are a command for the guest, so all but the first may be empty. No other value may be. */
+  readonly forGuest?: boolean;
   /** Takes exactly the words after `--`. */
   readonly afterDashes?: boolean;
   readonly values?: readonly string[];
@@ -29,7 +32,7 @@ export interface OptionDefinition<T = unknown> {
   readonly repeatable: boolean;
   readonly values?: readonly string[];
   readonly complete?: CompletionKind;
-  /** Converts all given values, in order. @throws BlixardError USAGE */
+  /** Converts all given values, in order. None is empty, and only a repeatable option has several. @throws BlixardError USAGE */
   parse(texts: readonly string[]): T;
 }
 
@@ -86,7 +89,7 @@ export function flag(description: string, hints: { readonly short?: string } = {
   return { description, ...hints, placeholder: undefined, repeatable: false, parse: (texts) => texts.length > 0 };
 }
 
-/** `--image NAME`. If repeated, the last value counts. */
+/** `--image NAME` */
 export function option<T>(
   placeholder: string,
   description: string,
@@ -98,14 +101,11 @@ export function option<T>(
     ...hints,
     placeholder,
     repeatable: false,
-    parse: (texts) => {
-      const last = texts.at(-1);
-      return last === undefined ? undefined : parse(last);
-    },
+    parse: ([text]) => (text === undefined ? undefined : parse(text)),
   };
 }
 
-/** `--label K=V`, any number of times. */
+/** `--publish 8080:80`, any number of times. The values add up. */
 export function repeated<T>(
   placeholder: string,
   description: string,
@@ -113,6 +113,24 @@ export function repeated<T>(
   hints: ValueHints = {},
 ): OptionDefinition<readonly T[]> {
   return { description, ...hints, placeholder, repeatable: true, parse: (texts) => texts.map((text) => parse(text)) };
+}
+
+/** `--label KEY=VALUE`, once for each key. A second value would replace the first, so it is refused. */
+export function repeatedByKey<T>(
+  placeholder: string,
+  description: string,
+  parse: (text: string) => T,
+  hints: ValueHints = {},
+): OptionDefinition<readonly T[]> {
+  const definition = repeated(placeholder, description, parse, hints);
+  return {
+    ...definition,
+    parse(texts) {
+      const key = findRepeatedKey(texts);
+      if (key !== undefined) usageError(`"${key}" is given twice, with different values`, "Give one value for it.");
+      return definition.parse(texts);
+    },
+  };
 }
 
 /** One of several words. */

@@ -1,6 +1,9 @@
 /**
  * The only file that uses commander. Converts command data to a parser and help pages. It neither exits nor prints; a
  * wrong command line is a BlixardError USAGE.
+ *
+ * No command gets an empty value, which usually is a variable that was not set: the API would take it for "all" or for
+ * the default. And no value is dropped: an option that is given twice adds up, or is refused.
  */
 import { Argument, Command as Parser, CommanderError, Option } from "commander";
 import { suggest } from "#config/suggest.ts";
@@ -117,14 +120,23 @@ function createOption(property: string, { short, placeholder, description, repea
   return option;
 }
 
+const EMPTY_HINT = "If it comes from a variable, check that the variable is set.";
+
+function isEmpty(text: string): boolean {
+  return text.trim() === "";
+}
+
 function readOption(
   property: string,
   definition: OptionDefinition,
   given: readonly string[] | true | undefined,
 ): unknown {
-  const texts = given === undefined ? [] : given === true ? [""] : given;
+  const texts = given === undefined ? [] : given === true ? ["true"] : given;
   try {
-    return definition.parse(texts);
+    if (texts.some(isEmpty)) usageError("the value is empty", EMPTY_HINT);
+    if (definition.repeatable) return definition.parse(texts);
+    if (new Set(texts).size > 1) usageError("it is given twice, with different values", "Give it once.");
+    return definition.parse(texts.slice(0, 1));
   } catch (error) {
     if (!(error instanceof BlixardError) || error.code !== "USAGE") throw error;
     const hint = error.hint ?? `It takes ${definition.placeholder ?? "no value"}.`;
@@ -133,8 +145,11 @@ function readOption(
 }
 
 function checkValues(command: Command, values: Readonly<Record<string, ArgumentValue>>): void {
-  for (const [property, { values: allowed }] of Object.entries(command.arguments)) {
+  for (const [property, { values: allowed, forGuest }] of Object.entries(command.arguments)) {
     const value = values[property];
+    const words = [value ?? []].flat();
+    if ((forGuest === true ? words.slice(0, 1) : words).some(isEmpty))
+      usageError(`the argument <${optionName(property)}> is empty`, EMPTY_HINT);
     if (allowed === undefined || typeof value !== "string" || allowed.includes(value)) continue;
     const suggestion = suggest(value, allowed);
     usageError(
@@ -155,7 +170,7 @@ function usageOf(error: CommanderError, name: string, command: Command): Blixard
   const unknown = error.code === "commander.unknownOption" ? /'--?([^'=]+)/.exec(message)?.[1] : undefined;
   const suggestion = unknown === undefined ? undefined : suggest(unknown, Object.keys(command.options).map(optionName));
   const help = `\`blixard ${name} --help\` shows its arguments and options`;
-  const isForGuest = unknown !== undefined && "command" in command.arguments;
+  const isForGuest = unknown !== undefined && Object.values(command.arguments).some(({ forGuest }) => forGuest);
   return new BlixardError("USAGE", message.replace(/\.$/, ""), {
     hint:
       suggestion !== undefined

@@ -169,7 +169,8 @@ function* readEnvironment(
         ? "BLIXARD_DATA_DIR"
         : configKey.variable;
     const text = environment[variable];
-    if (text === undefined || text === "") continue;
+    // With the default in place of an empty data directory, the node would begin a new cluster.
+    if (text === undefined || (text === "" && configKey.path !== DATA_DIRECTORY)) continue;
     const read = readText(configKey, text, { kind: "environment", variable }, host, (problem) =>
       problems.push(problem),
     );

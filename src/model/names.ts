@@ -146,3 +146,9 @@ export function describe(value: unknown): string {
 export function invalid(field: string, message: string, hint: string): BlixardError {
   return new BlixardError("INVALID_ARGUMENT", `${field}: ${message}`, { field, hint });
 }
+
+/** A key that has different values. @param pairs `KEY=VALUE` each */
+export function findRepeatedKey(pairs: readonly string[]): string | undefined {
+  const keys = [...new Set(pairs)].map((pair) => pair.split("=", 1)[0]);
+  return keys.find((key, index) => keys.indexOf(key) !== index);
+}

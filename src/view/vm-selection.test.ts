@@ -2,7 +2,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { fakeVm } from "#test/support/fake-vm.ts";
-import { allVms, countStates, formatSelection, parseSelection, selectVms, type VmSelection } from "./vm-selection.ts";
+import {
+  allVms,
+  countStates,
+  explainNoMatch,
+  formatSelection,
+  parseSelection,
+  selectVms,
+  type VmSelection,
+} from "./vm-selection.ts";
 
 const vms = [
   fakeVm({ name: "web-2", status: { state: VmState.RUNNING, nodeId: "node-1" } }),
@@ -20,6 +28,12 @@ test("VMs are found by name, image, state and node", () => {
   assert.deepEqual(select({ text: "demo", state: "stopped" }), ["db"]);
   assert.deepEqual(select({ node: "node-2" }), ["db", "web-1"]);
   assert.deepEqual(select({ text: "nothing" }), []);
+});
+
+test("a link with an unknown state or node says so", () => {
+  assert.equal(explainNoMatch(vms, parseSelection("?state=runing")), 'There is no state "runing".');
+  assert.equal(explainNoMatch(vms, parseSelection("?node=node-9")), 'No VM is on a node named "node-9".');
+  assert.equal(explainNoMatch(vms, parseSelection("?state=paused&node=node-1")), "No VM matches.");
 });
 
 test("what needs attention comes first when VMs are sorted by state", () => {

@@ -62,6 +62,13 @@ export function selectVms(vms: Iterable<Vm>, selection: VmSelection): readonly V
   return selected.sort((left, right) => direction * compare(sort, left, right) || byName(left, right));
 }
 
+/** Why the list is empty. A link may have a state that does not exist, or a node that is gone. */
+export function explainNoMatch(vms: readonly Vm[], { state, node }: VmSelection): string {
+  if (state !== "" && !STATE_ORDER.some((known) => stateName(known) === state)) return `There is no state "${state}".`;
+  if (node !== "" && !vms.some(({ status }) => status?.nodeId === node)) return `No VM is on a node named "${node}".`;
+  return "No VM matches.";
+}
+
 function contains({ id, name, spec }: Vm, text: string): boolean {
   return (
     name.includes(text) ||

@@ -120,6 +120,14 @@ testBothWays("image import reports its real result", async (user) => {
   assert.match(imported.stdout, /^imported is imported/);
 });
 
+test("a filter with a node that does not exist says so", async () => {
+  for (const verb of ["list", "watch"]) {
+    const { exitCode, stderr } = await node.cli(["vm", verb, "--node", "node-9"]);
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /there is no node node-9 \(NODE_NOT_FOUND\)/);
+  }
+});
+
 test("the TCP listener needs the token", async () => {
   const { api, tokenFile = "" } = await node.endpoints();
   const endpoint = `http://${api.tcp.replace(/^http:\/\//, "")}`;

@@ -146,7 +146,9 @@ test("lists come in pages, in order of names, and filtered", async (context) => 
   );
   assert.equal((await vms.listVms({ filter: { states: [VmState.RUNNING] } })).vms.length, 0);
   assert.equal((await vms.listVms({ filter: { states: [VmState.PENDING] } })).vms.length, 5);
-  assert.equal((await vms.listVms({ filter: { nodeId: "node-1" } })).vms.length, 0);
+  await assert.rejects(vms.listVms({ filter: { nodeId: "node-1" } }), fails("NODE_NOT_FOUND"));
+  await assert.rejects(vms.listVms({ filter: { nodeId: "" } }), fails("INVALID_ARGUMENT", "filter.nodeId"));
+  await assert.rejects(collect(vms.watchVms({ vm: "" })).ended, fails("INVALID_ARGUMENT", "vm"));
   await assert.rejects(vms.listVms({ pageToken: "nonsense!" }), fails("INVALID_ARGUMENT", "pageToken"));
   await assert.rejects(vms.listVms({ pageSize: 1001 }), fails("INVALID_ARGUMENT", "pageSize"));
   await assert.rejects(

@@ -1,7 +1,9 @@
 /** Selects the VMs of a list or a watch. */
 import type { VmFilter as VmFilterMessage } from "#gen/api/blixard/v1/vm_pb.ts";
 import { invalid, parseLabels, parseNodeId } from "#model/names.ts";
+import { nodeNotFound } from "#model/not-found.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import { vmStateCodec } from "#wire/enum-codec.ts";
 
 export interface VmFilter {
@@ -10,12 +12,13 @@ export interface VmFilter {
   matches(vm: Vm): boolean;
 }
 
-/** @throws BlixardError INVALID_ARGUMENT */
-export function parseVmFilter(message: VmFilterMessage | undefined): VmFilter {
+/** @throws BlixardError INVALID_ARGUMENT, NODE_NOT_FOUND */
+export function parseVmFilter(message: VmFilterMessage | undefined, view: StoreView): VmFilter {
   const labels = Object.entries(parseLabels(message?.labels, "filter.labels"));
   const states = new Set((message?.states ?? []).map(parseState));
-  const nodeId =
-    message === undefined || message.nodeId === "" ? undefined : parseNodeId(message.nodeId, "filter.nodeId");
+  const nodeId = message?.nodeId === undefined ? undefined : parseNodeId(message.nodeId, "filter.nodeId");
+  if (nodeId !== undefined && view.node(nodeId) === undefined && view.vmIdsOnNode(nodeId).size === 0)
+    throw nodeNotFound(nodeId);
   return {
     nodeId,
     matches: ({ intent, placement, status }) =>

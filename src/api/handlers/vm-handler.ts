@@ -79,7 +79,7 @@ export function createVmHandler({
     },
     getVm: (request) => ({ vm: vmToMessage(find(request.vm)) }),
     async listVms(request, { signal }) {
-      const page = readVms(parseVmFilter(request.filter), parsePageRequest(request));
+      const page = readVms(parseVmFilter(request.filter, cache.snapshot()), parsePageRequest(request));
       const orphanCount = cache.snapshot().orphans().toArray().length;
       const vms = await flatMapInTurns(page.items, createTurns(clock, signal), vmToMessage);
       return { vms, nextPageToken: page.nextToken, orphanCount };
@@ -135,8 +135,8 @@ export function createVmHandler({
   };
 
   function planWatch(request: WatchVmsRequest): { matches: (vm: Vm) => boolean; onlyVmId: string | undefined } {
-    const filter = parseVmFilter(request.filter);
-    if (request.vm === "") return { matches: (vm) => filter.matches(vm), onlyVmId: undefined };
+    const filter = parseVmFilter(request.filter, cache.snapshot());
+    if (request.vm === undefined) return { matches: (vm) => filter.matches(vm), onlyVmId: undefined };
     const onlyVmId = find(request.vm).intent.id;
     return { matches: (vm) => vm.intent.id === onlyVmId && filter.matches(vm), onlyVmId };
   }

@@ -60,8 +60,9 @@ export async function findNode(target: NodeTarget, host: FindNodeHost, warn?: Wa
   if (target.endpoint !== undefined) return parseEndpoint(target.endpoint, await readToken(target, host, warn));
   if (target.dataDir !== undefined) return findByDataDirectory(target, host);
   const override = findOverride(environment);
-  if (override !== undefined && override.context === undefined)
-    return parseEndpoint(environment[override.variable] ?? "", await readToken(target, host, warn));
+  const selected = override && readVariable(environment, override.variable);
+  if (selected !== undefined && override?.context === undefined)
+    return parseEndpoint(selected, await readToken(target, host, warn));
   return findContext(override?.context ?? (await openContextFiles(environment).current()), target, host);
 }
 
@@ -73,7 +74,7 @@ async function findContext(name: string, target: NodeTarget, host: FindNodeHost)
 }
 
 function dataDirectoryOf(environment: FindNodeHost["environment"]): string | undefined {
-  return nonEmpty(environment["BLIXARD_DATA_DIR"]) ?? nonEmpty(environment["BLIXARD_NODE__DATA_DIR"]);
+  return readVariable(environment, "BLIXARD_DATA_DIR") ?? readVariable(environment, "BLIXARD_NODE__DATA_DIR");
 }
 
 async function parseEndpoint(endpoint: string, token: Secret | undefined): Promise<NodeAddress> {
@@ -105,7 +106,7 @@ function requireSocketPath(path: string): string {
 }
 
 async function readToken(target: NodeTarget, host: FindNodeHost, warn: Warn | undefined): Promise<Secret | undefined> {
-  const file = target.tokenFile ?? nonEmpty(host.environment["BLIXARD_TOKEN_FILE"]);
+  const file = target.tokenFile ?? readVariable(host.environment, "BLIXARD_TOKEN_FILE");
   if (file === undefined) return undefined;
   let text: string;
   try {
@@ -198,6 +199,8 @@ function readSocket(file: string): NodeSocket | undefined {
   });
 }
 
-function nonEmpty(text: string | undefined): string | undefined {
-  return text === "" ? undefined : text;
+/** If an empty variable counted as unset, the command would call another cluster. @throws BlixardError USAGE */
+function readVariable(environment: FindNodeHost["environment"], variable: string): string | undefined {
+  const value = environment[variable];
+  return value === "" ? usageError(`${variable} is empty`, `Give it a value, or \`unset ${variable}\`.`) : value;
 }

@@ -17,7 +17,7 @@ export function findOverride(environment: Environment): Override | undefined {
     { variable: "BLIXARD_DATA_DIR", context: LOCAL_CONTEXT },
     { variable: "BLIXARD_NODE__DATA_DIR", context: LOCAL_CONTEXT },
   ];
-  return overrides.find(({ variable }) => (environment[variable] ?? "") !== "");
+  return overrides.find(({ variable }) => environment[variable] !== undefined);
 }
 
 /** What commands call after the current context was changed. */

@@ -33,7 +33,7 @@ export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string
   return {
     ...merged,
     labels: { ...file.labels, ...options.labels },
-    environment: mergeVariables(file.environment, options.environment),
+    environment: mergeVariables(mergeVariables([], file.environment), options.environment),
     ...(network && { network }),
   };
 }

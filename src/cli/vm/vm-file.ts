@@ -39,10 +39,17 @@ const publishedPorts = customText({
 });
 
 // Its limits are checked with the rest of the VM.
-const document = customText({
+const word = customText({
   type: "string",
   expectation: "expected a string",
   parse: (value) => value,
+  show: (value) => value,
+});
+
+const document = customText({
+  type: "string",
+  expectation: "expected a string that is not empty",
+  parse: (value) => value || undefined,
   show: (value) => value,
 });
 
@@ -92,7 +99,7 @@ function keyOf(field: VmField): Key<unknown> | Section {
     case "duration":
       return optional(duration({ minimumMs: field.minimum, maximumMs: field.maximum }), description);
     case "text":
-      return optional(text({ maximumLength: field.maximumLength, allowEmpty: true }), description);
+      return optional(text({ maximumLength: field.maximumLength }), description);
     case "choice":
       return optional(choice(...field.choices), description);
     case "flag":
@@ -104,7 +111,7 @@ function keyOf(field: VmField): Key<unknown> | Section {
     case "document":
       return optional(document, `${description} \`"\${file:PATH}"\` stands for the content of a file.`);
     case "words":
-      return optional(list(document, MAXIMUM_WORDS), description);
+      return optional(list(word, MAXIMUM_WORDS), description);
     case "terms":
       return optional(list(text({ maximumLength: 320 }), MAXIMUM_TERMS), description);
     case "disks":

@@ -5,7 +5,7 @@ import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { diskSizeLimits } from "#model/vm/vm-disk.ts";
 import { MAXIMUM_PUBLISHED_PORTS, type VmNetwork } from "#model/vm/vm-network.ts";
 import { isChangeable } from "#model/vm/vm-update.ts";
-import { anyText, choiceOption, flag, option, type Options, repeated } from "../command.ts";
+import { anyText, choiceOption, flag, option, type Options, repeated, repeatedByKey } from "../command.ts";
 import { usageError } from "../usage-error.ts";
 import { durationMs, type KeyValue, keyValue, sizeBytes, wholeNumber } from "../values.ts";
 import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
@@ -48,6 +48,7 @@ export const containerCommand = {
   description: "Command for a container image, after `--`. It replaces the image's own command.",
   optional: true,
   variadic: true,
+  forGuest: true,
   afterDashes: true,
 } as const;
 const commandWords: FieldOptions = { options: {}, read: ({ command }) => nonEmpty(command) };
@@ -113,7 +114,7 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
         : { ...single(flag(description)), read: (values) => values[property] === true || undefined };
     case "labels":
       return {
-        ...single(repeated("KEY=VALUE", description, keyValue, { short: "l" })),
+        ...single(repeatedByKey("KEY=VALUE", description, keyValue, { short: "l" })),
         read: (values) =>
           Object.fromEntries(((values[property] ?? []) as readonly KeyValue[]).map(({ key, value }) => [key, value])),
       };
@@ -127,7 +128,9 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
     case "words":
     case "terms":
       return {
-        ...single(repeated(placeholder ?? "LABEL", description, anyText, hints)),
+        ...single(
+          (name === "environment" ? repeatedByKey : repeated)(placeholder ?? "LABEL", description, anyText, hints),
+        ),
         read: (values) => nonEmpty(values[property]),
       };
     case "disks":

@@ -377,6 +377,7 @@ describe("an update of a VM", () => {
         ["logs", 2 ** 20],
       ],
     );
+    await assert.rejects(update(logs, { ...logs, sizeBytes: 2 ** 23 }), { field: "spec.disks[1].name" });
     await assert.rejects(update(data), { field: "spec.disks[0].sizeBytes", hint: "Use at least 4 MiB." });
     await assert.rejects(update({ ...data, kind: "ephemeral" }), { field: "spec.disks[0].kind" });
   });

@@ -1,8 +1,8 @@
 /** Changes to the settings of an existing VM. Pure. */
-import { invalid } from "../names.ts";
+import { findRepeatedKey, invalid } from "../names.ts";
 import { approximateSize } from "#base/quantity.ts";
 import type { VmSpec } from "./vm.ts";
-import type { VmDisk, VmDiskInput } from "./vm-disk.ts";
+import { parseVmDisks, type VmDisk, type VmDiskInput } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import type { VmNetworkInput } from "./vm-network.ts";
 import { isAbsent, parseVmSpecValues, type VmSpecInput } from "./vm-spec.ts";
@@ -55,6 +55,8 @@ export function applyVmChanges(current: VmSpec, changes: VmChanges): VmSpecValue
     const keys = Object.keys(current.labels).join(", ");
     throw invalid("removedLabels", `the VM has no label "${unknown}"`, `It has ${keys === "" ? "none" : keys}.`);
   }
+  const both = removedLabels.find((key) => Object.hasOwn(spec.labels ?? {}, key));
+  if (both !== undefined) throw invalid("removedLabels", `label "${both}" is also set`, "Either set it or remove it.");
   const kept = Object.entries(current.labels).filter(([key]) => !removedLabels.includes(key));
   return parseVmSpecValues({
     ...current,
@@ -67,6 +69,8 @@ export function applyVmChanges(current: VmSpec, changes: VmChanges): VmSpecValue
 
 /** @throws BlixardError INVALID_ARGUMENT if a disk would lose data */
 function mergeDisks(before: readonly VmDisk[], after: readonly VmDiskInput[] = []): readonly VmDiskInput[] {
+  // Refuses a name that is given twice.
+  parseVmDisks(after, "spec.disks");
   for (const [index, { name, sizeBytes, kind }] of before.entries()) {
     const next = after.find((disk) => disk.name === name);
     if (next === undefined) continue;
@@ -84,8 +88,10 @@ export function requireGrowth(field: string, beforeBytes: number, afterBytes: nu
   throw invalid(field, "disks cannot shrink", `Use at least ${approximateSize(beforeBytes)}.`);
 }
 
-/** `NAME=value` each. The later value of a name counts. */
+/** `NAME=value` each. @throws BlixardError INVALID_ARGUMENT if `after` has two values for one name */
 export function mergeVariables(before: readonly string[] = [], after: readonly string[] = []): readonly string[] {
+  const name = findRepeatedKey(after);
+  if (name !== undefined) throw invalid("spec.environment", `"${name}" has two values`, "Give one value for it.");
   const byName = [...before, ...after].map((variable) => [variable.split("=", 1)[0], variable] as const);
   return [...new Map(byName).values()];
 }

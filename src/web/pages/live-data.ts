@@ -25,7 +25,7 @@ export function useVms(calls: NodeCalls, vm: string, isNeeded: boolean): LiveVms
   useEffect(() => {
     if (!isNeeded || !isVisible) return undefined;
     const end = new AbortController();
-    const watch = (signal: AbortSignal) => calls.vms.watchVms({ vm }, { signal });
+    const watch = (signal: AbortSignal) => calls.vms.watchVms(vm === "" ? {} : { vm }, { signal });
     void followStream(
       end.signal,
       async (onProgress) => {

@@ -2,6 +2,7 @@
 import {
   allVms,
   countStates,
+  explainNoMatch,
   formatSelection,
   parseSelection,
   selectVms,
@@ -24,7 +25,9 @@ export function VmsPage({ all, search, setSearch }: PageProps) {
   const select = (next: VmSelection): void => setSearch(formatSelection(next));
   const change = (part: Partial<VmSelection>): void => select({ ...selection, ...part, page: 0 });
   const vms = [...all.vms.values()];
-  const nodes = [...new Set(vms.map(({ status }) => status?.nodeId ?? ""))].filter((id) => id !== "").toSorted();
+  const nodes = [...new Set([selection.node, ...vms.map(({ status }) => status?.nodeId ?? "")])]
+    .filter((id) => id !== "")
+    .toSorted();
   const selected = selectVms(vms, selection);
   return (
     <>
@@ -65,7 +68,7 @@ export function VmsPage({ all, search, setSearch }: PageProps) {
       </form>
       {selected.length === 0 ? (
         <div class="empty">
-          <p>No VM matches.</p>
+          <p>{explainNoMatch(vms, selection)}</p>
           <button type="button" onClick={() => select(allVms)}>
             Show all VMs
           </button>

@@ -10,7 +10,7 @@ export const vmExec = defineCommand({
     "The guest gets the words exactly as they are given; no shell interprets them. The exit code is the command's, or 255 when the connection fails or a signal ends the command. It needs what `blixard vm ssh` needs.",
   arguments: {
     vm: vmArgument,
-    command: { description: "The command and its arguments, after `--`.", variadic: true },
+    command: { description: "The command and its arguments, after `--`.", variadic: true, forGuest: true },
   },
   options: {
     tty: flag("Give the command a terminal, for programs such as top.", { short: "t" }),

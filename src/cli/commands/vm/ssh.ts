@@ -12,6 +12,7 @@ export const vmSsh = defineCommand({
       description: "Command to run instead of a login shell, after `--`, as ssh takes it.",
       optional: true,
       variadic: true,
+      forGuest: true,
     },
   },
   options: sshOptions,

@@ -212,7 +212,7 @@ test("at the timeout of several VMs, only those that are not ready count as fail
     vms: {
       startVm: ({ vm }) => asked(vm),
       getVm: ({ vm }) => (vm === "giant" ? asked(vm) : { vm: { ...runningVm, id: vm, name: vm } }),
-      async *watchVms({ vm }, { signal }) {
+      async *watchVms({ vm = "" }, { signal }) {
         yield { event: { case: "changed", value: asked(vm).vm } };
         await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
       },

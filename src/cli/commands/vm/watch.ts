@@ -31,7 +31,7 @@ export const vmWatch = defineCommand({
     const filter = createFilter(options);
     // The node also reports VMs as deleted that have another state, label or node now.
     const isFiltered = !equals(VmFilterSchema, filter, create(VmFilterSchema));
-    const request = create(WatchVmsRequestSchema, { vm: vm ?? "", filter });
+    const request = create(WatchVmsRequestSchema, { filter, ...(vm !== undefined && { vm }) });
     for await (const message of vms.watchVms(request, { signal, timeoutMs: 0 })) {
       const { event } = message;
       if (event.case === "changed") names.set(event.value.id, event.value.name);
