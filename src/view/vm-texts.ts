@@ -1,5 +1,6 @@
 /** What people read about a VM, in the terminal and in the browser. */
 import { type PublishedPort, ReadinessSource, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { answersOnEveryNode } from "#model/vm/port-route.ts";
 import { approximateSize, formatDuration } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
@@ -75,11 +76,28 @@ export function diskCopyText({ diskCopy, spec }: Vm): string {
   return `${state === "complete" ? "complete" : "incomplete"} on ${nodeId} since ${timestampText(time)}`;
 }
 
-/** Requested settings, from the table of fields. */
-export function specProperties({ spec }: Vm): readonly (readonly [string, string])[] {
-  if (spec === undefined) return [];
-  const values = vmSpecFromMessage(spec);
-  return vmFieldEntries.map(([name, { title }]) => [title, fieldText(name, values)]);
+/** The settings that apply, from the table of fields. */
+export function specProperties(vm: Vm): readonly (readonly [string, string])[] {
+  if (vm.spec === undefined) return [];
+  const spec = vmSpecFromMessage(vm.spec);
+  const applied = appliedTexts(vm, spec);
+  return vmFieldEntries.map(([name, { title }]) => [title, applied[name] ?? fieldText(name, spec)]);
+}
+
+/** Settings whose effect depends on the image, the node or other settings. */
+function appliedTexts({ imageDiskBytes, status }: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>> {
+  const guest = { spec, imageDiskBytes: Number(imageDiskBytes) };
+  const defaultText = (timeoutOf: typeof stopTimeoutOf): string => {
+    const [usual, emulated] = [formatDuration(timeoutOf(guest, "kvm")), formatDuration(timeoutOf(guest, "tcg"))];
+    // Before a node has reported, both are possible.
+    if (!status?.accelerator && usual !== emulated) return `${usual}, or ${emulated} without KVM (default)`;
+    return `${status?.accelerator === "tcg" ? emulated : usual} (default)`;
+  };
+  return {
+    ...(spec.bootTimeoutMs === 0 && { bootTimeoutMs: defaultText(bootTimeoutOf) }),
+    ...(spec.stopTimeoutMs === 0 && { stopTimeoutMs: defaultText(stopTimeoutOf) }),
+    ...(spec.diskCopies > 1 && { onNodeLoss: "restart on the node with the complete disk copy" }),
+  };
 }
 
 function fieldText(name: VmFieldName, spec: VmSpec): string {

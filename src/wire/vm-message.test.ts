@@ -31,6 +31,7 @@ const vm: Vm = {
     createOperationId: "create-1",
     imageDigest: "",
     imageDiskBytes: 0,
+    isNodeLossDefault: false,
   },
   placement: undefined,
   status: aStatus(),

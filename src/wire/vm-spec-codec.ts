@@ -97,9 +97,10 @@ function conversionOf(property: string, field: VmField): Conversion {
       };
     case "duration":
       return {
-        toMessage: durationFromMs,
+        toMessage: (timeMs: number) => (timeMs === 0 ? undefined : durationFromMs(timeMs)),
         fromMessage: (value?: Duration) => (value === undefined ? field.default : durationMs(value)),
-        toInput: (value?: Duration) => (value === undefined ? undefined : durationMs(value)),
+        // A time of zero was chosen, so it must be refused as too short, not taken for the default.
+        toInput: (value?: Duration) => (value === undefined ? undefined : durationMs(value) || "0"),
       };
     case "choice": {
       const numbers = numbersOfWords(property);

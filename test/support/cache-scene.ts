@@ -60,5 +60,6 @@ export function intentOf(id: string, vcpus: number): Parameters<typeof vmIntentC
     createOperationId: operationId,
     imageDigest: vmIdOf("x"),
     imageDiskBytes: 4096,
+    isNodeLossDefault: false,
   };
 }

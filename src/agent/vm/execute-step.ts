@@ -4,7 +4,7 @@ import { causeChain, toBlixardError } from "#base/errors.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import { endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
-import { bootTimeoutOf } from "../state/guest-timeouts.ts";
+import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import {
   launchBegan,
   machineLaunched,

@@ -2,7 +2,7 @@
 import { momentOf } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
-import { bootTimeoutOf } from "../state/guest-timeouts.ts";
+import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { endMigration, sendGuest } from "./migrate-guest.ts";
 import {
   arrivalFailed,

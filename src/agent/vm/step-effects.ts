@@ -9,7 +9,7 @@ import { isSender } from "#model/vm/vm-migration.ts";
 import type { VmAssignment, VmExit, VmState } from "#model/vm/vm.ts";
 import { fixedPortsOf, opensPortsAtLaunch } from "#model/vm/vm-network.ts";
 import type { GuestState, Machine } from "#runtime/runtime.ts";
-import { stopTimeoutOf } from "../state/guest-timeouts.ts";
+import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { VmImage } from "./vm-image.ts";
 import type { StopPurpose } from "../state/machine-observation.ts";

@@ -25,7 +25,7 @@ export function planVmUpdate(view: StoreView, vm: Vm, changes: VmChanges): VmSet
   const image = view.images.get(intent.spec.image)?.value;
   if (image === undefined)
     throw new BlixardError("IMAGE_NOT_FOUND", `image ${intent.spec.image} of VM ${intent.name} is unknown`);
-  const next = fitToImage(applyVmChanges(intent.spec, changes), image);
+  const next = fitToImage(applyVmChanges(intent, changes), image);
   requireGrowth("spec.diskSizeBytes", intent.imageDiskBytes, next.imageDiskBytes);
   const field = [...changedFields(changes)].find((name) => name !== "labels");
   // A VM without a node does not run, and is placed with its new settings.

@@ -359,6 +359,29 @@ describe("an update of a VM", () => {
     assert.equal((await update(elsewhere)).intent.spec.onNodeLoss, "restart");
   });
 
+  test("decides a default again, and keeps what the user has chosen", async (t) => {
+    const { admission } = await createBench(t);
+    const disks = [{ name: "data", sizeBytes: 2 ** 20, kind: "persistent" }];
+    const policyAfter = async (vm: string, spec: VmSpecInput) =>
+      (await admission.updateVm({ vm, spec, removedLabels: [] })).intent.spec.onNodeLoss;
+    await admission.createVm({ name: "default", spec: demo });
+    assert.equal(await policyAfter("default", { disks }), "hold");
+    assert.equal(await policyAfter("default", { acceptDiskLoss: true }), "restart");
+    await admission.createVm({ name: "chosen", spec: { ...demo, disks, onNodeLoss: "hold" } });
+    assert.equal(await policyAfter("chosen", { acceptDiskLoss: true }), "hold");
+  });
+
+  test("refuses a choice that would not apply", async (t) => {
+    const { admission } = await createBench(t);
+    const copied = { ...demo, disks: [{ name: "data", sizeBytes: 2 ** 20, kind: "persistent" }], diskCopies: 2 };
+    const held = admission.createVm({ name: "db", spec: { ...copied, onNodeLoss: "hold" } });
+    await assert.rejects(held, { field: "spec.onNodeLoss" });
+    await admission.createVm({ name: "db", spec: copied });
+    const update = (spec: VmSpecInput) => admission.updateVm({ vm: "db", spec, removedLabels: [] });
+    await assert.rejects(update({ onNodeLoss: "hold" }), { field: "spec.onNodeLoss" });
+    await assert.rejects(update({ vcpus: 2, guestAgent: false }), { field: "spec.guestAgent" });
+  });
+
   test("adds disks and makes them larger, but never removes data", async (t) => {
     const { admission } = await createBench(t);
     const [data, logs] = [

@@ -21,7 +21,7 @@ export function sharedSettings(spec: VmSpecValues): readonly unknown[] {
 
 /** Settings that a request leaves out come from the template. */
 export function fillFromTemplate(input: VmSpecInput, { spec }: SavedGuest): VmSpecInput {
-  const inherited = decidedFields.filter((name) => isAbsent(input[name])).map((name) => [name, spec[name]] as const);
+  const inherited = decidedFields.filter((name) => isAbsent(input, name)).map((name) => [name, spec[name]] as const);
   return { ...input, ...Object.fromEntries(inherited), network: input.network ?? withoutPorts(spec.network) };
 }
 

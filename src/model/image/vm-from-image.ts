@@ -12,7 +12,7 @@ import { templateNotFound } from "../not-found.ts";
 import type { VmIntent } from "../vm/vm.ts";
 import type { VmSpecValues } from "../vm/vm-fields.ts";
 import type { VmSettings } from "../vm/vm-intent.ts";
-import { completeVmSpec, parseVmSpecValues, type VmSpecInput } from "../vm/vm-spec.ts";
+import { completeVmSpec, parseVmSpecValues, refuseHoldWithCopies, type VmSpecInput } from "../vm/vm-spec.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
 
@@ -51,9 +51,11 @@ export function parseNewVmSpec(
   image: ImageManifest | undefined,
 ): VmSpecValues {
   const named = template === "" ? spec : { ...spec, image: template };
-  if (image?.guest !== undefined) return parseVmSpecValues(fillFromTemplate(named, image.guest));
-  if (image !== undefined && template !== "") throw templateNotFound(template, "template", true);
-  return parseVmSpecValues(named);
+  const guest = image?.guest;
+  if (image !== undefined && guest === undefined && template !== "") throw templateNotFound(template, "template", true);
+  const values = parseVmSpecValues(guest === undefined ? named : fillFromTemplate(named, guest));
+  refuseHoldWithCopies(spec, values.diskCopies);
+  return values;
 }
 
 /** Applies the rules between the settings and the image. @throws BlixardError INVALID_ARGUMENT */
@@ -66,7 +68,7 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     isContainerImage: image === undefined || isContainerImage(image),
     minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
   });
-  return { spec, imageDiskBytes };
+  return { spec, imageDiskBytes, isNodeLossDefault: values.onNodeLoss === undefined };
 }
 
 /** @throws BlixardError INVALID_ARGUMENT if the settings do not fit the image */

@@ -146,13 +146,15 @@ export function parseSizeWithin(value: unknown, { minimum, maximum, multipleOf }
   );
 }
 
-export function durationField(options: FieldWords & Limits & { readonly default: number }): DurationField {
+/** 0 if the user has not chosen one. `otherwise` says what applies then. */
+export function durationField(options: FieldWords & Limits & { readonly otherwise: string }): DurationField {
   const { minimum, maximum } = options;
   return {
     ...options,
     kind: "duration",
+    default: 0,
     parse(value, path) {
-      if (value === undefined) return options.default;
+      if (value === undefined || value === 0) return 0;
       if (typeof value === "number" && value >= minimum && value <= maximum) return Math.round(value);
       throw invalid(
         path,
@@ -235,6 +237,5 @@ export function describeField(field: FieldWords & { readonly kind: string; reado
 function defaultText({ kind, default: value }: { readonly kind: string; readonly default?: unknown }): string {
   if (typeof value === "string") return value;
   if (typeof value !== "number") return "";
-  if (kind === "size") return formatSize(value);
-  return kind === "duration" ? formatDuration(value) : String(value);
+  return kind === "size" ? formatSize(value) : String(value);
 }

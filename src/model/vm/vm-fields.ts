@@ -198,7 +198,6 @@ export const vmFields = {
     otherwise: "2m, or 10m on a node without KVM",
     minimum: 1000,
     maximum: 3_600_000,
-    default: 120_000,
   }),
   stopTimeoutMs: durationField({
     title: "Stop timeout",
@@ -206,7 +205,6 @@ export const vmFields = {
     otherwise: "15s; for an image with a disk 2m, or 10m on a node without KVM",
     minimum: 100,
     maximum: 3_600_000,
-    default: 15_000,
   }),
   readyPort: integerField({
     title: "Ready port",

@@ -9,7 +9,7 @@ export interface IntentOperation extends VmOperation {
 }
 
 /** What an update can change. */
-export type VmSettings = Pick<VmIntent, "spec" | "imageDiskBytes">;
+export type VmSettings = Pick<VmIntent, "spec" | "imageDiskBytes" | "isNodeLossDefault">;
 
 /**
  * The new intent, or `current` itself if nothing changes.

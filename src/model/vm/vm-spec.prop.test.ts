@@ -52,8 +52,8 @@ function assertWithinLimits(spec: VmSpec): void {
   assert.ok(spec.commandLine.length <= vmFields.commandLine.maximumLength && !/[\n\r\0]/.test(spec.commandLine));
   assert.ok(spec.disks.length <= MAXIMUM_DISKS);
   assert.equal(new Set(spec.disks.map((entry) => entry.name)).size, spec.disks.length);
-  assert.ok(spec.bootTimeoutMs >= 1000 && spec.bootTimeoutMs <= 3_600_000);
-  assert.ok(spec.stopTimeoutMs >= 100 && spec.stopTimeoutMs <= 3_600_000);
+  assert.ok((spec.bootTimeoutMs === 0 || spec.bootTimeoutMs >= 1000) && spec.bootTimeoutMs <= 3_600_000);
+  assert.ok((spec.stopTimeoutMs === 0 || spec.stopTimeoutMs >= 100) && spec.stopTimeoutMs <= 3_600_000);
   assert.ok(["restart", "hold"].includes(spec.onNodeLoss));
   assert.ok(["never", "on-failure", "always"].includes(spec.restartPolicy));
   const keeps = spec.disks.some((entry) => entry.kind === "persistent") && !spec.acceptDiskLoss;

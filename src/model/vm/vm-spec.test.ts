@@ -29,8 +29,8 @@ describe("a VM's spec", () => {
       acceptDiskLoss: false,
       labels: {},
       restartPolicy: "on-failure",
-      bootTimeoutMs: 120_000,
-      stopTimeoutMs: 15_000,
+      bootTimeoutMs: 0,
+      stopTimeoutMs: 0,
       guestAgent: undefined,
     });
   });

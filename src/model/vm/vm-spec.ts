@@ -10,7 +10,7 @@ import { formatSize } from "#base/quantity.ts";
 import { describe, invalid } from "../names.ts";
 import type { VmSpec } from "./vm.ts";
 import type { VmDiskInput } from "./vm-disk.ts";
-import { requestFieldName, vmFieldEntries, type VmFieldName, type VmSpecValues } from "./vm-fields.ts";
+import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
 
 interface PartInputs {
@@ -25,10 +25,12 @@ type InputOf<Name extends VmFieldName> = Loose<VmSpecValues[Name]> | undefined;
 /** Enum values are plain strings here, and are validated. */
 type Loose<Value> = Value extends string ? string : Value extends number ? number | bigint : Value;
 
-/** As in proto3: absent, zero and empty are the same. */
-export function isAbsent(value: unknown): boolean {
+/** As in proto3: absent, zero and empty are the same. But for a flag without a fixed default, "no" is a choice. */
+export function isAbsent(input: VmSpecInput, name: VmFieldName): boolean {
+  const [value, field] = [input[name], vmFields[name]];
   if (typeof value === "object" && value !== null) return Object.keys(value).length === 0;
-  return value === undefined || value === "" || Number(value) === 0;
+  if (value === false) return field.kind !== "flag" || field.default !== undefined;
+  return value === undefined || value === "" || value === 0 || value === 0n;
 }
 
 /**
@@ -128,6 +130,19 @@ function requireCopyableDisks(values: VmSpecValues, spec: VmSpec, { imageHasDisk
 /** What a VM with its own entrypoint runs. As in Docker, an empty entrypoint leaves only the command. */
 export function programOf({ entrypoint, command }: Pick<VmSpecValues, "entrypoint" | "command">): readonly string[] {
   return [...(entrypoint[0] === "" ? entrypoint.slice(1) : entrypoint), ...command];
+}
+
+/**
+ * A stored spec with two copies has "hold" too, so this checks only what a request says.
+ * @throws BlixardError INVALID_ARGUMENT
+ */
+export function refuseHoldWithCopies({ onNodeLoss }: VmSpecInput, diskCopies: number): void {
+  if (onNodeLoss !== "hold" || diskCopies === 1) return;
+  throw invalid(
+    "spec.onNodeLoss",
+    "a VM with two copies of its disks does not wait for its node: it starts on the node with the copy",
+    "Leave out `onNodeLoss`, or use a VM with one copy.",
+  );
 }
 
 function refuseContainerSettings(values: VmSpecValues, field: string): void {

@@ -1,11 +1,11 @@
 /** Changes to the settings of an existing VM. Pure. */
 import { findRepeatedKey, invalid } from "../names.ts";
 import { approximateSize } from "#base/quantity.ts";
-import type { VmSpec } from "./vm.ts";
 import { parseVmDisks, type VmDisk, type VmDiskInput } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
+import type { VmSettings } from "./vm-intent.ts";
 import type { VmNetworkInput } from "./vm-network.ts";
-import { isAbsent, parseVmSpecValues, type VmSpecInput } from "./vm-spec.ts";
+import { isAbsent, parseVmSpecValues, refuseHoldWithCopies, type VmSpecInput } from "./vm-spec.ts";
 
 export interface VmChanges {
   /** Absent fields stay as they are. Labels, variables and disks are added to those of the VM. */
@@ -31,7 +31,7 @@ export function isChangeable(name: VmFieldName): boolean {
 
 /** The settings that a request changes. @throws BlixardError INVALID_ARGUMENT if there are none, or if one is fixed */
 export function changedFields({ spec, removedLabels }: VmChanges): ReadonlySet<VmFieldName> {
-  const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec[name]) ? [] : name));
+  const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec, name) ? [] : name));
   const fixed = given.find((name) => !isChangeable(name));
   if (fixed !== undefined) {
     throw invalid(
@@ -47,8 +47,9 @@ export function changedFields({ spec, removedLabels }: VmChanges): ReadonlySet<V
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
-export function applyVmChanges(current: VmSpec, changes: VmChanges): VmSpecValues {
+export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings, changes: VmChanges): VmSpecValues {
   const { spec, removedLabels } = changes;
+  refuseHoldWithCopies(spec, current.diskCopies);
   const given = [...changedFields(changes)].map((name) => [name, spec[name]] as const);
   const unknown = removedLabels.find((key) => !Object.hasOwn(current.labels, key));
   if (unknown !== undefined) {
@@ -60,6 +61,7 @@ export function applyVmChanges(current: VmSpec, changes: VmChanges): VmSpecValue
   const kept = Object.entries(current.labels).filter(([key]) => !removedLabels.includes(key));
   return parseVmSpecValues({
     ...current,
+    ...(isNodeLossDefault && { onNodeLoss: undefined }),
     ...Object.fromEntries(given),
     labels: { ...Object.fromEntries(kept), ...spec.labels },
     environment: mergeVariables(current.environment, spec.environment),

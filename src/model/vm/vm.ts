@@ -73,6 +73,8 @@ export interface VmIntent {
   readonly imageDigest: string;
   /** Size of the VM's copy of the image's disk. 0 if there is none. */
   readonly imageDiskBytes: number;
+  /** The user has not chosen `spec.onNodeLoss`, so it follows changes of the disks. */
+  readonly isNodeLossDefault: boolean;
 }
 export const MAXIMUM_OPERATIONS = 16;
 

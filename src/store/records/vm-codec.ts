@@ -43,6 +43,7 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     createOperationId: message.createOperationId,
     imageDigest: message.imageDigest,
     imageDiskBytes: Number(message.imageDiskBytes),
+    isNodeLossDefault: message.isNodeLossDefault,
   };
 }
 
@@ -61,5 +62,6 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     createOperationId: intent.createOperationId,
     imageDigest: intent.imageDigest,
     imageDiskBytes: BigInt(intent.imageDiskBytes),
+    isNodeLossDefault: intent.isNodeLossDefault,
   });
 }

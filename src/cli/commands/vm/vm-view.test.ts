@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { VmSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { parseVmSpec } from "#model/vm/vm-spec.ts";
+import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { vmDetails } from "./vm-view.ts";
 
@@ -54,4 +54,17 @@ test("vm get says where the copy of the disks is, and why there is none", () => 
   );
   const ended = textOf({ nodeId: "node-2", state: "ended", reason: "node-2 was drained" });
   assert.match(ended, /^Disk copy +none since 2023-.*: node-2 was drained$/m);
+});
+
+test("vm get shows the settings that apply, also where the user has chosen none", () => {
+  const shown = (input: VmSpecInput, accelerator: string): string => {
+    const spec = vmSpecToMessage(parseVmSpec({ image: "debian", ...input }));
+    const vm = create(VmSchema, { spec, imageDiskBytes: 2n ** 31n, status: { accelerator } });
+    return vmDetails(vm, 0, { width: undefined }).join("\n");
+  };
+  assert.match(shown({}, "tcg"), /^Boot timeout +10m \(default\)\nStop timeout +10m \(default\)$/m);
+  assert.match(shown({}, "kvm"), /^Stop timeout +2m \(default\)$/m);
+  assert.match(shown({}, ""), /^Stop timeout +2m, or 10m without KVM \(default\)$/m);
+  assert.match(shown({ stopTimeoutMs: 15_000 }, "tcg"), /^Stop timeout +15s$/m);
+  assert.match(shown({ rootDisk: "persistent", diskCopies: 2 }, "kvm"), /^On node loss +restart on the node with/m);
 });

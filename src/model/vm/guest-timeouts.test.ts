@@ -20,3 +20,8 @@ it("a whole system has time to stop its services, unless the user has set the ti
   assert.equal(stopTimeoutOf(anAssignment({ imageDiskBytes: 0 }), "tcg"), 15_000);
   assert.equal(stopTimeoutOf(anAssignment({ imageDiskBytes: 1 }, { stopTimeoutMs: 5000 }), "tcg"), 5000);
 });
+
+it("a user who chooses the time that is the default elsewhere gets exactly that time", () => {
+  const chosen = anAssignment({ imageDiskBytes: 2 ** 31 }, { bootTimeoutMs: 2 * MINUTE_MS, stopTimeoutMs: 15_000 });
+  assert.deepEqual([bootTimeoutOf(chosen, "tcg"), stopTimeoutOf(chosen, "tcg")], [2 * MINUTE_MS, 15_000]);
+});

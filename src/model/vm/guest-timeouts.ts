@@ -1,0 +1,26 @@
+/**
+ * How long guests may take to boot and to shut down. The defaults depend on the node and on the image, so the spec has 0
+ * unless the user has chosen a time.
+ */
+import type { Accelerator, VmAssignment } from "./vm.ts";
+
+type Guest = Pick<VmAssignment, "spec" | "imageDiskBytes">;
+
+const BOOT_MS = 120_000;
+const STOP_MS = 15_000;
+/** systemd gives each service 90 seconds. A guest that is killed earlier may lose data. */
+const SYSTEM_STOP_MS = 120_000;
+/** With KVM, cloud images boot within 30 seconds. Without it, they need minutes, as do small guests on a busy machine. */
+const SLOWDOWN_OF_EMULATION = 5;
+
+export function bootTimeoutOf({ spec }: Pick<Guest, "spec">, accelerator: Accelerator | undefined): number {
+  return spec.bootTimeoutMs || BOOT_MS * slowdownOf(accelerator);
+}
+
+export function stopTimeoutOf({ spec, imageDiskBytes }: Guest, accelerator: Accelerator | undefined): number {
+  return spec.stopTimeoutMs || (imageDiskBytes > 0 ? SYSTEM_STOP_MS * slowdownOf(accelerator) : STOP_MS);
+}
+
+function slowdownOf(accelerator: Accelerator | undefined): number {
+  return accelerator === "tcg" ? SLOWDOWN_OF_EMULATION : 1;
+}
