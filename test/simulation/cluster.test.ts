@@ -95,7 +95,7 @@ describe("a cluster", () => {
       return [status.state, spec?.vcpus, spec?.memoryBytes];
     };
     await update({ memoryBytes: 12 * 1024 ** 3 });
-    assert.match(vmOf(cluster, name).status.message, /12288 MiB are needed/);
+    assert.match(vmOf(cluster, name).status.message, /12 GiB are needed/);
     await update({ memoryBytes: 1024 ** 3 });
     assert.deepEqual(seen(), ["running", 1, 1024 ** 3]);
     await request((admission) => admission.changeVm("stop", { vm: name }));
@@ -258,7 +258,7 @@ describe("a drained node", () => {
     assert.deepEqual(whereabouts(cluster, names), [home], "it runs until there is another place");
     const view = cluster.serving()?.cache.snapshot() ?? assert.fail("a node serves");
     const [{ name, stays, refusals } = assert.fail("it is still there")] = explainDrain(view, home, 1000);
-    assert.deepEqual([name, stays, refusals], [names[0], false, others.map((id) => `${id} is cordoned`)]);
+    assert.deepEqual([name, stays, refusals], [names[0], false, [`each of ${others.join(" and ")} is cordoned`]]);
     await setCordoned(others[1] ?? "", false);
     await cluster.pass(30_000);
     assert.deepEqual(whereabouts(cluster, names), others.slice(1));

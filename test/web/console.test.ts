@@ -73,7 +73,7 @@ async function see(text: string | RegExp): Promise<void> {
 
 test("the overview begins with problems and their reasons", async () => {
   await page.getByRole("heading", { name: "1 problem" }).waitFor();
-  await see(/node-1 has .* MiB are needed/);
+  await see(/node-1 has .* [MGT]iB are needed/);
   await page.getByRole("link", { name: "giant waits for a node" }).click();
   await page.getByRole("heading", { name: "No node is suitable" }).waitFor();
   await see(/Delete a VM or add a node to make room for giant/);

@@ -3,6 +3,7 @@
  * its nodes. Pure.
  */
 import type { PlacementEvent, Vm, VmExit, VmMoveReason, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
+import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { planRestart } from "#model/vm/restart-policy.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
@@ -77,7 +78,7 @@ function placementEntry(event: PlacementEvent, { intent }: Vm): TimelineEntry {
         : isFirst
           ? `placed ${intent.name} on ${nodeId}`
           : `moved ${intent.name} from ${move.fromNodeId} to ${nodeId}`,
-    reasons: [...whyThere(event, intent.spec.placement), ...refusals.map(({ message }) => message)],
+    reasons: [...whyThere(event, intent.spec.placement), ...summarizeRefusals(refusals)],
     trace: isFirst ? intent.origin : move.trace,
   };
 }

@@ -146,7 +146,7 @@ describe("the control loops", () => {
     await bench.admission.createVm({ name: "web", spec: { image: "vast" } });
     await bench.clock.advance(1000);
     assert.equal(bench.stateOf("web")?.reason, "insufficient_disk");
-    assert.match(bench.stateOf("web")?.message ?? "", /10485760 MiB are needed$/);
+    assert.match(bench.stateOf("web")?.message ?? "", /10 TiB are needed$/);
   });
 
   test("delete a VM that was never placed immediately, and a running one when its node has removed it", async (t) => {

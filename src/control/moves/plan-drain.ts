@@ -7,6 +7,7 @@
  * that their user wants to keep. A suspended VM counts as such until its guest runs again, or its user restarts it.
  */
 import { BlixardError } from "#base/errors.ts";
+import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { SUSPENDED, type Vm, type VmIntent } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
@@ -156,7 +157,7 @@ export function explainDrain(view: StoreView, nodeId: string, maximumVmsPerNode:
 
 function refusalsOfOthers({ nodeId: chosen, refusals }: PlacementDecision, nodeId: string): readonly string[] {
   if (chosen !== undefined) return [];
-  const messages = refusals.filter((refusal) => refusal.nodeId !== nodeId).map(({ message }) => message);
+  const messages = summarizeRefusals(refusals.filter((refusal) => refusal.nodeId !== nodeId));
   return messages.length === 0 ? ["the cluster has no other node"] : messages;
 }
 

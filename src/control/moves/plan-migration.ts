@@ -1,5 +1,6 @@
 /** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
 import { changeDiskCopy } from "#model/vm/disk-copy.ts";
+import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
 import type { Node } from "#model/cluster/node.ts";
@@ -96,7 +97,7 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, { toNodeId, maximumVmsP
   const decision = createPlacementPlanner({ ...snapshot, nodes }).place(pendingOf(view, intent));
   const chosen = view.node(decision.nodeId ?? "");
   if (chosen !== undefined) return chosen;
-  const refusals = [...differences, ...(nodes.length === 0 ? [] : decision.refusals)].map(({ message }) => message);
+  const refusals = summarizeRefusals([...differences, ...(nodes.length === 0 ? [] : decision.refusals)]);
   const reasons = refusals.length === 0 ? ["the cluster has no other node"] : refusals;
   throw new BlixardError("VM_STATE_CONFLICT", `no node can take VM ${intent.name}: ${reasons.join("; ")}`, {
     field: "node",

@@ -157,7 +157,7 @@ describe("placements", () => {
         ["f", "insufficient_disk"],
       ],
     );
-    assert.equal(decision.refusals[1]?.message, "b has 124 MiB of 1024 MiB of memory free, 256 MiB are needed");
+    assert.equal(decision.refusals[1]?.message, "b has 124 MiB of 1 GiB of memory free, 256 MiB are needed");
   });
 
   test("say how much of a full node belongs to stopped VMs, and to which ones", () => {

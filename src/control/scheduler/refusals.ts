@@ -1,4 +1,5 @@
 /** Explains in words why nodes do not suit a VM. */
+import { approximateSize } from "#base/quantity.ts";
 import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm.ts";
 import type { PendingVm, StoppedVms } from "./nodes-and-vms.ts";
 import type { Refusal, Room } from "./rooms.ts";
@@ -63,12 +64,21 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
     case "insufficient_vcpus":
       return `${room.id} has ${free(capacity.vcpus, room.vcpus)} of ${capacity.vcpus} vCPUs free, ${vm.vcpus} ${vm.vcpus === 1 ? "is" : "are"} needed${heldByStopped(stopped, stopped.vcpus, String)}`;
     case "insufficient_memory":
-      return `${room.id} has ${mebibytes(free(capacity.memoryBytes, room.memoryBytes))} of ${mebibytes(capacity.memoryBytes)} of memory free, ${mebibytes(vm.memoryBytes)} are needed${heldByStopped(stopped, stopped.memoryBytes, mebibytes)}`;
+      return describeShortage(room, vm, "memoryBytes", "memory");
     case "insufficient_disk":
-      return `${room.id} has ${mebibytes(free(capacity.diskBytes, room.diskBytes))} of ${mebibytes(capacity.diskBytes)} of disk space free, ${mebibytes(vm.diskBytes)} are needed${heldByStopped(stopped, stopped.diskBytes, mebibytes)}`;
+      return describeShortage(room, vm, "diskBytes", "disk space");
     case "too_many_vms":
       return `${room.id} already has ${room.vmCount} VMs, its maximum`;
   }
+}
+
+function describeShortage(room: Room, vm: PendingVm, resource: "memoryBytes" | "diskBytes", noun: string): string {
+  const { capacity, stopped } = room;
+  const freeBytes = free(capacity[resource], room[resource]);
+  // Rounded sizes must not look as if there were enough.
+  const size = approximateSize(freeBytes) === approximateSize(vm[resource]) ? mebibytes : approximateSize;
+  const held = heldByStopped(stopped, stopped[resource], size);
+  return `${room.id} has ${size(freeBytes)} of ${size(capacity[resource])} of ${noun} free, ${size(vm[resource])} are needed${held}`;
 }
 
 /** `; 2 stopped VMs hold 4 (db, web)`, or empty. */

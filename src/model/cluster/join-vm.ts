@@ -1,9 +1,10 @@
 /** Combines intent, placement and status to one VM. Pure. */
 import type { Node } from "./node.ts";
 import { judgeLostVm } from "./node-loss.ts";
+import { summarizeRefusals } from "../vm/refusal-groups.ts";
 import type { PlacementRefusal, Vm, VmIntent, VmPlacement, VmStatus } from "../vm/vm.ts";
 
-const REFUSALS_IN_MESSAGE = 3;
+const REASONS_IN_MESSAGE = 3;
 
 /**
  * @param status the status reported by the node of the placement. Without it, the state is `scheduled`, or `pending`
@@ -68,16 +69,14 @@ function statusWithoutReport(intent: VmIntent, placement: VmPlacement | undefine
   };
 }
 
-/** The most common reason, and the details of the first nodes. */
+/** The most common reason, and the first few in words. */
 function reasonOfPending(refusals: readonly PlacementRefusal[]): { reason: string; message: string } {
   if (refusals.length === 0) return { reason: "not_scheduled", message: "waits for the scheduler" };
   const counts = new Map<string, number>();
   for (const { reason } of refusals) counts.set(reason, (counts.get(reason) ?? 0) + 1);
   const [reason] = [...counts].reduce((most, next) => (next[1] > most[1] ? next : most));
-  const shown = refusals
-    .slice(0, REFUSALS_IN_MESSAGE)
-    .map((refusal) => refusal.message)
-    .join("; ");
-  const more = refusals.length - REFUSALS_IN_MESSAGE;
+  const reasons = summarizeRefusals(refusals);
+  const shown = reasons.slice(0, REASONS_IN_MESSAGE).join("; ");
+  const more = reasons.length - REASONS_IN_MESSAGE;
   return { reason, message: more > 0 ? `${shown}; and ${more} more` : shown };
 }

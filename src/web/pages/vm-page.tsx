@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
+import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { nodePath } from "#view/problems.ts";
 import { timestampText } from "#view/time.ts";
 import { type VmAction, vmActions } from "#view/vm-actions.ts";
@@ -178,15 +179,22 @@ function VmHeader({ calls, vm }: { readonly calls: NodeCalls; readonly vm: Vm })
 
 /** Why each node was not suitable. */
 function Refusals({ vm }: { readonly vm: Vm }) {
-  const refusals = vm.status?.refusals ?? [];
+  const refusals = groupRefusals(vm.status?.refusals ?? []);
   if (refusals.length === 0) return null;
   return (
     <Section title="No node is suitable">
       <ul class="refusals">
-        {refusals.map(({ nodeId, reason, message }) => (
-          <li key={nodeId}>
-            {nodeId === "" ? null : <a href={nodePath(nodeId)}>{nodeId}</a>}
-            <span>{message.replace(`${nodeId} `, "") || reason}</span>
+        {refusals.map(({ nodeIds, reason, text }) => (
+          <li key={text}>
+            <span>
+              {nodeIds.map((nodeId, index) => [
+                index === 0 ? "" : ", ",
+                <a key={nodeId} href={nodePath(nodeId)}>
+                  {nodeId}
+                </a>,
+              ])}
+            </span>
+            <span>{text || reason}</span>
           </li>
         ))}
       </ul>

@@ -1,6 +1,7 @@
 /** Formats VMs for humans: table rows, details, one-line states. */
 import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { enumText } from "#view/enum-text.ts";
 import { ageText, timestampText } from "#view/time.ts";
 import {
@@ -94,16 +95,16 @@ export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly 
 }
 
 function refusalLines(vm: Vm, layout: TableLayout): readonly string[] {
-  const refusals = vm.status?.refusals ?? [];
+  const refusals = groupRefusals(vm.status?.refusals ?? []);
   if (refusals.length === 0) return [];
   return [
     "",
     "No node is suitable:",
     ...renderTable(
       [
-        { title: "NODE", value: (refusal) => refusal.nodeId || "-" },
+        { title: "NODE", value: (refusal) => refusal.nodeIds.join(",") || "-" },
         { title: "REASON", value: (refusal) => refusal.reason },
-        { title: "MESSAGE", value: (refusal) => refusal.message },
+        { title: "MESSAGE", value: (refusal) => refusal.text },
       ],
       refusals,
       // The messages are what people look for here.
