@@ -16,7 +16,7 @@ import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { readBootId, readUptimeSeconds } from "#process/identity.ts";
 import type { RuntimeCapabilities } from "#runtime/runtime.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
-import { planApiAddress } from "./telemetry/advertised-address.ts";
+import { planApiAddress, readHostAddresses } from "./telemetry/advertised-address.ts";
 import type { ClusterSide, StartEnvironment } from "./cluster-side.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { NodeEnvironment } from "./node-environment.ts";
@@ -126,6 +126,7 @@ async function registrationOf(
     startTimeMs: environment.clock.now(),
     server: storeKind !== "remote",
     labels: config.node.labels,
+    hostAddresses: await readHostAddresses(),
     // A port that changes with every start is useless for other nodes.
     apiAddress: config.node.bind.port === 0 ? undefined : await planApiAddress(config, undefined),
     metrics: environment.metricsEndpoint,

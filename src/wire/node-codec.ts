@@ -24,6 +24,7 @@ export function registrationFromMessage(message: NodeRecord): NodeRegistration {
     startTimeMs: timeFromMessage(message.startTime),
     server: message.server,
     apiAddress: message.apiAddress === "" ? undefined : message.apiAddress,
+    hostAddresses: [...message.hostAddresses],
     labels: { ...message.labels },
     metrics: metricsEndpointFromMessage(message.metrics),
     fenced: message.fenced,
@@ -36,6 +37,7 @@ export function registrationToMessage(node: NodeRegistration): NodeRecord {
   return create(NodeRecordSchema, {
     ...publicFieldsOf(node),
     apiAddress: node.apiAddress ?? "",
+    hostAddresses: [...node.hostAddresses],
     fenced: node.fenced,
     peerUrl: node.peerUrl ?? "",
     location: node.location ?? "",

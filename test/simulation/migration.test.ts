@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
+import { explainDrain } from "#control/moves/plan-drain.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
@@ -286,4 +287,32 @@ test("no guest runs twice or is lost, whatever happens to the nodes while it mov
     await cluster.end();
   }
   assert.ok(moves > seeds.length, `only ${moves} guests have moved`);
+});
+
+test("a VM with a port at one machine's address runs only there, and says why it does not move", async (t) => {
+  const cluster = await startCluster(t);
+  const at = (hostAddress: string) => ({ network: { kind: "user", ports: [{ hostAddress, guestPort: 80 }] } }) as const;
+  const nowhere = await createVm(cluster, "nowhere", at("10.0.0.9"));
+  assert.match(nowhere.status.message, /^each of node-1, node-2 and node-3 does not have the address 10\.0\.0\.9/);
+  for (const name of ["web", "shop"]) await createVm(cluster, name, at("10.0.0.3"));
+  const seen = () =>
+    ["web", "shop"].map((name) => `${vmOf(cluster, name).status.state} ${vmOf(cluster, name).status.nodeId}`);
+  const atHome = ["running node-3", "running node-3"];
+  assert.deepEqual(seen(), atHome);
+
+  const why = /each of node-1 and node-2 does not have the address 10\.0\.0\.3, at which the VM publishes a port/;
+  await refuseMigration(cluster, "web", "", why);
+  const home = cluster.members[2] ?? assert.fail();
+  home.kill();
+  await cluster.pass(90_000);
+  assert.deepEqual(seen(), ["lost node-3", "lost node-3"]);
+  assert.match(vmOf(cluster, "web").status.message, why);
+  home.start();
+  await cluster.pass(30_000);
+  const drained = ask(cluster, ({ admission }) => admission.drainNode({ node: "node-3" }));
+  await cluster.pass(60_000);
+  await drained;
+  assert.deepEqual(seen(), atHome);
+  const view = cluster.serving()?.cache.snapshot() ?? assert.fail();
+  assert.match(explainDrain(view, "node-3", 1000)[0]?.refusals.join() ?? "", why);
 });

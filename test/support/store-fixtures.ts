@@ -79,6 +79,7 @@ export function aRegistration(overrides: Partial<NodeRegistration> = {}): NodeRe
     startTimeMs: 1_700_000_000_000,
     server: true,
     apiAddress: "10.0.0.1:7001",
+    hostAddresses: ["10.0.0.1"],
     labels: {},
     metrics: {
       address: "node-1:9090",

@@ -16,6 +16,8 @@ export interface SchedulableNode {
   readonly alive: boolean;
   readonly cordoned: boolean;
   readonly labels: Readonly<Record<string, string>>;
+  /** Empty: any. */
+  readonly hostAddresses: readonly string[];
 }
 
 export interface StoppedVms extends NodeResources {
@@ -31,6 +33,8 @@ export interface PendingVm extends PortPublisher {
   readonly diskBytes: number;
   readonly createTimeMs: number;
   readonly rules: PlacementRules;
+  /** Addresses of single machines at which it publishes ports. */
+  readonly addresses: readonly string[];
   /** Nodes that still have to delete their earlier copy of this VM. */
   readonly leavingNodeIds: readonly string[];
   /** Node that has a copy of its disks, and has reserved what the VM needs. */

@@ -1,7 +1,7 @@
 /** Creates the scheduler's input from the store's view. Pure. */
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import { hasStopped } from "#model/cluster/node.ts";
-import { fixedPortsOf } from "#model/vm/vm-network.ts";
+import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import type { Neighbour } from "#store/cache/neighbour-index.ts";
@@ -32,7 +32,7 @@ function neighbourOf(view: StoreView, { id, spec }: VmIntent): readonly Neighbou
 
 function nodesOf(view: StoreView): readonly SchedulableNode[] {
   return view.nodes().map((node) => {
-    const { id, capacity, cordoned, labels } = node;
+    const { id, capacity, cordoned, labels, hostAddresses } = node;
     const { vmCount, stopped, vcpus, memoryBytes, diskBytes } = view.allocation(id);
     return {
       id,
@@ -40,6 +40,7 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
       alive: node.alive && !hasStopped(node),
       cordoned,
       labels,
+      hostAddresses,
       vmCount,
       allocated: { vcpus, memoryBytes, diskBytes },
       stopped: {
@@ -73,6 +74,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     ...resourcesOf(intent),
     createTimeMs: intent.createTimeMs,
     rules: intent.spec,
+    addresses: requiredAddressesOf(intent.spec.network),
     reservedNodeId,
     leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter((nodeId) => nodeId !== reservedNodeId),
   };

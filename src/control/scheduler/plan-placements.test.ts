@@ -20,6 +20,7 @@ const node = (id: string, overrides: Partial<SchedulableNode> = {}): Schedulable
   alive: true,
   cordoned: false,
   labels: {},
+  hostAddresses: [],
   ...overrides,
 });
 const vm = (vmId: string, overrides: Partial<PendingVm> = {}): PendingVm => ({
@@ -31,6 +32,7 @@ const vm = (vmId: string, overrides: Partial<PendingVm> = {}): PendingVm => ({
   diskBytes: 0,
   createTimeMs: 0,
   rules: noRules,
+  addresses: [],
   leavingNodeIds: [],
   ...overrides,
 });
@@ -206,6 +208,7 @@ test("a plan never exceeds the resources, includes every VM, and always says why
       alive: fc.boolean(),
       cordoned: fc.boolean(),
       labels: fc.constantFrom({}, { zone: "a" }, { zone: "b" }),
+      hostAddresses: fc.constantFrom([], ["10.0.0.1"], ["10.0.0.2"]),
     }),
     { selector: ({ id }) => id, maxLength: 6 },
   );
@@ -225,6 +228,7 @@ test("a plan never exceeds the resources, includes every VM, and always says why
         antiAffinity: fc.constantFrom([], [], ["app=web"]),
         labels: fc.constantFrom({}, { app: "web" }, { app: "db" }),
       }),
+      addresses: fc.constantFrom([], [], ["10.0.0.1"]),
       leavingNodeIds: fc.constant([]),
     }),
     { selector: ({ vmId }) => vmId, maxLength: 15 },

@@ -57,6 +57,8 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
       return `${room.id} still deletes its old copy of this VM`;
     case "constraint":
       return `${room.id} does not meet the constraint ${term}`;
+    case "missing_address":
+      return `${room.id} does not have the address ${term}, at which the VM publishes a port`;
     case "affinity":
       return `${room.id} has no VM with ${term}, next to which this VM must run`;
     case "anti_affinity":

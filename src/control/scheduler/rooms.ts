@@ -16,6 +16,7 @@ export interface Room {
   readonly capacity: NodeResources;
   readonly stopped: StoppedVms;
   readonly labels: Readonly<Record<string, string>>;
+  readonly hostAddresses: readonly string[];
   readonly maximumVms: number;
   vcpus: number;
   memoryBytes: number;
@@ -31,6 +32,7 @@ function toRoom(node: SchedulableNode, maximumVms: number): Room {
     capacity: node.capacity,
     stopped: node.stopped,
     labels: node.labels,
+    hostAddresses: node.hostAddresses,
     maximumVms,
     ...node.allocated,
     vmCount: node.vmCount,
@@ -124,12 +126,21 @@ export function createRooms(
 }
 
 /** The same for VMs that the same nodes suit equally well. */
-function requirementsOf({ vcpus, memoryBytes, diskBytes, rules, leavingNodeIds, reservedNodeId }: PendingVm): string {
+function requirementsOf({
+  vcpus,
+  memoryBytes,
+  diskBytes,
+  rules,
+  addresses,
+  leavingNodeIds,
+  reservedNodeId,
+}: PendingVm): string {
   const { constraints, antiAffinity, labels } = rules;
   return JSON.stringify([
     vcpus,
     memoryBytes,
     diskBytes,
+    addresses,
     constraints,
     antiAffinity,
     labels,
@@ -163,6 +174,8 @@ function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal
   if (vm.leavingNodeIds.includes(room.id)) return { reason: "leaving" };
   const { constraints } = vm.rules;
   for (const term of constraints) if (!matches(term, room.labels)) return { reason: "constraint", term };
+  const address = vm.addresses.find((wanted) => room.hostAddresses.length > 0 && !room.hostAddresses.includes(wanted));
+  if (address !== undefined) return { reason: "missing_address", term: address };
   const shortage = vm.reservedNodeId === room.id ? undefined : findShortage(room, vm);
   return shortage === undefined ? findUnwantedNeighbour(room, vm, neighbours) : { reason: shortage };
 }

@@ -73,6 +73,18 @@ export async function readMachineAddresses(): Promise<MachineAddresses> {
   return { hostName: hostname(), defaultInterface: parseDefaultInterface(routes), addresses };
 }
 
+/** The registration of every node is in the memory of every server. */
+const MAXIMUM_HOST_ADDRESSES = 256;
+
+/** See `NodeRegistration.hostAddresses`. With `ip_nonlocal_bind`, as for floating addresses, every address works. */
+export async function readHostAddresses(): Promise<readonly string[]> {
+  const bindsAny = await readFile("/proc/sys/net/ipv4/ip_nonlocal_bind", "utf8").catch(() => "0");
+  const own = Object.values(networkInterfaces())
+    .flatMap((addresses = []) => addresses)
+    .flatMap(({ family, address }) => (family === "IPv4" ? [address] : []));
+  return bindsAny.trim() === "1" || own.length > MAXIMUM_HOST_ADDRESSES ? [] : own;
+}
+
 /** @param routes `/proc/net/route`: interface, destination, gateway, flags, …, metric, mask; the lowest metric wins */
 export function parseDefaultInterface(routes: string): string | undefined {
   const defaults = routes

@@ -282,7 +282,8 @@ export const attributes = {
       "constraint",
       "affinity",
       "anti_affinity",
-      "port_taken"
+      "port_taken",
+      "missing_address"
     ]
   },
   "blixard.scheduler.candidate_count": {

@@ -798,7 +798,8 @@ export const vmPlace = {
         "constraint",
         "affinity",
         "anti_affinity",
-        "port_taken"
+        "port_taken",
+        "missing_address"
       ]
     },
     "blixard.scheduler.candidate_count": {

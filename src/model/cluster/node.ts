@@ -49,6 +49,8 @@ export interface NodeRegistration {
   readonly fenced: boolean;
   /** Peer address of the node's consensus member, existing or not. Undefined: the node cannot have one. */
   readonly peerUrl: string | undefined;
+  /** IPv4 addresses of the machine when the daemon started, for published ports. Empty: any address, or unknown. */
+  readonly hostAddresses: readonly string[];
   /** Used by constraints of VMs. */
   readonly labels: Readonly<Record<string, string>>;
   /**

@@ -2,7 +2,7 @@
  * Published ports work on every node. A port with a fixed number belongs to one VM of the cluster; nodes on which the
  * VM does not run forward it.
  */
-import { ANY_ADDRESS, type PublishedPort } from "./vm-network.ts";
+import { isOnEveryMachine, type PublishedPort } from "./vm-network.ts";
 
 /** Target of connections to a published port. */
 export interface PortRoute {
@@ -22,5 +22,5 @@ export interface PortRoute {
  * on a specific address stays on its machine.
  */
 export function answersOnEveryNode({ hostAddress, hostPort, protocol }: PublishedPort): boolean {
-  return protocol === "tcp" && hostPort !== 0 && (hostAddress === ANY_ADDRESS || hostAddress.startsWith("127."));
+  return protocol === "tcp" && hostPort !== 0 && isOnEveryMachine(hostAddress);
 }

@@ -103,6 +103,17 @@ export function fixedPortsOf(network: VmNetwork): readonly PublishedPort[] {
   return network.kind === "user" ? network.ports.filter(({ hostPort }) => hostPort !== 0) : [];
 }
 
+/** Whether every machine has this address. */
+export function isOnEveryMachine(hostAddress: string): boolean {
+  return hostAddress === ANY_ADDRESS || hostAddress.startsWith("127.");
+}
+
+/** Addresses that the VM's node must have, because ports are published at them. */
+export function requiredAddressesOf(network: VmNetwork): readonly string[] {
+  if (network.kind !== "user") return [];
+  return network.ports.map(({ hostAddress }) => hostAddress).filter((address) => !isOnEveryMachine(address));
+}
+
 /** Whether both cannot be used on the same machine. */
 export function portsCollide(left: Omit<PublishedPort, "guestPort">, right: Omit<PublishedPort, "guestPort">): boolean {
   if (left.hostPort === 0 || left.hostPort !== right.hostPort || left.protocol !== right.protocol) return false;

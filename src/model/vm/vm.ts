@@ -176,6 +176,7 @@ export const placementRefusalReasons = [
   "affinity",
   "anti_affinity",
   "port_taken",
+  "missing_address",
 ] as const;
 export type PlacementRefusalReason = (typeof placementRefusalReasons)[number];
 

@@ -29,6 +29,7 @@ groups:
             - { id: affinity, value: affinity, brief: "`affinity`.", stability: development }
             - { id: anti_affinity, value: anti_affinity, brief: "`anti_affinity`.", stability: development }
             - { id: port_taken, value: port_taken, brief: "`port_taken`.", stability: development }
+            - { id: missing_address, value: missing_address, brief: "`missing_address`.", stability: development }
       - id: blixard.scheduler.candidate_count
         type: int
         stability: development

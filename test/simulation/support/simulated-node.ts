@@ -86,6 +86,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
   const agent = createAgent({
     registration: aRegistration({
       id: nodeId,
+      hostAddresses: [nodeId.replace("node-", "10.0.0.")],
       driver: "simulated",
       accelerator: "none",
       hypervisorVersion: "simulated",
