@@ -73,7 +73,7 @@ export interface ImageStoreOptions extends StoredImages {
   readonly directory: string;
   /**
    * Gets a missing chunk from another node and checks it. Undefined: there are no other nodes.
-   * @throws BlixardError IMAGE_CORRUPT if no node has it
+   * @throws BlixardError IMAGE_CORRUPT if no node has it, NODE_UNREACHABLE
    */
   readonly fetchChunk?: (sha256: string, signal: AbortSignal) => Promise<Uint8Array>;
   /** Finds programs that decompress and convert disks, when they are needed. */

@@ -52,6 +52,18 @@ test("if no node has an intact copy, the error contains each reason, and the fai
   }
 });
 
+test("a node that is only slow is not said to lack the image", async () => {
+  const slow = (): never => {
+    throw new ConnectError("the operation timed out", Code.DeadlineExceeded);
+  };
+  const damaged = () => Buffer.from("other bytes");
+  await assert.rejects(fetchFrom({ "a:1": slow, "b:1": damaged }).fetch(sha256, never), {
+    code: "NODE_UNREACHABLE",
+    message: "a node that may have the image does not answer in time",
+  });
+  await assert.rejects(fetchFrom({ "b:1": damaged }).fetch(sha256, never), { code: "IMAGE_CORRUPT" });
+});
+
 test("a node that is starting is called again", async () => {
   let calls = 0;
   const { fetch } = fetchFrom({ "a:1": () => (calls++ < 3 ? gone() : data) });

@@ -24,7 +24,10 @@ const TIMEOUT_MS = 30_000;
 const ROUNDS = 15;
 const PAUSE_MS = 1_000;
 
-/** @throws BlixardError IMAGE_CORRUPT if no node has the intact chunk; the reason of `signal` */
+/**
+ * @throws BlixardError IMAGE_CORRUPT if no node has the intact chunk, NODE_UNREACHABLE if one that
+ * may have it does not answer; the reason of `signal`
+ */
 export function createChunkFetcher({ peers, holders, clock, telemetry }: ChunkFetcherOptions) {
   const received = telemetry.metrics.bind(imageFetchIo, {});
   const failed = (code: ErrorCode): void => telemetry.metrics.bind(imageFetchFailures, { "error.type": code }).add(1);
@@ -64,12 +67,21 @@ export function createChunkFetcher({ peers, holders, clock, telemetry }: ChunkFe
         await clock.delay(PAUSE_MS, signal);
         continue;
       }
-      throw new BlixardError("IMAGE_CORRUPT", `no node has chunk ${sha256} of the image`, {
-        cause: new Error(
-          answer.length === 0 ? "there is no other node" : answer.map(({ message }) => message).join("; "),
-        ),
-        hint: "Bring back the node that it was imported on, or import the same files again.",
-      });
+      throw explainMissing(sha256, answer);
     }
   };
+}
+
+function explainMissing(sha256: string, failures: readonly BlixardError[]): BlixardError {
+  const cause = new Error(failures.map(({ message }) => message).join("; ") || "there is no other node");
+  if (failures.some(({ code }) => code === "NODE_UNREACHABLE" || code === "DEADLINE_EXCEEDED")) {
+    return new BlixardError("NODE_UNREACHABLE", "a node that may have the image does not answer in time", {
+      cause,
+      hint: "`blixard node list` shows whether it is slow or lost. If it will not return, import the same files again.",
+    });
+  }
+  return new BlixardError("IMAGE_CORRUPT", `no node has chunk ${sha256} of the image`, {
+    cause,
+    hint: "Bring back the node that it was imported on, or import the same files again.",
+  });
 }

@@ -70,7 +70,7 @@ const CODES: Partial<Record<Code, ErrorCode>> = {
 };
 
 const HINTS: Partial<Record<ErrorCode, string>> = {
-  NODE_UNREACHABLE: "Check whether the node is running; `blixard node run` starts it.",
+  NODE_UNREACHABLE: "The node may be busy, restarting or cut off. Try again; its log shows what it does.",
   UNAUTHENTICATED: "Give the node's token with --token-file, or use its unix socket (--data-dir).",
   UNIMPLEMENTED: "The node is older than this CLI. Upgrade it to the same version.",
   DEADLINE_EXCEEDED: "Try again. The node's log has the reason.",
@@ -84,6 +84,14 @@ function withoutDetail(failure: ConnectError): BlixardError {
     return new BlixardError("NODE_UNREACHABLE", "the certificate of the node was refused", {
       cause: failure.cause,
       hint: "Compare the clocks of both machines, and check that the address belongs to this cluster.",
+    });
+  }
+  const systemCode = systemCodeOf(failure.cause);
+  // Only these prove that nobody listens.
+  if (systemCode === "ECONNREFUSED" || systemCode === "ENOENT") {
+    return new BlixardError("NODE_UNREACHABLE", "the node does not answer", {
+      cause: failure.cause,
+      hint: "Check whether the node is running; `blixard node run` starts it.",
     });
   }
   const code = isConnectionFailure(failure) ? "NODE_UNREACHABLE" : (CODES[failure.code] ?? "INTERNAL");
