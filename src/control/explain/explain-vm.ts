@@ -41,6 +41,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
 
 const operationVerbs: Readonly<Record<VmOperationKind, string>> = {
   create: "created",
+  adopt: "adopted",
   start: "started",
   stop: "stopped",
   restart: "restarted",
@@ -53,7 +54,7 @@ const operationVerbs: Readonly<Record<VmOperationKind, string>> = {
 
 /** Records of older versions may not contain the creation. */
 function operationsOf({ intent }: Vm): readonly VmOperation[] {
-  return [...intent.operations.filter(({ kind }) => kind !== "create"), creationOf(intent)];
+  return [...new Set([...intent.operations, creationOf(intent)])];
 }
 
 // --- Where it runs -----------------------------------------------------------------

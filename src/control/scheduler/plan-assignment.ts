@@ -30,7 +30,7 @@ export function newestOperation(intent: VmIntent): VmOperation {
 
 /** Also if it was removed from the list of operations. */
 export function creationOf({ operations, createOperationId, origin, createTimeMs }: VmIntent): VmOperation {
-  const creation = operations.find(({ kind }) => kind === "create");
+  const creation = operations.find(({ kind }) => kind === "create" || kind === "adopt");
   return (
     creation ?? { operationId: createOperationId, kind: "create", trace: origin, timeMs: createTimeMs, caller: "" }
   );

@@ -5,7 +5,7 @@ import { newestOperation } from "../scheduler/plan-assignment.ts";
 import { SUSPENDED, type Vm, type VmOperationKind, type VmState } from "#model/vm/vm.ts";
 
 /** Sets the desired state. */
-export type ChangeKind = Exclude<VmOperationKind, "create" | "update">;
+export type ChangeKind = Exclude<VmOperationKind, "create" | "adopt" | "update">;
 
 /**
  * start, stop, restart and delete set the desired state and are always possible. pause, suspend and resume need a guest

@@ -13,6 +13,7 @@ import { createFakeHost, type FakeHost } from "#test/simulation/support/fake-hos
 import { createLife } from "#test/simulation/support/life.ts";
 import { createSimulatedNode, type SimulatedNode } from "#test/simulation/support/simulated-node.ts";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
+import { explainVm } from "../explain/explain-vm.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createSeededRandom } from "#test/support/seeded-random.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
@@ -130,6 +131,9 @@ describe("a store without records of the VMs on its node", () => {
     assert.deepEqual([view.findVm("web")?.status.state, view.findVm("lazy")?.status.state], ["running", "stopped"]);
     assert.equal(view.findVm("web")?.intent.spec.vcpus, 2);
     assert.equal(host.launches, 2, "its guest is the same one");
+    const story = JSON.stringify(explainVm(view, view.findVm("web") ?? assert.fail()));
+    assert.match(story, /"adopted web"/);
+    assert.doesNotMatch(story, /created/);
     assert.deepEqual(node.orphans.list(), []);
     await node.admission.changeVm("start", { vm: "lazy" });
     await node.admission.changeVm("delete", { vm: "web" });

@@ -84,7 +84,7 @@ export function createOrphans(options: OrphansOptions): Orphans {
     }
     const image = findImage(cache.snapshot(), description);
     const [name, spec] = [newName ?? description.vmName, { ...description.spec, image: image.name }];
-    const intent = intentOf(vmId, operation, { kind: "create", caller }, { name, spec, image });
+    const intent = intentOf(vmId, operation, { kind: "adopt", caller }, { name, spec, image });
     return { nodeId, vm: { ...intent, desiredState: desiredStateOf(state) } };
   }
 

@@ -505,6 +505,7 @@ export const attributes = {
     brief: "Operation that a user requested or that the node started by itself.",
     values: [
       "create",
+      "adopt",
       "start",
       "stop",
       "restart",

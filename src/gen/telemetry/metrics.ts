@@ -1793,6 +1793,7 @@ export const vmOperationDuration = {
       requirement: "required",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",
@@ -1851,6 +1852,7 @@ export const vmOperationActive = {
       requirement: "required",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",

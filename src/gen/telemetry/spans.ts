@@ -692,6 +692,7 @@ export const vmAdmit = {
       requirement: "required",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",
@@ -906,6 +907,7 @@ export const vmStart = {
       requirement: "recommended",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",
@@ -1009,6 +1011,7 @@ export const vmStop = {
       requirement: "recommended",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",
@@ -1111,6 +1114,7 @@ export const vmRestart = {
       requirement: "recommended",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",
@@ -1191,6 +1195,7 @@ export const vmPause = {
       requirement: "recommended",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",
@@ -1267,6 +1272,7 @@ export const vmResume = {
       requirement: "recommended",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",
@@ -1343,6 +1349,7 @@ export const vmSuspend = {
       requirement: "recommended",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",
@@ -1646,6 +1653,7 @@ export const vmDelete = {
       requirement: "recommended",
       values: [
         "create",
+        "adopt",
         "start",
         "stop",
         "restart",

@@ -3,7 +3,7 @@ import { BlixardError } from "#base/errors.ts";
 import { type DesiredVmState, MAXIMUM_OPERATIONS, type VmIntent, type VmOperation } from "./vm.ts";
 
 export interface IntentOperation extends VmOperation {
-  readonly kind: Exclude<VmOperation["kind"], "create" | "update">;
+  readonly kind: Exclude<VmOperation["kind"], "create" | "adopt" | "update">;
   /** For stop, restart and delete: without a graceful shutdown. */
   readonly force: boolean;
 }

@@ -34,6 +34,8 @@ export type VmSpec = VmSpecValues & {
 
 export const vmOperationKinds = [
   "create",
+  /** In place of `create`, for an orphan. */
+  "adopt",
   "start",
   "stop",
   "restart",

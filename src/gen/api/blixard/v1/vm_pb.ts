@@ -661,7 +661,7 @@ export type VmOperation = Message<"blixard.v1.VmOperation"> & {
   operationId: string;
 
   /**
-   * "create", "start", "stop", "restart", "pause", "resume", "suspend", "update", "delete".
+   * "create", "adopt", "start", "stop", "restart", "pause", "resume", "suspend", "update", "delete".
    *
    * @generated from field: string kind = 2;
    */
