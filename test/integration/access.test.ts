@@ -177,6 +177,17 @@ describe("a person", () => {
     assert.match((await onLaptop("vm", "list")).errors, /access of user ada was revoked/);
   });
 
+  test("who is the only admin is warned when giving that up, and can get it back on a node", async () => {
+    const makeAdmin = async (name: string) => (await onNode("access", "create", name, "--role", "admin")).output.trim();
+    await onLaptop("login", await makeAdmin("ada"));
+    const warning = /^warning: ada was the only admin.*`blixard access create ada --role admin`/m;
+    assert.match((await onLaptop("access", "create", "ada", "--role", "viewer")).errors, warning);
+    await makeAdmin("ada");
+    await makeAdmin("bob");
+    assert.equal((await onLaptop("access", "revoke", "bob")).errors, "");
+    assert.match((await onLaptop("access", "revoke", "ada")).errors, warning);
+  });
+
   test("whose access is revoked also loses open calls", async () => {
     const name = await logIn();
     const io = new FakeCliIo({ environment: { HOME: home } });

@@ -43,6 +43,7 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
   const secretOf = (text: { reveal(): string }): string => `${text.reveal()}@${contact.ownAddress()}`;
   const userToMessage = (user: User): UserMessage => toUserMessage(user, clock.now());
 
+  const hasAdmin = (): boolean => access.listUsers().some(({ role }) => role === "admin");
   return {
     async createToken({ role, name, lifetime, operationId }, { signal }) {
       const lifetimeMs = lifetime === undefined ? undefined : durationMs(lifetime);
@@ -57,18 +58,21 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
     },
     async createUser({ name, role, tokenLifetime, operationId }, { signal }) {
       const lifetimeMs = tokenLifetime === undefined ? undefined : durationMs(tokenLifetime);
+      const hadAdmin = hasAdmin();
       const created = await access.createUser({ name, role: parseUserRole(role), lifetimeMs }, { operationId, signal });
       await readBack(cache, clock, created.revision, signal);
       return {
         user: userToMessage(created.user),
         token: toTokenMessage(created.token),
         secret: secretOf(created.text),
+        wasLastAdmin: hadAdmin && !hasAdmin(),
       };
     },
     listUsers: () => ({ users: access.listUsers().map(userToMessage) }),
     async revokeUser({ name, operationId }, { signal }) {
+      const hadAdmin = hasAdmin();
       await readBack(cache, clock, await access.revokeUser(name, { operationId, signal }), signal);
-      return {};
+      return { wasLastAdmin: hadAdmin && !hasAdmin() };
     },
     async login({ token, certificateRequest, proposedName }, { signal }) {
       const login = await access.login({ token, requestPem: certificateRequest, proposedName }, { signal });

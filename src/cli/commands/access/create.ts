@@ -5,7 +5,7 @@ import { userRoles } from "#model/access/principal.ts";
 import { choiceOption, defineCommand } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { explainToken, lifetimeOption, roleToWire } from "./token-view.ts";
+import { explainToken, lifetimeOption, roleToWire, warnOfLastAdmin } from "./token-view.ts";
 
 export const accessCreate = defineCommand({
   description:
@@ -32,5 +32,6 @@ export const accessCreate = defineCommand({
     const response = await access.createUser(request, { signal });
     await printer.message(CreateUserResponseSchema, response, () => [response.secret]);
     if (printer.format === "table") await explainToken(response, io);
+    if (response.wasLastAdmin) await warnOfLastAdmin(name, io);
   },
 });

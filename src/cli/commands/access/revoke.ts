@@ -4,15 +4,17 @@ import { AccessService, RevokeUserRequestSchema, RevokeUserResponseSchema } from
 import { defineCommand } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
+import { warnOfLastAdmin } from "./token-view.ts";
 
 export const accessRevoke = defineCommand({
   description: "The cluster refuses all certificates of the user from the next call on. Their VMs keep running.",
   arguments: { name: { description: "Name of the user; `blixard access list` shows it." } },
   options: { operationId: operationIdOption, ...nodeOptions },
   examples: [{ command: "blixard access revoke ada-laptop", explanation: "Lock out a lost laptop" }],
-  run: async ({ node, printer, signal }, { name }, { operationId = "" }) => {
+  run: async ({ node, printer, io, signal }, { name }, { operationId = "" }) => {
     const access = await node.client(AccessService);
     const response = await access.revokeUser(create(RevokeUserRequestSchema, { name, operationId }), { signal });
     await printer.message(RevokeUserResponseSchema, response, () => [printable(`access of ${name} is revoked`)]);
+    if (response.wasLastAdmin) await warnOfLastAdmin(name, io);
   },
 });

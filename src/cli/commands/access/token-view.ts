@@ -57,6 +57,14 @@ export async function explainToken(
   await io.stderr.write(`${lines.map(printable).join("\n")}\n`);
 }
 
+/** It is allowed, because commands on a node's own machine need no user. */
+export async function warnOfLastAdmin(name: string, io: CliIo): Promise<void> {
+  const advice = `To get one back, run this on the machine of a node: \`blixard access create ${name} --role admin\`.`;
+  await io.stderr.write(
+    `${printable(`warning: ${name} was the only admin, so no user can manage the cluster now. ${advice}`)}\n`,
+  );
+}
+
 function isOwnAddress(address: string): boolean {
   return /^(127\.|localhost:|\[::1\])/.test(address);
 }
