@@ -138,6 +138,11 @@ test("after a login, a command in a guest that answers late has its output and i
   assert.deepEqual([result.stdout, result.exitCode], ["ran\n", 7], result.stderr);
 });
 
+test("the longest command that vm exec accepts reaches OpenSSH", async () => {
+  const { stdout, stderr } = await exec("echo", "x".repeat(131_071 - "echo ".length));
+  assert.equal(stdout.length, 131_067, stderr);
+});
+
 test("another key is refused", async () => {
   const stranger = makeSshKey(node.directory, "stranger");
   const result = await node.cli(["vm", "ssh", "web", "-i", stranger.path, "--", "id"]);

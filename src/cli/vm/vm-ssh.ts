@@ -34,7 +34,12 @@ export interface GuestLogin {
   readonly user: string;
   /** `ssh-ed25519 AAAA…` */
   readonly hostKey: string;
+  /** The server ends the connection if a command is longer. */
+  readonly maximumCommandBytes: number;
 }
+
+/** The guest's shell gets the command as one argument, and Linux limits those (MAX_ARG_STRLEN). */
+const MAXIMUM_COMMAND_BYTES = 131_071;
 
 // In ssh's order of preference.
 const HOST_KEY_TYPES = ["ssh-ed25519", "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp521", "ssh-rsa"];
@@ -43,12 +48,14 @@ const KEY = /^[A-Za-z0-9+/]{32,8192}={0,3}$/;
 
 /**
  * Options of ssh or scp for a VM.
- * @throws BlixardError FILE_UNUSABLE, VM_NOT_FOUND, VM_STATE_CONFLICT, GUEST_CHANNEL_UNAVAILABLE
+ * @param command what ssh will run there
+ * @throws BlixardError FILE_UNUSABLE, REQUEST_TOO_LARGE, VM_NOT_FOUND, VM_STATE_CONFLICT, GUEST_CHANNEL_UNAVAILABLE
  */
 export async function connectSshTo(
   vm: string,
   options: SshOptionValues,
   { node, io, signal }: CommandContext,
+  command = "",
 ): Promise<readonly string[]> {
   requireIdentity(options.identity);
   const vms = await node.client(VmService);
@@ -64,6 +71,13 @@ export async function connectSshTo(
   if (login === undefined) {
     throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the guest does not say who may log in", {
       hint: `See how far it has booted with \`blixard vm logs ${vm}\`.`,
+    });
+  }
+  const bytes = Buffer.byteLength(command);
+  if (bytes > login.maximumCommandBytes) {
+    const message = `the command has ${bytes} bytes, and ${vm} takes at most ${login.maximumCommandBytes}`;
+    throw new BlixardError("REQUEST_TOO_LARGE", message, {
+      hint: `Pass it on standard input, which has no limit: \`blixard vm exec ${vm} -- sh <script\`.`,
     });
   }
   return planSshOptions(vm, options, { login, self: io.self });
@@ -95,7 +109,9 @@ export function parseGreeting(output: string): GuestLogin | undefined {
   );
   const user = values.get("user") ?? "";
   const type = HOST_KEY_TYPES.find((candidate) => KEY.test(values.get(candidate) ?? ""));
-  return type === undefined || !USER.test(user) ? undefined : { user, hostKey: `${type} ${values.get(type)}` };
+  if (type === undefined || !USER.test(user)) return undefined;
+  const maximumCommandBytes = Math.min(Number(values.get("command-bytes")) || Infinity, MAXIMUM_COMMAND_BYTES);
+  return { user, hostKey: `${type} ${values.get(type)}`, maximumCommandBytes };
 }
 
 interface SshParts {

@@ -1,5 +1,5 @@
 /** `blixard vm cp` */
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { defineCommand, flag } from "../../command.ts";
@@ -10,7 +10,7 @@ import { connectSshTo, type CopyPath, parseCopyPath, sshOptions } from "../../vm
 
 export const vmCp = defineCommand({
   description:
-    "Paths in a VM are written as VM:PATH. A relative path there starts from the user's home directory. Folders are copied with all they contain. It needs what `blixard vm ssh` needs.",
+    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts from the user's home directory. Folders are copied with all they contain. It needs what `blixard vm ssh` needs.",
   arguments: {
     paths: {
       description: "What to copy, and last where to. Several files or folders are copied into an existing folder.",
@@ -51,9 +51,19 @@ export const vmCp = defineCommand({
 /** The VM to or from which everything is copied. @throws BlixardError USAGE */
 function chooseVm(sources: readonly CopyPath[], target: CopyPath): string {
   const [from, ...others] = new Set(sources.map(({ vm }) => vm));
-  if (others.length > 0) usageError("the files are on several machines", "Copy those of one machine at a time.");
-  if (from !== undefined && target.vm !== undefined) usageError("all paths are in VMs", "Copy to this machine first.");
+  const colon = explainColon([...sources, target]);
+  if (others.length > 0)
+    usageError("the files are on several machines", `Copy those of one machine at a time. ${colon}`);
+  if (from !== undefined && target.vm !== undefined)
+    usageError("all paths are in VMs", `Copy to this machine first. ${colon}`);
   return from ?? target.vm ?? usageError("no path is in a VM", "Write VM:PATH for one of them.");
+}
+
+/** Names the path that most likely is a file of this machine. */
+function explainColon(paths: readonly CopyPath[]): string {
+  const remote = paths.filter(({ vm }) => vm !== undefined).map(scpPath);
+  const path = remote.find((each) => existsSync(each)) ?? remote[0];
+  return `If ${path} is a file of this machine, write ./${path}.`;
 }
 
 /** @throws BlixardError FILE_UNUSABLE */

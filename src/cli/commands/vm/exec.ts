@@ -7,7 +7,7 @@ import { vmArgument } from "./vm-operation.ts";
 
 export const vmExec = defineCommand({
   description:
-    "The guest gets the words exactly as they are given; no shell interprets them. The exit code is the command's, or 255 when the connection fails or a signal ends the command. It needs what `blixard vm ssh` needs.",
+    "The guest gets the words exactly as they are given; no shell interprets them. The exit code is the command's, or 255 when the connection fails or a signal ends the command. A command may have 128 KiB; in container images and the demo image, 9,000 bytes. It needs what `blixard vm ssh` needs.",
   arguments: {
     vm: vmArgument,
     command: { description: "The command and its arguments, after `--`.", variadic: true, forGuest: true },
@@ -24,6 +24,9 @@ export const vmExec = defineCommand({
     if (command.length === 0) usageError("there is no command to run", "Write it after `--`.");
     const terminal = tty ? ["-t"] : ["-T"];
     const words = command.map(quoteForShell).join(" ");
-    return { program: "ssh", args: [...terminal, ...(await connectSshTo(vm, options, context)), "--", vm, words] };
+    return {
+      program: "ssh",
+      args: [...terminal, ...(await connectSshTo(vm, options, context, words)), "--", vm, words],
+    };
   },
 });

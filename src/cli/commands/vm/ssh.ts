@@ -22,6 +22,6 @@ export const vmSsh = defineCommand({
   ],
   run: async (context, { vm, command }, options) => ({
     program: "ssh",
-    args: [...(await connectSshTo(vm, options, context)), "--", vm, ...command],
+    args: [...(await connectSshTo(vm, options, context, command.join(" "))), "--", vm, ...command],
   }),
 });

@@ -57,6 +57,25 @@ test("vm exec passes words unchanged, without interpretation by a shell", async 
   assert.ok(io.successor?.args.includes("User=root"));
 });
 
+test("a command that is too long for its guest is refused, with the limit of that guest", async () => {
+  for (const [limit, said] of [
+    [9000, " command-bytes=9000"],
+    [131_071, ""],
+  ] as const) {
+    await using node = await startNode(greeting.replace("debian", `debian${said}`));
+    for (const verb of ["exec", "ssh"]) {
+      const run = (bytes: number) => runOn(node, ["vm", verb, "web", "--", "echo", "x".repeat(bytes - 5)]);
+      assert.equal((await run(limit)).io.successor?.program, "ssh");
+      const { exitCode, io } = await run(limit + 1);
+      assert.equal(exitCode, 1);
+      assert.match(
+        io.errors,
+        new RegExp(`has ${limit + 1} bytes, and web takes at most ${limit} .*standard input`, "s"),
+      );
+    }
+  }
+});
+
 test("vm exec says how to write what `docker exec` takes", async () => {
   await using node = await startNode(greeting);
   const terminal = await runOn(node, ["vm", "exec", "-it", "web", "bash"]);
@@ -72,6 +91,7 @@ test("vm cp recognizes the path in the VM", async () => {
     return io.successor?.args.join(" ") ?? io.errors;
   };
   assert.match(await copy("package.json", "web:/var/www"), / -- \.\/package\.json web:\/var\/www$/);
+  assert.match(await copy("a:b.json", "web:/tmp/"), /If a:b\.json is a file of this machine, write \.\/a:b\.json\./);
   assert.match(await copy("missing", "web:/var/www"), /there is no file missing/);
   assert.match(await copy("web:notes", "/tmp/a:b"), / web web:notes \/tmp\/a:b /);
   assert.match(await copy("a", "b"), /no path is in a VM/);

@@ -4,7 +4,7 @@
  * works without a network, with the guest's own users, keys and settings. `guest-ssh.ts` is the host's part.
  *
  *   host   hello…                 repeated until the guest answers
- *   guest  blixard-ssh 1 user=NAME TYPE=KEY…
+ *   guest  blixard-ssh 1 user=NAME [command-bytes=LIMIT] TYPE=KEY…
  *   host   ssh                    then both sides use the SSH protocol
  *   guest  blixard-ssh-closed     sshd has ended
  *

@@ -1720,7 +1720,8 @@ export const ConnectVmSshRequestSchema: GenMessage<ConnectVmSshRequest> = /*@__P
 export type ConnectVmSshResponse = Message<"blixard.v1.ConnectVmSshResponse"> & {
   /**
    * It begins with a line of the guest's, which clients of ssh skip: "blixard-ssh 1 user=NAME TYPE=KEY…" names the
-   * user who may log in, and the host's public keys.
+   * user who may log in, and the host's public keys. It also has "command-bytes=N" if the server limits the size
+   * of a command.
    *
    * @generated from field: bytes output = 1;
    */
