@@ -1,6 +1,6 @@
 /** Metrics about the connections to other nodes. */
 import { peerClockOffset, peerCount, peerLatency } from "#gen/telemetry/metrics.ts";
-import { compareClocks, WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
+import { compareClocks, provenOffsetMs, WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
 import type { MeshHealth } from "#peer/mesh-health.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 
@@ -41,7 +41,7 @@ export function observePeers(telemetry: Telemetry, nodeId: string, mesh: MeshHea
         if (answer === undefined || state !== "connected") continue;
         const attributes = { "blixard.peer.node_id": answer.nodeId };
         observer.observe(peerLatency, answer.roundTripMs / 1000, attributes);
-        observer.observe(peerClockOffset, answer.clockOffsetMs / 1000, attributes);
+        observer.observe(peerClockOffset, provenOffsetMs(answer) / 1000, attributes);
       }
     },
   });

@@ -680,14 +680,14 @@ export const peerLatency = {
   }
 } as const;
 
-/** How far the clock of another node is ahead of this node's; negative when it is behind. */
+/** How far the clock of another node is at least ahead of this node's; negative when it is behind. Half of the round trip is uncertain, and does not count. */
 export const peerClockOffset = {
   name: "blixard.peer.clock.offset",
   prometheusName: "blixard_peer_clock_offset_seconds",
   instrument: "gauge",
   unit: "s",
   valueType: "double",
-  brief: "How far the clock of another node is ahead of this node's; negative when it is behind.",
+  brief: "How far the clock of another node is at least ahead of this node's; negative when it is behind. Half of the round trip is uncertain, and does not count.",
   attributes: {
     "blixard.peer.node_id": {
       type: "string",

@@ -11,14 +11,28 @@ export interface NodeLink {
 /** Certificates, tokens and times of events still work with a smaller difference. */
 export const WRONG_CLOCK_MS = 1_000;
 
+/** The part of an offset that slow calls cannot explain. So a busy node does not seem to have a wrong clock. */
+export function provenOffsetMs({ clockOffsetMs, roundTripMs }: Omit<NodeLink, "nodeId">): number {
+  const uncertaintyMs = roundTripMs / 2;
+  return Math.abs(clockOffsetMs) <= uncertaintyMs ? 0 : clockOffsetMs - Math.sign(clockOffsetMs) * uncertaintyMs;
+}
+
 /**
- * How far each clock is ahead of the cluster's, which is the median. So if this node's clock is wrong, the others are
- * not blamed. Of two clocks, nobody can tell which is wrong: this node's counts as right.
+ * How far each clock is at least ahead of the cluster's, which is the median. So if this node's clock is wrong, the
+ * others are not blamed. Of two clocks, nobody can tell which is wrong: this node's counts as right.
  */
 export function compareClocks(ownNodeId: string, links: readonly NodeLink[]): ReadonlyMap<string, number> {
-  const offsets = new Map([[ownNodeId, 0], ...links.map((link) => [link.nodeId, link.clockOffsetMs] as const)]);
-  const sorted = [...offsets.values()].toSorted((left, right) => left - right);
-  const middle = [Math.ceil(sorted.length / 2) - 1, Math.floor(sorted.length / 2)].map((index) => sorted[index] ?? 0);
-  const [median = 0] = middle.toSorted((left, right) => Math.abs(left) - Math.abs(right));
-  return new Map([...offsets].map(([nodeId, offsetMs]) => [nodeId, offsetMs - median]));
+  const own = { nodeId: ownNodeId, clockOffsetMs: 0, roundTripMs: 0 };
+  const sorted = [own, ...links].toSorted((left, right) => left.clockOffsetMs - right.clockOffsetMs);
+  const middle = sorted.slice(Math.ceil(sorted.length / 2) - 1, Math.floor(sorted.length / 2) + 1);
+  const [median = own] = middle.toSorted((left, right) => Math.abs(left.clockOffsetMs) - Math.abs(right.clockOffsetMs));
+  return new Map(
+    sorted.map(({ nodeId, clockOffsetMs, roundTripMs }) => [
+      nodeId,
+      provenOffsetMs({
+        clockOffsetMs: clockOffsetMs - median.clockOffsetMs,
+        roundTripMs: roundTripMs + median.roundTripMs,
+      }),
+    ]),
+  );
 }

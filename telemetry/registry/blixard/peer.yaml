@@ -53,7 +53,7 @@ groups:
     type: metric
     metric_name: blixard.peer.clock.offset
     stability: development
-    brief: How far the clock of another node is ahead of this node's; negative when it is behind.
+    brief: How far the clock of another node is at least ahead of this node's; negative when it is behind. Half of the round trip is uncertain, and does not count.
     instrument: gauge
     unit: s
     attributes:

@@ -141,8 +141,8 @@ export type Node = Message<"blixard.v1.Node"> & {
   roundTripTime?: Duration | undefined;
 
   /**
-   * How far the node's clock is ahead of those of the other nodes; negative when it is behind. Accurate to half of the
-   * round trip. Absent if it is unknown.
+   * How far the node's clock is at least ahead of those of the other nodes; negative when it is behind. Half of the
+   * round trip is uncertain, and does not count. Absent if it is unknown.
    *
    * @generated from field: google.protobuf.Duration clock_offset = 21;
    */
