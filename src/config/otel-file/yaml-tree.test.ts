@@ -80,3 +80,18 @@ test("keys are not substituted", () => {
   );
   assert.deepEqual(tree?.kind === "map" ? [...tree.entries.keys()] : [], ["${STRING_VALUE}"]);
 });
+
+test("merge keys add the keys that a map does not have itself, from the first map that has them", () => {
+  const plain = (node: YamlNode | undefined): unknown =>
+    node?.kind === "map"
+      ? Object.fromEntries(node.entries.entries().map(([key, entry]) => [key, plain(entry.node)]))
+      : node && "value" in node && node.value;
+  const anchors = "a: &a {x: 1, y: 1}, b: &b {<<: *a, x: 2, z: 2}";
+  assert.deepEqual(plain(valueOf(`{${anchors}, c: {y: 3, <<: [*b, *a]}, d: {"<<": 4}}`)), {
+    a: { x: 1, y: 1 },
+    b: { x: 2, y: 1, z: 2 },
+    c: { x: 2, y: 3, z: 2 },
+    d: { "<<": 4 },
+  });
+  for (const wrong of ["{<<: 1}", "{<<: {}, <<: {}}"]) assert.equal(valueOf(wrong), undefined);
+});

@@ -73,7 +73,6 @@ function describe(code: string): string {
   return code.toLowerCase().replaceAll("_", " ");
 }
 
-/** Stops reading, because the rest would take too long. */
 class TreeBuilder {
   readonly #source: YamlSource;
   readonly #positionOf: (offset: number) => Position;
@@ -114,6 +113,7 @@ class TreeBuilder {
 
   #map(pairs: readonly Pair<Node, Node | null>[], at: Position, depth: number): YamlNode {
     const entries = new Map<string, YamlEntry>();
+    let merged: YamlNode | undefined;
     for (const { key, value } of pairs) {
       if (this.#nodes > MAXIMUM_NODES) break;
       const keyAt = this.#positionOf(key.range?.[0] ?? 0);
@@ -122,10 +122,21 @@ class TreeBuilder {
         continue;
       }
       const name = String(key.value);
-      if (entries.has(name)) this.#refuse(keyAt, "this key is already there");
+      const isMerge = name === "<<" && key.type === "PLAIN";
+      if (isMerge ? merged !== undefined : entries.has(name)) this.#refuse(keyAt, "this key is already there");
+      else if (isMerge) merged = this.build(value, depth + 1);
       else entries.set(name, { keyAt, node: this.build(value, depth + 1) });
     }
+    if (merged !== undefined) this.#merge(merged, entries);
     return { at, kind: "map", entries };
+  }
+
+  /** The merge key of YAML 1.1: the map's own keys count first, then those of earlier maps. */
+  #merge(merged: YamlNode, entries: Map<string, YamlEntry>): void {
+    for (const map of merged.kind === "list" ? merged.items : [merged]) {
+      if (map.kind !== "map") this.#refuse(map.at, "expected a map, or a list of maps, after <<");
+      else for (const [name, entry] of map.entries) entries.getOrInsert(name, entry);
+    }
   }
 
   #scalar(node: Node, at: Position): YamlValue {
