@@ -31,7 +31,9 @@ function lostStatus(reported: VmStatus, { spec }: VmIntent, placement: VmPlaceme
     state: "lost",
     reason,
     message:
-      mayMove && refusals.length > 0 ? `${message} when one is suitable: ${reasonOfPending(refusals).message}` : message,
+      mayMove && refusals.length > 0
+        ? `${message} when one is suitable: ${reasonOfPending(refusals).message}`
+        : message,
     readiness: undefined,
     startTimeMs: undefined,
     publishedPorts: [],
