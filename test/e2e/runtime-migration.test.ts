@@ -51,7 +51,10 @@ describe("a running guest", () => {
     assert.equal((await nextEvent(first.events[Symbol.asyncIterator]())).kind, "ready");
     await runInGuest(from, first, "kept=in-memory; echo on-disk >/dev/vda; echo more >/dev/vdb");
     const second = await awaitGuest(to, first);
+    const warnings: Error[] = [];
+    process.on("warning", (warning) => warnings.push(warning));
     await first.migration.send((channel) => second.migration.openArrival(channel), never);
+    assert.deepEqual(warnings, []);
     await second.migration.arrive();
     await end(first);
     await from.remove(first.vmId);
@@ -68,7 +71,7 @@ describe("a running guest", () => {
       if (++connections === 3) await end(third);
       return connection;
     }, never);
-    await assert.rejects(sending, { code: "HYPERVISOR_FAILED" });
+    await assert.rejects(sending, { code: "NODE_UNREACHABLE", message: /the other node/ });
     assert.match(await runInGuest(to, second, "echo; echo $kept"), /^in-memory/m);
 
     // The daemon ends at the moment when the guest is halted.
@@ -101,6 +104,16 @@ describe("a running guest", () => {
     const fifth = await awaitGuest(from, machine);
     await machine.migration.send((channel) => fifth.migration.openArrival(channel), never);
     await end(machine);
-    await end(fifth);
+    await runtime.remove(machine.vmId);
+    await fifth.migration.arrive();
+
+    // Its own hypervisor ends while it is sent.
+    const sixth = await awaitGuest(runtime, fifth);
+    const killed = fifth.migration.send(async (channel) => {
+      if (channel === 0) await end(fifth);
+      return sixth.migration.openArrival(channel);
+    }, never);
+    await assert.rejects(killed, /the connection to the hypervisor ended during the transfer/);
+    await end(sixth);
   });
 });

@@ -1,14 +1,13 @@
 /** How the state of a VM changes while its guest leaves this node, or comes to it. Pure. */
 import type { Moment } from "#base/clock.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
+import { GUEST_SENT, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
 
 export function migrationBegan(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
   const message = `moving to ${assignment.migration?.toNodeId} while it runs`;
   return enterState(acknowledge(observed, assignment), "migrating", "migration_requested", message, nowMs);
 }
-
-const GUEST_SENT = "guest_sent";
 
 /** The guest is halted until the store has decided where it runs. */
 export function guestSent(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
@@ -26,7 +25,7 @@ export function migrationCalledOff(
 ): VmObservation {
   const observed = { ...before, failedMigration: migration?.epoch ?? 0 };
   if (observed.state !== "migrating" && observed.reason !== GUEST_SENT) return observed;
-  const running = enterState(observed, "running", "migration_failed", `it could not move: ${failure}`, nowMs);
+  const running = enterState(observed, "running", MIGRATION_FAILED, `it could not move: ${failure}`, nowMs);
   const { machine } = observed;
   return machine === undefined ? running : { ...running, machine: { ...machine, phase: "ready" } };
 }

@@ -5,7 +5,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import type { GuestState } from "#runtime/runtime.ts";
 import { guestOffered } from "../state/migration-observation.ts";
 import type { VmObservation } from "../state/vm-observation.ts";
-import { identityOf, type VmLife } from "./vm-status.ts";
+import type { VmLife } from "./vm-status.ts";
 
 export interface GuestOffer {
   readonly state: GuestState;
@@ -33,9 +33,12 @@ export function createGuestOffers(
       const { goal, observed } = life();
       const { assignment } = goal;
       const isExpected = assignment?.migration?.epoch === epoch && isReceiver(assignment);
-      if (!isExpected || current !== undefined || observed.machine !== undefined) {
-        const code = isExpected ? "VM_STATE_CONFLICT" : "VM_NOT_ON_NODE";
-        throw new BlixardError(code, `the node does not expect the guest of VM ${identityOf(life()).vmName}`);
+      if (!isExpected) throw new BlixardError("VM_NOT_ON_NODE", "the cluster has not told it about this migration");
+      if (current !== undefined || observed.machine !== undefined) {
+        throw new BlixardError(
+          "VM_STATE_CONFLICT",
+          "a restart of a daemon interrupted the transfer, which cannot continue",
+        );
       }
       current = { state, accepted: Promise.withResolvers() };
       observe(guestOffered(observed));

@@ -1,7 +1,7 @@
 /** The sender's half of a migration: the other node prepares a machine, the guest goes there, the store decides. */
 import { vmOperationDuration } from "#gen/telemetry/metrics.ts";
 import { vmMigrate } from "#gen/telemetry/spans.ts";
-import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { BlixardError, causeChain, toBlixardError, withContext } from "#base/errors.ts";
 import type { VmAssignment, VmMigration } from "#model/vm/vm.ts";
 import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import { backoffMs, pause } from "#base/waiting.ts";
@@ -73,7 +73,8 @@ async function prepareReceiver(
       return await peerNodes.prepareMigration(vmId, migration, state, signal);
     } catch (error) {
       const isEarly = toBlixardError(error).code === "VM_NOT_ON_NODE" && clock.monotonicMs() < untilMs;
-      if (!isEarly) throw error;
+      signal.throwIfAborted();
+      if (!isEarly) throw withContext(error, `${migration.toNodeId} could not take the guest`);
     }
     await pause(clock, backoffMs(failures, RETRY), signal);
   }

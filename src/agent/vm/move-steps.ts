@@ -3,6 +3,7 @@ import { momentOf } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
+import { exitMeanings } from "#model/vm/vm-exit.ts";
 import { endMigration, sendGuest } from "./migrate-guest.ts";
 import {
   arrivalFailed,
@@ -34,9 +35,15 @@ export async function migrate({ vm, environment }: StepContext, order: StepOrder
   const target = machineOf(vm);
   const mayMove = vm.life.observed.machine?.phase === "ready";
   vm.observe(mayMove ? migrationBegan(vm.life.observed, assignment, clock.now()) : vm.life.observed);
-  const end = await vm.copier.without("the VM moves to another node", () =>
+  const sent = await vm.copier.without("the VM moves to another node", () =>
     sendGuest(environment, order, target, mayMove, signal),
   );
+  const exit = vm.machine === target ? undefined : vm.life.observed.lastExit;
+  // Whatever failed first was only a consequence.
+  const end =
+    sent.kind === "called_off" && exit !== undefined
+      ? { ...sent, failure: `${exitMeanings[exit.cause].message} during the transfer` }
+      : sent;
   if (end.kind === "arrived") vm.observe(guestSent(vm.life.observed, assignment, clock.now()));
   if (!(await endMigration(environment, assignment, end, vm.stopped))) {
     // The other node has the VM. This one is about to be told to delete its copy.

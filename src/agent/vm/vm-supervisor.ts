@@ -226,7 +226,8 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   function changeGoal(goal: VmGoal): void {
     update({ goal });
     if (current === undefined || !supersedes(goal, current.step)) return;
-    current.superseded.abort(new BlixardError("CANCELLED", "the VM has another goal now"));
+    const why = current.step.kind === "migrate" ? "the cluster called it off" : "a newer request replaced this one";
+    current.superseded.abort(new BlixardError("CANCELLED", why));
   }
 
   /** Removes everything that the node has of the VM, then ends. */

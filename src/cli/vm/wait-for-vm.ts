@@ -202,20 +202,34 @@ export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
   return { kind: "waiting", detail };
 }
 
-function judgeMigration({ name, status, migration }: Vm, asked: Vm): Verdict {
-  const { toNodeId, time } = asked.migration ?? {};
-  if (status?.nodeId === toNodeId && status?.state === VmState.RUNNING) return { kind: "reached" };
-  const isSame = timestampMs(migration?.time) === timestampMs(time);
-  if (isSame && migration?.failure === "") return { kind: "waiting", detail: status?.message ?? "" };
-  // The VM belongs to the new node, which has not reported yet.
-  if (migration === undefined && status?.nodeId === toNodeId) return { kind: "waiting", detail: status?.message ?? "" };
-  const why = isSame ? `: ${migration?.failure}` : ", because another request changed it";
+function judgeMigration(vm: Vm, asked: Vm): Verdict {
+  const { name, status } = vm;
+  const toNodeId = asked.migration?.toNodeId;
+  const failure = failureOfMigration(vm, asked);
+  if (failure === undefined) {
+    const hasArrived = status?.nodeId === toNodeId && status?.state === VmState.RUNNING;
+    return hasArrived ? { kind: "reached" } : { kind: "waiting", detail: status?.message ?? "" };
+  }
+  const hint = `\`blixard vm get ${name}\` shows where it runs.`;
   return {
     kind: "failed",
-    error: new BlixardError("VM_FAILED", `${name} has not moved to ${toNodeId}${why}`, {
-      hint: `\`blixard vm get ${name}\` shows where it runs.`,
-    }),
+    error: new BlixardError("VM_FAILED", `${name} has not moved to ${toNodeId}: ${failure}`, { hint }),
   };
+}
+
+/** Undefined while the guest moves, and when it has arrived. A VM that boots on the other node has not moved. */
+function failureOfMigration({ status, migration, lastMove }: Vm, asked: Vm): string | undefined {
+  const { toNodeId, time } = asked.migration ?? {};
+  if (timestampMs(migration?.time) === timestampMs(time)) return migration?.failure || undefined;
+  const isNewMove = timestampMs(lastMove?.time) !== timestampMs(asked.lastMove?.time);
+  if (isNewMove && lastMove?.reason === "node_lost") {
+    return `${lastMove.fromNodeId} was lost, and the guest with it. The VM boots on ${status?.nodeId || "another node"}`;
+  }
+  if (status === undefined || status.nodeId !== toNodeId) {
+    return "the migration was called off, and another move of the VM has begun";
+  }
+  const hasEnded = (timestampMs(status.lastExit?.time) ?? 0) > (timestampMs(asked.status?.lastExit?.time) ?? 0);
+  return hasEnded ? "its guest ended when it had arrived there" : undefined;
 }
 
 const GOAL_STATES = {

@@ -121,8 +121,10 @@ function findBreak(view: StoreView, vmId: string) {
   const { epoch, fromNodeId, toNodeId } = migration;
   const lostNodeId = [fromNodeId, toNodeId].find((nodeId) => view.node(nodeId)?.alive !== true);
   if (lostNodeId !== undefined) return { vmId, epoch, failure: `${lostNodeId} was lost` };
-  const isChanged = view.assignment(fromNodeId, vmId)?.value.generation !== view.intents.get(vmId)?.value.generation;
-  return isChanged ? { vmId, epoch, failure: "another request changed the VM" } : [];
+  const intent = view.intents.get(vmId)?.value;
+  if (view.assignment(fromNodeId, vmId)?.value.generation === intent?.generation) return [];
+  const kind = intent === undefined ? "delete" : newestOperation(intent).kind;
+  return { vmId, epoch, failure: `a request to ${kind} the VM ended the migration` };
 }
 
 /** Assignments to nodes on which the VM is not placed, to which it does not move, and that keep no copy of its disks. */

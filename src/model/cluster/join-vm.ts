@@ -3,6 +3,7 @@ import type { Node } from "./node.ts";
 import { judgeLostVm } from "./node-loss.ts";
 import { summarizeRefusals } from "../vm/refusal-groups.ts";
 import type { PlacementRefusal, Vm, VmIntent, VmPlacement, VmStatus } from "../vm/vm.ts";
+import { MIGRATION_FAILED } from "../vm/vm-migration.ts";
 
 const REASONS_IN_MESSAGE = 3;
 
@@ -17,9 +18,16 @@ export function joinVm(
   status: VmStatus | undefined,
   node?: Node,
 ): Vm {
-  const reported = status ?? statusWithoutReport(intent, placement);
+  const reported = status === undefined ? statusWithoutReport(intent, placement) : withFailure(status, placement);
   const isLost = node !== undefined && !node.alive && reported.state !== "stopped";
   return { intent, placement, status: isLost ? lostStatus(reported, intent, placement, node) : reported };
+}
+
+/** If the leader has called a migration off, the VM's node does not know why. */
+function withFailure(status: VmStatus, placement: VmPlacement | undefined): VmStatus {
+  const failure = placement?.migration?.failure ?? "";
+  if (status.reason !== MIGRATION_FAILED || failure === "") return status;
+  return { ...status, message: `it could not move: ${failure}` };
 }
 
 /** The node's last report is no longer valid. */

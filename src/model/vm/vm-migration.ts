@@ -17,6 +17,11 @@ export type MigrationEnd =
   /** It is complete on the other node, and is halted on both. */
   { readonly kind: "arrived"; readonly haltTimeMs: number } | { readonly kind: "called_off"; readonly failure: string };
 
+/** Reason of the state `paused`: the guest is complete on the other node, and the store has not decided yet. */
+export const GUEST_SENT = "guest_sent";
+/** Reason of the state `running` after a migration was called off. */
+export const MIGRATION_FAILED = "migration_failed";
+
 /** Longer messages of hypervisors are cut. */
 const MAXIMUM_FAILURE_LENGTH = 500;
 
@@ -49,7 +54,7 @@ export function endMigration(
   if (migration?.epoch !== epoch) return undefined;
   if (end.kind === "called_off") {
     const failure = end.failure.slice(0, MAXIMUM_FAILURE_LENGTH) || "it was called off";
-    return { ...placement, migration: { ...migration, failure } };
+    return { ...placement, migration: { ...migration, failure, failureTimeMs: timeMs } };
   }
   const { fromNodeId, toNodeId: nodeId, reason, trace } = migration;
   const move = { fromNodeId, reason, timeMs, trace };

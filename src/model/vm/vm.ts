@@ -131,6 +131,10 @@ export interface VmMigration {
   readonly trace: TraceContext | undefined;
   /** Why it was called off. Empty: it is under way. */
   readonly failure: string;
+  /** When it was called off. */
+  readonly failureTimeMs?: number | undefined;
+  /** Number of migrations of the same drain that have failed before this one. Default 0. */
+  readonly earlierFailures?: number;
   /** Time at which the guest was halted to move. Only set for its new node. */
   readonly haltTimeMs?: number | undefined;
 }

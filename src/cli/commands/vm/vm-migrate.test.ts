@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { create } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VmMoveSchema, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { fakeVm, runOn } from "#test/support/fake-vm.ts";
 
@@ -48,6 +49,28 @@ describe("vm migrate", () => {
     const { exitCode, io } = await migrate(end, "--wait");
     assert.equal(exitCode, 1);
     assert.match(io.errors, /web has not moved to node-2: processor A, this node has B \(VM_FAILED\)/);
+  });
+
+  test("--wait fails if the VM's node was lost, even if the VM then boots on the node that it should move to", async () => {
+    const lastMove = create(VmMoveSchema, { fromNodeId: "node-1", reason: "node_lost", time });
+    const { exitCode, io } = await migrate(
+      { ...fakeVm({ status: { ...running, nodeId: "node-2" } }), lastMove },
+      "--wait",
+    );
+    assert.equal(exitCode, 1);
+    assert.match(
+      io.errors,
+      /web has not moved to node-2: node-1 was lost, and the guest with it. The VM boots on node-2/,
+    );
+  });
+
+  test("--wait fails if the guest could not continue on its new node, and has booted there", async () => {
+    const { exitCode, io } = await migrate(
+      fakeVm({ status: { ...running, nodeId: "node-2", lastExit: { time } } }),
+      "--wait",
+    );
+    assert.equal(exitCode, 1);
+    assert.match(io.errors, /its guest ended when it had arrived there/);
   });
 
   test("without --wait says that it has begun", async () => {

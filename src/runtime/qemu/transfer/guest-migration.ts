@@ -1,6 +1,7 @@
 /** Moves the guest of one machine to another host, and opens its ports when it has arrived on this one. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { pause as wait, succeeds } from "#base/waiting.ts";
 import type { MachineMigration } from "../../runtime.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
 import type { GuestPlace } from "../monitor/qemu-socket.ts";
@@ -24,6 +25,9 @@ export interface GuestMigrationOptions {
 }
 
 const FIRST_SAFE_VERSION = 10;
+const EXIT_REPORT_MS = 2_000;
+/** QEMU's defaults, in ms. */
+const ANNOUNCEMENTS = { initial: 50, max: 550, rounds: 5, step: 100 };
 
 export function createGuestMigration(options: GuestMigrationOptions): MachineMigration {
   const { note, place, execute, pause, readiness, clock, lifetime, warn } = options;
@@ -34,21 +38,33 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
     },
     async send(connect, signal) {
       if (!readiness.isReady) throw new BlixardError("VM_STATE_CONFLICT", "the guest is still booting");
-      return sendGuest({
-        ...place,
-        execute,
-        whileLeaving: pause.leave,
-        haltsFirst: await losesWrites(note, execute),
-        diskCount: note.disks.length,
-        connect,
-        clock,
-        signal: AbortSignal.any([signal, lifetime]),
-      });
+      try {
+        return await sendGuest({
+          ...place,
+          execute,
+          whileLeaving: pause.leave,
+          haltsFirst: await losesWrites(note, execute),
+          diskCount: note.disks.length,
+          connect,
+          clock,
+          signal: AbortSignal.any([signal, lifetime]),
+        });
+      } catch (error) {
+        if (!lifetime.aborted && (await succeeds(execute("query-status")))) throw error;
+        // The exit and its cause are reported a moment after the monitor has closed.
+        await wait(clock, EXIT_REPORT_MS, lifetime);
+        throw new BlixardError("HYPERVISOR_FAILED", "the connection to the hypervisor ended during the transfer");
+      }
     },
     openArrival: (channel) => openArrival(place.directory, channel),
     async arrive() {
       await finishArrival(execute, place.directory, note.disks.length);
       await options.begin();
+      if (machine?.plan.network?.kind !== "tap") return;
+      // QEMU's own announcements were due while the guest was halted, and all go out at once. Switches may miss them.
+      await execute("announce-self", ANNOUNCEMENTS).catch((error: unknown) => {
+        warn("the guest's new place could not be announced on its bridge", error);
+      });
     },
     async publishPorts() {
       // With passt, the helper has opened them already.

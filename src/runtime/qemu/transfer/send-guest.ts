@@ -5,7 +5,7 @@
  *
  * QEMU only connects to sockets of ours, so closing them frees it at any time if the other host falls silent.
  */
-import { pipeline } from "node:stream/promises";
+import { finished } from "node:stream/promises";
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, withContext } from "#base/errors.ts";
@@ -63,10 +63,12 @@ export async function sendGuest(options: SendGuestOptions): Promise<number> {
     });
     return haltTimeMs;
   } catch (error) {
+    const { trouble } = relay;
     relay.reset();
     await discardCopies(options, disks);
     signal.throwIfAborted();
-    throw error;
+    // QEMU only knows that one of our sockets was closed.
+    throw trouble ?? error;
   }
 }
 
@@ -75,7 +77,10 @@ export async function sendGuest(options: SendGuestOptions): Promise<number> {
 interface Relay extends AsyncDisposable {
   /** Time of the last data in any direction. */
   readonly lastDataMs: number;
-  reset(): void;
+  /** The first failure on the other side. */
+  readonly trouble: BlixardError | undefined;
+  /** @param why the other side has failed */
+  reset(why?: string): void;
 }
 
 const socketName = (channel: number): string => `send-${channel}.sock`;
@@ -84,28 +89,46 @@ async function openRelay({ connect, clock, diskCount, ...place }: SendGuestOptio
   const open = new Set<Duplex>();
   let lastDataMs = clock.monotonicMs();
 
+  let trouble: BlixardError | undefined;
+
+  function blame(message: string, cause?: unknown): void {
+    trouble ??= new BlixardError("NODE_UNREACHABLE", message, { cause });
+  }
+
   async function carry(near: Duplex, channel: number): Promise<void> {
     open.add(near);
     near.on("error", () => undefined).pause();
+    let far: Duplex | undefined;
+    const blameFar = (message: string, cause?: unknown): void => {
+      if (!near.readableEnded && !near.destroyed) blame(message, cause);
+    };
     try {
-      const far = await connect(channel);
+      far = await connect(channel);
       open.add(far);
+      far.once("end", () => blameFar("the other node ended the transfer; its log may say why"));
       for (const end of [near, far]) end.on("data", () => (lastDataMs = clock.monotonicMs()));
-      await Promise.all([pipeline(near, far), pipeline(far, near)]);
-    } catch {
-      // QEMU notices, and says so.
+      // Two pipelines would add more listeners to each socket than Node.js accepts without a warning.
+      near.pipe(far).pipe(near);
+      await Promise.all([finished(near), finished(far)]);
+    } catch (error) {
+      blameFar("the connection to the other node failed", error);
       near.destroy();
+      far?.destroy();
     }
   }
 
   const names = Array.from({ length: diskCount + 1 }, (_, channel) => socketName(channel));
   const listeners = await listenToQemu(place, names, (near, channel) => void carry(near, channel));
-  const reset = (): void => {
+  const reset = (why?: string): void => {
+    if (why !== undefined) blame(why);
     for (const end of open) end.destroy();
   };
   return {
     get lastDataMs() {
       return lastDataMs;
+    },
+    get trouble() {
+      return trouble;
     },
     reset,
     async [Symbol.asyncDispose]() {
@@ -157,7 +180,9 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
       await succeeds(execute("migrate_cancel"));
       signal.throwIfAborted();
     }
-    if (clock.monotonicMs() - Math.max(startMs, relay.lastDataMs) > MAXIMUM_SILENCE_MS) relay.reset();
+    if (clock.monotonicMs() - Math.max(startMs, relay.lastDataMs) > MAXIMUM_SILENCE_MS) {
+      relay.reset(`the other node has not answered for ${MAXIMUM_SILENCE_MS / 1000} s`);
+    }
     const state = (await execute("query-migrate")) as MigrationState;
     if (state.status === "completed") return haltTimeMs ?? clock.now();
     if (state.status === "failed" || state.status === "cancelled") {
