@@ -49,7 +49,7 @@ export interface ApiServicesOptions
     OrphanHandlerOptions,
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
-    Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "maximumVmsPerNode">,
+    Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "maximumVmsPerNode" | "ping">,
     ControlPlaneHandlerOptions {
   readonly manifests: ImageHandlerOptions["manifests"] & TemplateHandlerOptions["manifests"];
   readonly nodeId: string;
@@ -57,7 +57,7 @@ export interface ApiServicesOptions
   readonly localMachines: MachineHandlerOptions["machines"];
   /** Of this node alone; `leaderLoops` has those of the leader. */
   readonly controlLoops: MachineHandlerOptions["controlLoops"];
-  readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision">;
+  readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision" | "outdatedSinceMs">;
 }
 
 export interface AgentServicesOptions

@@ -75,6 +75,7 @@ export const errorCodes = {
   // Nodes and the cluster
   NODE_NOT_FOUND: user("NOT_FOUND"),
   NODE_IN_USE: user("FAILED_PRECONDITION"),
+  NODE_NOT_DRAINED: user("FAILED_PRECONDITION"),
   NODE_ID_TAKEN: user("ALREADY_EXISTS"),
   CONTEXT_NOT_FOUND: user("NOT_FOUND"),
   TOKEN_NOT_FOUND: user("NOT_FOUND"),

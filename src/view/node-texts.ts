@@ -1,7 +1,7 @@
 /** What people read about a node, in the terminal and in the browser. */
 import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { type Node, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
+import { type Node, NodeState, type SwitchOff, type SwitchOffObstacle } from "#gen/api/blixard/v1/node_pb.ts";
 import { WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { enumText } from "./enum-text.ts";
@@ -71,4 +71,18 @@ export function nodeRole({ id, server }: Node, { leaderNodeId, members }: GetClu
   if (member === undefined) return id === leaderNodeId ? "leader" : server ? "server" : "agent";
   if (!member.healthy) return "server, not healthy";
   return id === leaderNodeId ? "leader" : member.learner ? "server, joining" : "server";
+}
+
+export function switchOffTitle(nodeId: string, { safe, obstacles }: SwitchOff): string {
+  if (safe) return `${nodeId} can be switched off`;
+  return `${nodeId} cannot be switched off${obstacles.every(({ temporary }) => temporary) ? " yet" : ""}`;
+}
+
+export function obstacleText({ message, hint }: SwitchOffObstacle): string {
+  return hint === "" ? message : `${message}. ${hint}`;
+}
+
+/** What is in the way, and what the cluster lacks while the machine is off. */
+export function switchOffDetails({ obstacles, warnings }: SwitchOff): readonly string[] {
+  return [...obstacles.map(obstacleText), ...warnings];
 }

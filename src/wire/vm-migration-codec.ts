@@ -14,6 +14,7 @@ import { moveReasonFrom } from "./vm-move-codec.ts";
 
 export function migrationFromRecord(message: MigrationRecord): VmMigration {
   const { fromNodeId, toNodeId, toAddress, epoch, reason, time, trace, failure, haltTime } = message;
+  const { failureTime, earlierFailures } = message;
   const migration: VmMigration = {
     fromNodeId,
     toNodeId,
@@ -23,17 +24,21 @@ export function migrationFromRecord(message: MigrationRecord): VmMigration {
     timeMs: timeFromMessage(time),
     trace: traceContextFromMessage(trace),
     failure,
+    ...(failureTime === undefined ? {} : { failureTimeMs: timeFromMessage(failureTime) }),
+    ...(earlierFailures === 0 ? {} : { earlierFailures }),
     ...(haltTime === undefined ? {} : { haltTimeMs: timeFromMessage(haltTime) }),
   };
   return keepUnknown(migration, message);
 }
 
-export function migrationToRecord({ epoch, timeMs, trace, haltTimeMs, ...migration }: VmMigration): MigrationRecord {
+export function migrationToRecord(value: VmMigration): MigrationRecord {
+  const { epoch, timeMs, trace, haltTimeMs, failureTimeMs, ...migration } = value;
   const message = create(MigrationRecordSchema, {
     ...migration,
     epoch: BigInt(epoch),
     time: timeToMessage(timeMs),
     trace: traceContextToMessage(trace),
+    failureTime: optionalTimeToMessage(failureTimeMs),
     haltTime: optionalTimeToMessage(haltTimeMs),
   });
   return restoreUnknown(migration, message);

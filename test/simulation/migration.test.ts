@@ -111,6 +111,20 @@ describe("a running VM", () => {
     assert.deepEqual(cluster.violations, []);
   });
 
+  test("says that the other node was lost if the leader notices that first", async (t) => {
+    const cluster = await startCluster(t);
+    const { status } = await createVm(cluster, "web");
+    const target = cluster.members.find(({ id }) => id !== status.nodeId) ?? assert.fail();
+    // It never hears of the migration, so the sender waits for it.
+    target.cutOff(60_000);
+    await cluster.pass(5_000);
+    const from = cluster.members.find(({ id }) => id === status.nodeId)?.node ?? assert.fail();
+    const asked = from.migrations.migrate({ vm: "web", node: target.id });
+    await cluster.pass(14_000);
+    await asked;
+    assert.equal(from.cache.snapshot().findVm("web")?.status.message, `it could not move: ${target.id} was lost`);
+  });
+
   test("runs on, and can move later, if its own node was lost meanwhile and no other had room", async (t) => {
     const cluster = await startCluster(t);
     const { status } = await createVm(cluster, "web");
@@ -152,19 +166,19 @@ describe("a running VM", () => {
     await migrate(cluster, "db");
     await cluster.pass(10_000);
     assert.match(vmOf(cluster, "db").placement?.migration?.failure ?? "", /snapshots/);
-    // One attempt is enough, also if the clock of the server was wrong when it got the request.
+    // The attempts end, also if the clock of the server was wrong when it got the request.
     const attempts = (): number => cluster.telemetry.spansNamed("vm.migrate").length;
     const attemptsBefore = attempts();
     for (const member of cluster.members) member.stepClock(3_600_000);
     const drained = ask(cluster, ({ admission }) => admission.drainNode({ node }));
     await cluster.clock.advance(0);
     for (const member of cluster.members) member.stepClock(-3_600_000);
-    await cluster.pass(20_000);
+    await cluster.pass(90_000);
     await drained;
     const { status: now, placement } = vmOf(cluster, "db");
     assert.deepEqual([now.state, now.nodeId], ["running", node]);
     assert.match(placement?.migration?.failure ?? "", /snapshots/);
-    assert.equal(attempts() - attemptsBefore, 1);
+    assert.equal(attempts() - attemptsBefore, 4);
     assert.deepEqual(cluster.violations, []);
   });
 

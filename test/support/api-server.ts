@@ -291,6 +291,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       }),
     contact: { clusterId: CLUSTER_ID, clusterName: "test", ownAddress, serverAddresses: () => [ownAddress()] },
     nodeLinks: () => [],
+    ping: async () => true,
     maximumVmsPerNode: 1000,
     machines,
     localMachines: { ...noMachines, ...machines },

@@ -9,15 +9,12 @@ import {
 import { explainNode } from "#control/explain/explain-node.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
 import type { TimelineEntry } from "#control/explain/timeline.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
+import { type DrainSource, readDrain } from "./read-drain.ts";
 
-export function createExplainHandler({
-  cache,
-}: {
-  readonly cache: Pick<WatchCache, "snapshot">;
-}): ServiceImpl<typeof ExplainService> {
+export function createExplainHandler(source: DrainSource): ServiceImpl<typeof ExplainService> {
+  const { cache } = source;
   return {
     explainVm({ vm: reference }) {
       const view = cache.snapshot();
@@ -25,11 +22,12 @@ export function createExplainHandler({
       const { summary, entries } = explainVm(view, vm);
       return { vmId: vm.intent.id, name: vm.intent.name, summary, entries: entries.map(toMessage) };
     },
-    explainNode({ node: reference }) {
+    async explainNode({ node: reference }, { signal }) {
       const view = cache.snapshot();
       const node = findNode(view, reference);
       const { summary, entries } = explainNode(view, node);
-      return { nodeId: node.id, summary, entries: entries.map(toMessage) };
+      const drain = node.draining && !node.removed ? await readDrain(source, node.id, signal) : undefined;
+      return { nodeId: node.id, summary, entries: entries.map(toMessage), switchOff: drain?.switchOff };
     },
   };
 }

@@ -2,22 +2,18 @@
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { Node as NodeMessage, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import type { NodeAdmission } from "#control/cluster/node-admission.ts";
-import { explainDrain } from "#control/moves/plan-drain.ts";
 import type { Clock } from "#base/clock.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { compareClocks, type NodeLink } from "#model/cluster/node-link.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { nodeToMessage } from "#wire/node-message.ts";
 import { callerOf } from "../call/call.ts";
 import { findNode } from "#store/cache/find.ts";
+import { type DrainSource, readDrain } from "./read-drain.ts";
 
-export interface NodeHandlerOptions {
+export interface NodeHandlerOptions extends DrainSource {
   readonly nodeAdmission: NodeAdmission;
-  readonly cache: Pick<WatchCache, "snapshot">;
   readonly clock: Clock;
-  readonly nodeId: string;
-  readonly maximumVmsPerNode: number;
   /** From this node to others. */
   readonly nodeLinks: () => readonly NodeLink[];
 }
@@ -60,14 +56,9 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
     async drainNode({ node, operationId }, { signal, values }) {
       return { node: toMessage(await admission.drainNode({ node, operationId, caller: callerOf(values) }, signal)) };
     },
-    getDrain({ node }) {
-      const { id } = findNode(cache.snapshot(), node);
-      return {
-        vms: explainDrain(cache.snapshot(), id, options.maximumVmsPerNode).map((vm) => ({
-          ...vm,
-          refusals: [...vm.refusals],
-        })),
-      };
+    async getDrain(request, { signal }) {
+      const { node, remaining, switchOff } = await readDrain(options, request.node, signal);
+      return { node: toMessage(node), vms: remaining.map((vm) => ({ ...vm, refusals: [...vm.refusals] })), switchOff };
     },
     async removeNode({ node, operationId, force }, { signal, values }) {
       const input = { node, operationId, force, caller: callerOf(values) };

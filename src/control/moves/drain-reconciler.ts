@@ -6,7 +6,7 @@ import type { MigrationRepository, PlannedMigration } from "#store/repositories/
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { planDrain } from "./plan-drain.ts";
+import { planDrain, waitsForRetry } from "./plan-drain.ts";
 import { joinOutcomes, outcomeOf, outcomeOfBatch, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 
 export interface DrainReconcilerOptions {
@@ -18,10 +18,14 @@ export interface DrainReconcilerOptions {
   readonly maximumVmsPerNode: number;
 }
 
+const RETRY_PERIOD_MS = 1_000;
+
 export function createDrainReconciler(options: DrainReconcilerOptions): Reconciler {
   const { assignments, migrations, nodes, clock, telemetry, maximumVmsPerNode } = options;
+  let isWaiting = false;
   return {
     name: "drain",
+    lookAgainAfterMs: () => (isWaiting ? RETRY_PERIOD_MS : undefined),
     async reconcile({ term, view }) {
       const steps: PassOutcome[] = [];
       for (const nodeId of forgettable(view())) {
@@ -31,7 +35,9 @@ export function createDrainReconciler(options: DrainReconcilerOptions): Reconcil
         telemetry.logger.info(`node ${nodeId} is no longer part of the cluster`, { "blixard.node.id": nodeId });
       }
       const current = view();
-      const departures = planDrain(current, { timeMs: clock.now(), maximumVmsPerNode });
+      const timeMs = clock.now();
+      isWaiting = waitsForRetry(current, timeMs);
+      const departures = planDrain(current, { timeMs, maximumVmsPerNode });
       const planned = departures.flatMap((departure) =>
         departure.kind === "migration" ? [traceMigration(telemetry, departure.planned)] : [],
       );

@@ -52,6 +52,8 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     // Its copy would end again when the guest starts or moves.
     if (status.state !== "running" || currentMigration(placement) !== undefined) return NONE;
     const decision = plannerFor(view, from).place(pendingOf(view, intent));
+    // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
+    if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return NONE;
     const to = view.node(decision.nodeId ?? "");
     if (to === undefined) return refuse(placed.value.diskCopy, decision.refusals, from.id);
     const epoch = nextEpoch(placed.value);
@@ -70,6 +72,10 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
       },
     };
   };
+}
+
+function isAboutToFit({ nodeId, reason }: PlacementRefusal, from: Node): boolean {
+  return reason === "leaving" && nodeId !== from.id && nodeId !== "";
 }
 
 export function wantsDiskCopy({ intent }: Pick<Vm, "intent">): boolean {

@@ -1,25 +1,31 @@
 /**
  * Decides which VMs leave a drained node, a few at a time. Pure.
  *
- * Running guests move without a stop. If that fails, or if no suitable node can take them, VMs that may start elsewhere
- * are stopped: the node deletes the VM and reports that, then the scheduler places it on another node. VMs that must
- * stay, or that fit on no other node, are not touched. Neither are paused and suspended VMs: they would lose the memory
- * that their user wants to keep. A suspended VM counts as such until its guest runs again, or its user restarts it.
+ * Running guests move without a stop. If all attempts fail, or if no suitable node can take them, VMs that may start
+ * elsewhere are stopped: the node deletes the VM and reports that, then the scheduler places it on another node. VMs that
+ * must stay, or that fit on no other node, are not touched. Neither are paused and suspended VMs: they would lose the
+ * memory that their user wants to keep. A suspended VM counts as such until its guest runs again, or its user restarts it.
  */
 import { BlixardError } from "#base/errors.ts";
+import { backoffMs } from "#base/waiting.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
-import { SUSPENDED, type Vm, type VmIntent } from "#model/vm/vm.ts";
-import { currentMigration } from "#model/vm/vm-migration.ts";
+import { SUSPENDED, type Vm, type VmIntent, type VmMigration } from "#model/vm/vm.ts";
+import { currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
 import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { isSuspended } from "../vm/operation-legality.ts";
-import { planMigration } from "./plan-migration.ts";
+import { type MigrationRequest, planMigration } from "./plan-migration.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type PlacementDecision, planPlacements } from "../scheduler/plan-placements.ts";
 
 /** Maximum number of VMs per node that are down at a time because of the drain. */
 export const MAXIMUM_LEAVING_VMS = 4;
+
+/** For each VM. Requesting the drain again allows as many more. */
+export const MIGRATION_ATTEMPTS = 4;
+/** Together, the delays outlast the lease of a node that was lost, and the restart of a daemon. */
+const RETRY = { initialMs: 5_000, maximumMs: 20_000 };
 
 /** Users ask for explanations again and again while they wait. */
 const MAXIMUM_EXPLAINED_VMS = 64;
@@ -35,14 +41,21 @@ export interface DrainLimits {
 }
 
 export function planDrain(view: StoreView, limits: DrainLimits): readonly Departure[] {
-  return view
-    .nodesToLeave()
-    .filter((node) => node.draining && node.alive)
-    .flatMap(({ id }) => {
-      // The clock may have been set back since. A migration that fails must still count as one of this drain.
-      const timeMs = Math.max(limits.timeMs, drainTimeOf(view, id));
-      return planNode(view, id, { ...limits, timeMs });
-    });
+  return drainedNodeIds(view).flatMap((nodeId) => planNode(view, nodeId, limits));
+}
+
+/** Whether the plan may change only because time passes. */
+export function waitsForRetry(view: StoreView, nowMs: number): boolean {
+  return drainedNodeIds(view).some((nodeId) =>
+    view
+      .vmIdsOnNode(nodeId)
+      .values()
+      .some((vmId) => isTooEarly(lastFailure(view, nodeId, vmId), nowMs)),
+  );
+}
+
+function drainedNodeIds(view: StoreView): readonly string[] {
+  return view.nodesToLeave().flatMap(({ id, draining, alive }) => (draining && alive ? [id] : []));
 }
 
 function planNode(view: StoreView, nodeId: string, limits: DrainLimits): readonly Departure[] {
@@ -64,32 +77,57 @@ function planDeparture(
   const vm = view.vm(vmId);
   if (vm === undefined) return [];
   if (mayMigrate(view, nodeId, vm)) {
+    const failed = lastFailure(view, nodeId, vmId);
+    if (vm.status.state !== "running" || isTooEarly(failed, limits.timeMs)) return [];
+    // The clock may have been set back since. A migration that fails must still count as one of this drain.
+    const timeMs = Math.max(limits.timeMs, drainTimeOf(view, nodeId));
     // The scheduler's choice considers the other VMs that leave, but not whether the guest can continue there.
-    for (const choice of [toNodeId, undefined]) {
-      const planned = tryMigration(view, vm, choice, limits);
-      if (planned !== undefined) return [{ kind: "migration", planned }];
+    const choices = [...(failed === undefined ? [] : [{ exceptNodeId: failed.toNodeId }]), { toNodeId }, {}];
+    for (const choice of choices) {
+      const planned = tryMigration(view, vm, { ...limits, timeMs, ...choice });
+      if (planned instanceof BlixardError) continue;
+      const migration = { ...planned.migration, earlierFailures: countFailures(failed) };
+      return [{ kind: "migration", planned: { ...planned, migration } }];
     }
   }
   return vm.intent.spec.onNodeLoss === "restart" ? [{ kind: "eviction", nodeId, vmId }] : [];
 }
 
+/** The migration, or why there is none. */
 function tryMigration(
   view: StoreView,
   vm: Vm,
-  toNodeId: string | undefined,
-  limits: DrainLimits,
-): PlannedMigration | undefined {
+  request: DrainLimits & Partial<MigrationRequest>,
+): PlannedMigration | BlixardError {
   try {
-    return planMigration(view, vm, { ...limits, toNodeId, reason: "drained", trace: undefined });
+    return planMigration(view, vm, { toNodeId: undefined, reason: "drained", trace: undefined, ...request });
   } catch (error) {
-    if (error instanceof BlixardError && error.fault === "user") return undefined;
+    if (error instanceof BlixardError && error.fault === "user") return error;
     throw error;
   }
 }
 
-/** The guest runs, and has not failed to move since the drain began. */
-function mayMigrate(view: StoreView, nodeId: string, vm: Vm): boolean {
-  return vm.status.state === "running" && migrationFailure(view, nodeId, vm) === "";
+/** The guest runs, or is about to continue after a migration, and it has attempts left. */
+function mayMigrate(view: StoreView, nodeId: string, { intent, status }: Vm): boolean {
+  const isRunning = status.state === "running" || status.state === "migrating" || status.reason === GUEST_SENT;
+  return isRunning && countFailures(lastFailure(view, nodeId, intent.id)) < MIGRATION_ATTEMPTS;
+}
+
+/** The VM's last migration, if it belongs to this drain and has failed. */
+function lastFailure(view: StoreView, nodeId: string, vmId: string): VmMigration | undefined {
+  const migration = view.placements.get(vmId)?.value.migration;
+  const hasFailed = migration !== undefined && migration.failure !== "";
+  return hasFailed && migration.timeMs >= drainTimeOf(view, nodeId) ? migration : undefined;
+}
+
+function countFailures(last: VmMigration | undefined): number {
+  return last === undefined ? 0 : (last.earlierFailures ?? 0) + 1;
+}
+
+function isTooEarly(last: VmMigration | undefined, nowMs: number): boolean {
+  if (last === undefined || countFailures(last) >= MIGRATION_ATTEMPTS) return false;
+  // Another server may have noted the time, and its clock may be far ahead.
+  return Math.abs(nowMs - (last.failureTimeMs ?? last.timeMs)) < backoffMs(last.earlierFailures ?? 0, RETRY);
 }
 
 /** The node has, or is about to save, the memory of a guest that does not run and cannot move without it. */
@@ -97,12 +135,6 @@ function keepsMemory(vm: Vm): boolean {
   const { intent, status } = vm;
   if (intent.desiredState === "paused" || status.hasSavedMemory) return true;
   return status.state === "stopped" ? status.reason === SUSPENDED : isSuspended(vm);
-}
-
-/** Why the VM could not leave without a stop. */
-function migrationFailure(view: StoreView, nodeId: string, { placement }: Vm): string {
-  const { migration } = placement ?? {};
-  return migration !== undefined && migration.timeMs >= drainTimeOf(view, nodeId) ? migration.failure : "";
 }
 
 function drainTimeOf(view: StoreView, nodeId: string): number {
@@ -129,30 +161,44 @@ export interface RemainingVm {
   readonly stays: boolean;
   /** Why no other node is suitable. Empty if the VM is moving, or will. */
   readonly refusals: readonly string[];
-  /** Why its guest could not move while it ran. Empty: it may. */
+  /** Why its guest could not move while it ran. Empty: it has not failed yet. */
   readonly failure: string;
+  /** Number of its migrations that have failed in this drain. */
+  readonly failedAttempts: number;
 }
 
 export function explainDrain(view: StoreView, nodeId: string, maximumVmsPerNode: number): readonly RemainingVm[] {
-  const refusals = new Map(
+  const refusalsByVm = new Map(
     placeElsewhere(view, nodeId, maximumVmsPerNode)
       .take(MAXIMUM_EXPLAINED_VMS)
       .map((decision) => [decision.vmId, refusalsOfOthers(decision, nodeId)]),
   );
   return vmsOn(view, nodeId)
-    .map(({ id, name, spec }) => {
-      const vm = view.vm(id);
-      const isMoving = currentMigration(vm?.placement) !== undefined;
-      const mustStay = vm === undefined || (spec.onNodeLoss === "hold" && !mayMigrate(view, nodeId, vm));
+    .flatMap(({ id }) => view.vm(id) ?? [])
+    .map((vm) => {
+      const { id, name, spec } = vm.intent;
+      const refusals = refusalsByVm.get(id);
+      const failed = lastFailure(view, nodeId, id);
+      const isHeld = spec.onNodeLoss === "hold";
+      // Another node has room, but the guest may be unable to continue there.
+      const refusal = isHeld && refusals?.length === 0 ? refusalOfMigration(view, vm, maximumVmsPerNode) : undefined;
+      const mustStay = isHeld && (refusal !== undefined || !mayMigrate(view, nodeId, vm));
       return {
         id,
         name,
-        stays: !isMoving && (mustStay || keepsMemory(vm)),
-        refusals: refusals.get(id) ?? [],
-        failure: vm === undefined ? "" : migrationFailure(view, nodeId, vm),
+        stays: currentMigration(vm.placement) === undefined && (mustStay || keepsMemory(vm)),
+        refusals: refusals ?? [],
+        failure: refusal ?? failed?.failure ?? "",
+        failedAttempts: countFailures(failed),
       };
     })
     .toSorted((left, right) => compareStrings(left.name, right.name));
+}
+
+function refusalOfMigration(view: StoreView, vm: Vm, maximumVmsPerNode: number): string | undefined {
+  if (vm.status.state !== "running" || vm.status.observedGeneration !== vm.intent.generation) return undefined;
+  const planned = tryMigration(view, vm, { timeMs: 0, maximumVmsPerNode });
+  return planned instanceof BlixardError ? planned.message : undefined;
 }
 
 function refusalsOfOthers({ nodeId: chosen, refusals }: PlacementDecision, nodeId: string): readonly string[] {

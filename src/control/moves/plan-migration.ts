@@ -17,6 +17,8 @@ import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 export interface MigrationRequest {
   /** Undefined: the node on which the VM fits best. */
   readonly toNodeId: string | undefined;
+  /** Without `toNodeId`: any node but this one. */
+  readonly exceptNodeId?: string;
   readonly reason: VmMoveReason;
   readonly trace: TraceContext | undefined;
   readonly timeMs: number;
@@ -69,6 +71,12 @@ function requireMovable(view: StoreView, vm: Vm): Node {
   }
   const isAsWanted = status.observedGeneration === intent.generation && intent.desiredState === "running";
   if (node === undefined || status.state !== "running" || !isAsWanted) throw notReady(vm);
+  if (status.snapshots.length > 0) {
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} has snapshots, which cannot move`, {
+      field: "vm",
+      hint: `Delete them first: \`blixard vm snapshot delete ${intent.name} NAME\`.`,
+    });
+  }
   return node;
 }
 
@@ -85,10 +93,13 @@ function notReady({ intent: { name, desiredState }, status: { state } }: Vm): Bl
   });
 }
 
-function chooseNode(view: StoreView, vm: Vm, from: Node, { toNodeId, maximumVmsPerNode }: MigrationRequest): Node {
+function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationRequest): Node {
+  const { toNodeId, exceptNodeId, maximumVmsPerNode } = request;
   if (toNodeId !== undefined && view.node(toNodeId) === undefined) throw nodeNotFound(toNodeId);
   const { intent } = vm;
-  const others = view.nodes().filter(({ id }) => id !== from.id && (toNodeId === undefined || id === toNodeId));
+  const others = view
+    .nodes()
+    .filter(({ id }) => id !== from.id && (toNodeId === undefined ? id !== exceptNodeId : id === toNodeId));
   const machineType = machineTypeOf(view, intent, from);
   const differences = others.flatMap((node) => findDifference(from, node, machineType) ?? []);
   const different = new Set(differences.map(({ nodeId }) => nodeId));

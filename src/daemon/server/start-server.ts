@@ -245,6 +245,7 @@ function createServices(
       serverAddresses: () => [...new Set([ownAddress(), ...reached.others()])],
     },
     nodeLinks: () => mesh.links,
+    ping: mesh.ping,
     maximumVmsPerNode: config.node.maxVms,
     localMachines: agent,
     machines: createClusterMachines({

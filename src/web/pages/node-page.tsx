@@ -2,8 +2,16 @@
 import { useState } from "preact/hooks";
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
-import { clockText, heldByStopped, isUp, labelsText, roundTripText, whyInState } from "#view/node-texts.ts";
-import { vmPath } from "#view/problems.ts";
+import {
+  clockText,
+  heldByStopped,
+  isUp,
+  labelsText,
+  roundTripText,
+  switchOffDetails,
+  switchOffTitle,
+  whyInState,
+} from "#view/node-texts.ts";
 import { formatSelection, parseSelection, selectVms } from "#view/vm-selection.ts";
 import type { PageProps } from "./page-props.ts";
 import { Confirmation, type Question } from "./confirmation.tsx";
@@ -16,7 +24,6 @@ import { VmTable } from "./vm-table.tsx";
 
 const INTERVAL_MS = 4_000;
 const EXPLAIN_INTERVAL_MS = 15_000;
-const SHOWN_VMS = 50;
 
 export function NodePage({ calls, all, search, setSearch, id }: PageProps & { readonly id: string }) {
   const nodes = usePolled((signal) => calls.nodes.listNodes({}, { signal }), { key: "nodes", intervalMs: INTERVAL_MS });
@@ -37,7 +44,7 @@ export function NodePage({ calls, all, search, setSearch, id }: PageProps & { re
     <>
       {failure}
       <NodeHeader calls={calls} node={node} summary={explained.value?.summary ?? ""} onChange={nodes.reload} />
-      {node.draining ? <Drain calls={calls} id={id} /> : null}
+      {node.draining && !node.removed ? <Drain calls={calls} id={id} /> : null}
       <Section title="VMs">
         {all.vms === undefined ? (
           <Loading />
@@ -128,36 +135,22 @@ function NodeHeader({ calls, node, summary, onChange }: NodeHeaderProps) {
   );
 }
 
-/** Why VMs are still on a node that is being drained. */
+/** Whether the machine of a drained node can be switched off, and why not. */
 function Drain({ calls, id }: { readonly calls: NodeCalls; readonly id: string }) {
   const { value, failure } = usePolled((signal) => calls.nodes.getDrain({ node: id }, { signal }), {
     key: id,
     intervalMs: INTERVAL_MS,
   });
-  if (value === undefined) return failure === undefined ? null : <Failure error={failure} />;
-  const stuck = value.vms.filter(({ failure, refusals, stays }) => stays || failure !== "" || refusals.length > 0);
-  const leaving = value.vms.length - stuck.length;
+  // An earlier answer must not go on saying that the machine can be switched off.
+  if (failure !== undefined) return <Failure error={failure} />;
+  if (value?.switchOff === undefined) return null;
   return (
-    <Section
-      title={
-        value.vms.length === 0
-          ? "Drained: no VM is left here"
-          : `Draining: ${value.vms.length === 1 ? "1 VM is" : `${value.vms.length} VMs are`} left`
-      }
-    >
-      {leaving === 0 ? null : <p class="reason">{leaving} can move, a few at a time.</p>}
-      <ul class="refusals">
-        {stuck.slice(0, SHOWN_VMS).map(({ id: vmId, name, stays, refusals, failure }) => (
-          <li key={vmId}>
-            <a href={vmPath(name)}>{name}</a>
-            <span>
-              {[failure, ...refusals].filter((text) => text !== "").join("; ") ||
-                (stays ? "stays, because its disks or its memory are here" : "")}
-            </span>
-          </li>
-        ))}
-      </ul>
-      {stuck.length <= SHOWN_VMS ? null : <p class="reason">{stuck.length - SHOWN_VMS} more are not shown.</p>}
+    <Section title={switchOffTitle(id, value.switchOff)}>
+      {switchOffDetails(value.switchOff).map((text) => (
+        <p class="reason" key={text}>
+          <Sentence text={text} />
+        </p>
+      ))}
     </Section>
   );
 }

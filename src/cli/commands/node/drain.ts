@@ -4,10 +4,14 @@ import { create } from "@bufbuild/protobuf";
 import {
   DrainNodeRequestSchema,
   DrainNodeResponseSchema,
+  type GetDrainResponse,
+  GetDrainResponseSchema,
   NodeService,
-  type RemainingVm,
+  type SwitchOff,
 } from "#gen/api/blixard/v1/node_pb.ts";
+import { BlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
+import { obstacleText } from "#view/node-texts.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { defineCommand, flag, option } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
@@ -17,16 +21,20 @@ import { printable } from "../../output/text.ts";
 import { durationMs } from "../../values.ts";
 import { isPassing } from "../../vm/wait-for-vm.ts";
 import { nodeArgument } from "./node-argument.ts";
+import { switchOffLines } from "./node-view.ts";
 
 const LOOK_INTERVAL_MS = 1_000;
 const MAXIMUM_SILENCE_MS = 300_000;
 
 export const nodeDrain = defineCommand({
   description:
-    "Stops placing new VMs on the node, and moves its VMs to other nodes, a few at a time. Running VMs move while they run. If one cannot, it is stopped and started on another node, or it stays if its persistent disks are on this one. Paused and suspended VMs stay, too, because their memory is there. `blixard node uncordon` ends the drain.",
+    "Stops placing new VMs on the node, and moves its VMs to other nodes, a few at a time. Running VMs move while they run. If that fails four times, the VM is stopped and started on another node, or it stays if its persistent disks are on this one. Paused and suspended VMs stay, too, because their memory is there. If the node is a server, another node takes its place, if one can. `blixard node uncordon` ends the drain.",
   arguments: { node: nodeArgument },
   options: {
-    wait: flag("Wait until every VM that can move has moved, and show progress on stderr.", { short: "w" }),
+    wait: flag(
+      "Wait until the machine can be switched off, and show progress on stderr. The exit code is 0 only then; it is 1 if something needs you first, such as a guest that cannot move.",
+      { short: "w" },
+    ),
     timeout: option(
       "DURATION",
       "Maximum time for --wait (default: no limit). After it the exit code is 4, and the drain continues.",
@@ -40,71 +48,81 @@ export const nodeDrain = defineCommand({
     const nodes = await context.node.client(NodeService);
     const request = create(DrainNodeRequestSchema, { node, operationId });
     const response = await nodes.drainNode(request, { signal: context.signal });
-    const sentences = wait
-      ? drainedSentences(node, await waitUntilDrained(context, node, timeout))
-      : [`${node} is being drained: \`blixard vm list --node ${node}\` shows what is left`];
-    await context.printer.message(DrainNodeResponseSchema, response, () => sentences.map(printable));
+    if (!wait) {
+      const sentence = `${node} is being drained: \`blixard explain node ${node}\` shows when it can be switched off`;
+      return context.printer.message(DrainNodeResponseSchema, response, () => [printable(sentence)]);
+    }
+    const drain = await waitForDrain(context, node, timeout);
+    const switchOff = switchOffOf(drain);
+    // People find the obstacles in the error.
+    const lines = switchOff.safe ? switchOffLines(node, switchOff) : [];
+    await context.printer.message(GetDrainResponseSchema, drain, () => lines);
+    if (!switchOff.safe) throw notDrained(node, switchOff, timeout);
   },
 });
 
-/** Resolves with the VMs that stay on the node. Says which ones leave, and which ones cannot. */
-async function waitUntilDrained({ io, node: connection, signal }: CommandContext, node: string, timeoutMs: number) {
+/** Resolves when the machine can be switched off, when waiting no longer helps, or after the timeout. */
+async function waitForDrain({ io, node: connection, signal }: CommandContext, node: string, timeoutMs: number) {
   const endMs = performance.now() + timeoutMs;
   const nodes = await connection.client(NodeService);
-  const tellNews = createNews(node, (sentence) => io.stderr.write(`${printable(sentence)}\n`));
-  let leaving = "its VMs";
+  let previous: GetDrainResponse | undefined;
   let answeredMs = performance.now();
   for (;;) {
     try {
-      const { vms } = await nodes.getDrain({ node }, { signal });
+      const drain = await nodes.getDrain({ node }, { signal });
       answeredMs = performance.now();
-      await tellNews(vms);
-      const names = vms.filter(({ stays }) => !stays).map(({ name }) => name);
-      if (names.length === 0) return vms;
-      leaving = names.join(", ");
+      for (const sentence of newsOf(node, previous, drain)) await io.stderr.write(`${printable(sentence)}\n`);
+      // A second look, because a server may not have seen the latest change yet.
+      const isStuck = previous !== undefined && [previous, drain].every((one) => needsOperator(switchOffOf(one)));
+      if (switchOffOf(drain).safe || isStuck || performance.now() >= endMs) return drain;
+      previous = drain;
     } catch (error) {
       // A server that is drained leaves the consensus, and another one may have to lead.
-      const maySucceed = isPassing(fromRpcError(error)) && performance.now() - answeredMs < MAXIMUM_SILENCE_MS;
-      if (signal.aborted || !maySucceed) throw error;
-    }
-    if (performance.now() >= endMs) {
-      throw new WaitTimeoutError(
-        `${node} is not drained after ${formatDuration(timeoutMs)}: ${leaving} must still leave`,
-        `The drain continues: repeat the command to wait longer. \`blixard node uncordon ${node}\` ends it.`,
-      );
+      const failure = fromRpcError(error);
+      if (signal.aborted || !isPassing(failure) || performance.now() - answeredMs >= MAXIMUM_SILENCE_MS) throw error;
+      if (performance.now() >= endMs) throw timedOut(node, timeoutMs, [failure.message]);
     }
     await delay(LOOK_INTERVAL_MS, undefined, { signal });
   }
 }
 
-/** Says what has changed since the last call. */
-function createNews(node: string, say: (sentence: string) => Promise<void>) {
-  const names = new Map<string, string>();
-  const explained = new Map<string, string>();
-  const failed = new Set<string>();
-  return async (vms: readonly RemainingVm[]): Promise<void> => {
-    const left = new Set(vms.map(({ id }) => id));
-    for (const [id, name] of names) {
-      if (left.has(id)) continue;
-      names.delete(id);
-      await say(`${name} has left ${node}`);
-    }
-    for (const { id, name, refusals, failure } of vms) {
-      names.set(id, name);
-      if (failure !== "" && !failed.has(id)) await say(`${name} cannot move while it runs: ${failure}`);
-      if (failure !== "") failed.add(id);
-      const reasons = refusals.join("; ");
-      if (reasons !== "" && reasons !== explained.get(id)) await say(`${name} cannot move yet: ${reasons}`);
-      explained.set(id, reasons);
-    }
-  };
+function switchOffOf({ switchOff }: GetDrainResponse): SwitchOff {
+  if (switchOff !== undefined) return switchOff;
+  throw new BlixardError("VERSION_UNSUPPORTED", "the server cannot tell whether the machine can be switched off", {
+    hint: "It has an earlier release. The drain continues: check `blixard vm list` and `blixard cluster status` yourself.",
+  });
 }
 
-function drainedSentences(node: string, staying: readonly RemainingVm[]): readonly string[] {
-  if (staying.length === 0) return [`${node} is drained: no VM is left there`];
-  const names = staying.map(({ name }) => name).toSorted();
+function needsOperator({ obstacles }: SwitchOff): boolean {
+  return obstacles.every(({ temporary }) => !temporary);
+}
+
+/** The VMs that have left, and what the command now waits for. */
+function newsOf(node: string, previous: GetDrainResponse | undefined, drain: GetDrainResponse): readonly string[] {
+  const left = new Set(drain.vms.map(({ id }) => id));
+  const said = new Set(previous?.switchOff?.obstacles.map(({ message }) => message));
+  const { obstacles } = switchOffOf(drain);
   return [
-    `${node} is drained, except for VMs whose disks or memory are there: ${names.join(", ")}`,
-    "Before you stop the machine, shut them down with `blixard vm stop`, or save their memory with `blixard vm suspend`. Start them with `blixard vm start` when it is back.",
+    ...(previous?.vms ?? []).filter(({ id }) => !left.has(id)).map(({ name }) => `${name} has left ${node}`),
+    ...obstacles.filter(({ temporary, message }) => temporary && !said.has(message)).map(obstacleText),
   ];
+}
+
+function notDrained(node: string, switchOff: SwitchOff, timeoutMs: number): BlixardError {
+  const { obstacles } = switchOff;
+  const messages = obstacles.map(({ message }) => message);
+  if (!needsOperator(switchOff)) return timedOut(node, timeoutMs, messages);
+  const hint = [...new Set(obstacles.map((obstacle) => obstacle.hint))].join(" ");
+  return new BlixardError("NODE_NOT_DRAINED", withReasons(`${node} cannot be switched off`, messages), { hint });
+}
+
+function timedOut(node: string, timeoutMs: number, reasons: readonly string[]): WaitTimeoutError {
+  return new WaitTimeoutError(
+    withReasons(`${node} cannot be switched off after ${formatDuration(timeoutMs)}`, reasons),
+    `The drain continues: repeat the command to wait longer. \`blixard node uncordon ${node}\` ends it.`,
+  );
+}
+
+function withReasons(title: string, reasons: readonly string[]): string {
+  return [`${title}:`, ...reasons].join(reasons.length === 1 ? " " : "\n  ");
 }

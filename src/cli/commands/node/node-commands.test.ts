@@ -4,9 +4,10 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import type { MessageInitShape } from "@bufbuild/protobuf";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
-import { NodeState } from "#gen/api/blixard/v1/node_pb.ts";
+import { type GetDrainResponseSchema, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { runOn } from "#test/support/fake-vm.ts";
@@ -123,54 +124,58 @@ test("a signal that arrives while the program still loads starts no node", async
   assert.ok(!existsSync(dataDir));
 });
 
-test("node drain --wait lists the VMs that leave, that do not fit elsewhere, and that stay because of their disks", async () => {
-  const db = { id: "1", name: "db", stays: true };
-  const web = { id: "2", name: "web" };
-  const refusals = ["node-2 has 64 MiB of 1024 MiB of memory free, 512 MiB are needed"];
-  const answers = [[db, { ...web, refusals }], [db, { ...web, refusals }], [db, web], [db]];
-  await using node = await FakeNode.start({
-    nodes: {
-      drainNode: () => ({ node: { id: "node-1" } }),
-      getDrain: () => ({ vms: answers.shift() ?? [] }),
-    },
-  });
-  const { exitCode, io } = await runOn(node, ["node", "drain", "node-1", "--wait"]);
-  assert.equal(exitCode, 0, io.errors);
-  assert.equal(
-    io.errors,
-    `web cannot move yet: ${refusals.join()}\nweb has left node-1\n`,
-    "each is said once, and only news",
-  );
-  assert.match(io.output, /node-1 is drained, except for VMs whose disks or memory are there: db/);
-});
+const safe = { safe: true };
+const noRoom = { message: "web cannot move yet: node-2 is full", hint: "Make room.", temporary: true };
+const lost = { reason: "node_lost", message: "node-1 is lost", hint: "Start it." };
 
-test("node drain --wait goes on while the cluster chooses another leader", async () => {
-  const troubles = ["NOT_LEADER", "STORE_UNAVAILABLE"];
+/** @param answers of the server, in order. The last one is repeated. A string is the code of an error */
+async function drain(
+  answers: readonly (MessageInitShape<typeof GetDrainResponseSchema> | string)[],
+  ...options: string[]
+) {
+  let looks = 0;
   await using node = await FakeNode.start({
     nodes: {
       drainNode: () => ({ node: { id: "node-1" } }),
-      getDrain: () => {
-        const code = troubles.shift();
-        const detail = { desc: ErrorDetailSchema, value: { code } };
-        if (code !== undefined) throw new ConnectError("try again", Code.Unavailable, undefined, [detail]);
-        return { vms: [] };
+      getDrain() {
+        const answer = answers[Math.min(looks++, answers.length - 1)] ?? {};
+        if (typeof answer !== "string") return answer;
+        const detail = { desc: ErrorDetailSchema, value: { code: answer } };
+        throw new ConnectError("try again", Code.Unavailable, undefined, [detail]);
       },
     },
   });
-  const { exitCode, io } = await runOn(node, ["node", "drain", "node-1", "--wait"]);
+  return await runOn(node, ["node", "drain", "node-1", "--wait", ...options]);
+}
+
+test("node drain --wait says once what it waits for, and ends with 0 when the machine can be switched off", async () => {
+  const waiting = { vms: [{ id: "2", name: "web" }], switchOff: { obstacles: [noRoom] } };
+  const { exitCode, io } = await drain([waiting, waiting, { switchOff: { ...safe, warnings: ["db stays"] } }]);
   assert.equal(exitCode, 0, io.errors);
-  assert.match(io.output, /node-1 is drained: no VM is left there/);
+  assert.equal(io.errors, "web cannot move yet: node-2 is full. Make room.\nweb has left node-1\n");
+  assert.equal(io.output, "node-1 can be switched off\n  db stays\n");
 });
 
-test("node drain --wait --timeout ends with 4, and says which VMs are still there", async () => {
-  const vms = [
-    { id: "1", name: "db", stays: true },
-    { id: "2", name: "web", refusals: ["there is no other node"] },
-  ];
-  await using node = await FakeNode.start({
-    nodes: { drainNode: () => ({ node: { id: "node-1" } }), getDrain: () => ({ vms }) },
-  });
-  const { exitCode, io } = await runOn(node, ["node", "drain", "node-1", "--wait", "--timeout", "1ms"]);
+test("node drain --wait ends with 1 when waiting does not help, and gives programs the reasons", async () => {
+  const answers = [{ switchOff: { obstacles: [lost] } }];
+  const [text, json] = await Promise.all([drain(answers), drain(answers, "-o", "json")]);
+  assert.deepEqual([text.exitCode, json.exitCode, text.io.output], [1, 1, ""]);
+  assert.match(text.io.errors, /node-1 cannot be switched off: node-1 is lost \(NODE_NOT_DRAINED\)\s+next: Start it/);
+  assert.partialDeepStrictEqual(JSON.parse(json.io.output), { switchOff: { safe: false, obstacles: [lost] } });
+});
+
+test("node drain --wait does not end with 0 if the server is too old to know", async () => {
+  assert.notEqual((await drain([{ vms: [] }])).exitCode, 0);
+});
+
+test("node drain --wait goes on while the cluster chooses another leader", async () => {
+  const { exitCode, io } = await drain(["NOT_LEADER", { switchOff: safe }]);
+  assert.equal(exitCode, 0, io.errors);
+});
+
+test("node drain --wait --timeout ends with 4, and says what is in the way", async () => {
+  const { exitCode, io } = await drain([{ switchOff: { obstacles: [noRoom] } }], "--timeout", "1ms");
   assert.equal(exitCode, 4);
-  assert.match(io.errors, /node-1 is not drained after 1ms: web must still leave .*next: The drain continues/s);
+  assert.match(io.errors, /cannot be switched off after 1ms: web cannot move yet.*next: The drain continues/s);
+  assert.equal((await drain(["QUORUM_LOST"], "--timeout", "1ms")).exitCode, 4, "also if no server answers");
 });

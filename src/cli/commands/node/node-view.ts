@@ -1,5 +1,5 @@
 /** Formats nodes for humans. */
-import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
+import type { Node, SwitchOff } from "#gen/api/blixard/v1/node_pb.ts";
 import {
   clockText,
   hasWrongClock,
@@ -10,10 +10,13 @@ import {
   nodeState,
   roundTripText,
   share,
+  switchOffDetails,
+  switchOffTitle,
   whyInState,
 } from "#view/node-texts.ts";
 import { ageText } from "#view/time.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";
+import { printable } from "../../output/text.ts";
 
 export function nodeTable(nodes: readonly Node[], nowMs: number, layout: TableLayout): readonly string[] {
   return renderTable(
@@ -50,4 +53,8 @@ export function nodeTable(nodes: readonly Node[], nowMs: number, layout: TableLa
     nodes,
     layout,
   );
+}
+
+export function switchOffLines(nodeId: string, switchOff: SwitchOff): readonly string[] {
+  return [switchOffTitle(nodeId, switchOff), ...switchOffDetails(switchOff).map((text) => `  ${text}`)].map(printable);
 }

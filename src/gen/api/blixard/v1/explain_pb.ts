@@ -5,6 +5,8 @@
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import { file_blixard_v1_method_rules } from "./method_rules_pb.ts";
+import type { SwitchOff } from "./node_pb.ts";
+import { file_blixard_v1_node } from "./node_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import type { Message } from "@bufbuild/protobuf";
@@ -13,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/explain.proto.
  */
 export const file_blixard_v1_explain: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL2V4cGxhaW4ucHJvdG8SCmJsaXhhcmQudjEiigEKDVRpbWVsaW5lRW50cnkSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEa2luZBgCIAEoCRINCgVhY3RvchgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEg8KB3JlYXNvbnMYBSADKAkSEAoIdHJhY2VfaWQYBiABKAkiHgoQRXhwbGFpblZtUmVxdWVzdBIKCgJ2bRgBIAEoCSJtChFFeHBsYWluVm1SZXNwb25zZRINCgV2bV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB3N1bW1hcnkYAyABKAkSKgoHZW50cmllcxgEIAMoCzIZLmJsaXhhcmQudjEuVGltZWxpbmVFbnRyeSIiChJFeHBsYWluTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSJjChNFeHBsYWluTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSDwoHc3VtbWFyeRgCIAEoCRIqCgdlbnRyaWVzGAMgAygLMhkuYmxpeGFyZC52MS5UaW1lbGluZUVudHJ5MroBCg5FeHBsYWluU2VydmljZRJQCglFeHBsYWluVm0SHC5ibGl4YXJkLnYxLkV4cGxhaW5WbVJlcXVlc3QaHS5ibGl4YXJkLnYxLkV4cGxhaW5WbVJlc3BvbnNlIgb6yhgCCAISVgoLRXhwbGFpbk5vZGUSHi5ibGl4YXJkLnYxLkV4cGxhaW5Ob2RlUmVxdWVzdBofLmJsaXhhcmQudjEuRXhwbGFpbk5vZGVSZXNwb25zZSIG+soYAggCYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChhibGl4YXJkL3YxL2V4cGxhaW4ucHJvdG8SCmJsaXhhcmQudjEiigEKDVRpbWVsaW5lRW50cnkSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEa2luZBgCIAEoCRINCgVhY3RvchgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEg8KB3JlYXNvbnMYBSADKAkSEAoIdHJhY2VfaWQYBiABKAkiHgoQRXhwbGFpblZtUmVxdWVzdBIKCgJ2bRgBIAEoCSJtChFFeHBsYWluVm1SZXNwb25zZRINCgV2bV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB3N1bW1hcnkYAyABKAkSKgoHZW50cmllcxgEIAMoCzIZLmJsaXhhcmQudjEuVGltZWxpbmVFbnRyeSIiChJFeHBsYWluTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSKOAQoTRXhwbGFpbk5vZGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg8KB3N1bW1hcnkYAiABKAkSKgoHZW50cmllcxgDIAMoCzIZLmJsaXhhcmQudjEuVGltZWxpbmVFbnRyeRIpCgpzd2l0Y2hfb2ZmGAQgASgLMhUuYmxpeGFyZC52MS5Td2l0Y2hPZmYyugEKDkV4cGxhaW5TZXJ2aWNlElAKCUV4cGxhaW5WbRIcLmJsaXhhcmQudjEuRXhwbGFpblZtUmVxdWVzdBodLmJsaXhhcmQudjEuRXhwbGFpblZtUmVzcG9uc2UiBvrKGAIIAhJWCgtFeHBsYWluTm9kZRIeLmJsaXhhcmQudjEuRXhwbGFpbk5vZGVSZXF1ZXN0Gh8uYmxpeGFyZC52MS5FeHBsYWluTm9kZVJlc3BvbnNlIgb6yhgCCAJiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_node, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.TimelineEntry
@@ -159,6 +161,13 @@ export type ExplainNodeResponse = Message<"blixard.v1.ExplainNodeResponse"> & {
    * @generated from field: repeated blixard.v1.TimelineEntry entries = 3;
    */
   entries: TimelineEntry[];
+
+  /**
+   * Only for a node that is being drained.
+   *
+   * @generated from field: blixard.v1.SwitchOff switch_off = 4;
+   */
+  switchOff?: SwitchOff | undefined;
 };
 
 /**

@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/node.proto.
  */
 export const file_blixard_v1_node: GenFile = /*@__PURE__*/
-  fileDesc("ChVibGl4YXJkL3YxL25vZGUucHJvdG8SCmJsaXhhcmQudjEizgUKBE5vZGUSCgoCaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5ibGl4YXJkLnYxLk5vZGVTdGF0ZRITCgtzY2hlZHVsYWJsZRgDIAEoCBIrCghjYXBhY2l0eRgEIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIsCglhbGxvY2F0ZWQYBSABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgGIAEoCRIOCgZkcml2ZXIYByABKAkSEwoLYWNjZWxlcmF0b3IYCCABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAkgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgKIAEoCRIuCgpzdGFydF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYDCABKAgSEAoIdm1fY291bnQYDSABKA0SLAoHbWV0cmljcxgOIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50EjcKFGFsbG9jYXRlZF90b19zdG9wcGVkGA8gASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEhgKEHN0b3BwZWRfdm1fY291bnQYECABKA0SLAoGbGFiZWxzGBEgAygLMhwuYmxpeGFyZC52MS5Ob2RlLkxhYmVsc0VudHJ5EhAKCGRyYWluaW5nGBIgASgIEg8KB3JlbW92ZWQYEyABKAgSMgoPcm91bmRfdHJpcF90aW1lGBQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KDGNsb2NrX29mZnNldBgVIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl8KD01ldHJpY3NFbmRwb2ludBIPCgdhZGRyZXNzGAEgASgJEg4KBnNjaGVtZRgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA2pvYhgEIAEoCRIQCghpbnN0YW5jZRgFIAEoCSJICg1Ob2RlUmVzb3VyY2VzEg0KBXZjcHVzGAEgASgNEhQKDG1lbW9yeV9ieXRlcxgCIAEoBBISCgpkaXNrX2J5dGVzGAMgASgEIh4KDkdldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkiMQoPR2V0Tm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiEgoQTGlzdE5vZGVzUmVxdWVzdCI0ChFMaXN0Tm9kZXNSZXNwb25zZRIfCgVub2RlcxgBIAMoCzIQLmJsaXhhcmQudjEuTm9kZSI3ChFDb3Jkb25Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSI0ChJDb3Jkb25Ob2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSI5ChNVbmNvcmRvbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjYKFFVuY29yZG9uTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiNgoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIzChFEcmFpbk5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlIh8KD0dldERyYWluUmVxdWVzdBIMCgRub2RlGAEgASgJIjgKEEdldERyYWluUmVzcG9uc2USJAoDdm1zGAEgAygLMhcuYmxpeGFyZC52MS5SZW1haW5pbmdWbSJZCgtSZW1haW5pbmdWbRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXlzGAMgASgIEhAKCHJlZnVzYWxzGAQgAygJEg8KB2ZhaWx1cmUYBSABKAkiRgoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDQoFZm9yY2UYAyABKAgiNAoSUmVtb3ZlTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUqagoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIUChBOT0RFX1NUQVRFX1JFQURZEAESEwoPTk9ERV9TVEFURV9ET1dOEAISFgoSTk9ERV9TVEFURV9TVE9QUEVEEAMy2QQKC05vZGVTZXJ2aWNlEkoKB0dldE5vZGUSGi5ibGl4YXJkLnYxLkdldE5vZGVSZXF1ZXN0GhsuYmxpeGFyZC52MS5HZXROb2RlUmVzcG9uc2UiBvrKGAIIAhJQCglMaXN0Tm9kZXMSHC5ibGl4YXJkLnYxLkxpc3ROb2Rlc1JlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3ROb2Rlc1Jlc3BvbnNlIgb6yhgCCAISVQoKQ29yZG9uTm9kZRIdLmJsaXhhcmQudjEuQ29yZG9uTm9kZVJlcXVlc3QaHi5ibGl4YXJkLnYxLkNvcmRvbk5vZGVSZXNwb25zZSII+soYBAgEEAESWwoMVW5jb3Jkb25Ob2RlEh8uYmxpeGFyZC52MS5VbmNvcmRvbk5vZGVSZXF1ZXN0GiAuYmxpeGFyZC52MS5VbmNvcmRvbk5vZGVSZXNwb25zZSII+soYBAgEEAESUgoJRHJhaW5Ob2RlEhwuYmxpeGFyZC52MS5EcmFpbk5vZGVSZXF1ZXN0Gh0uYmxpeGFyZC52MS5EcmFpbk5vZGVSZXNwb25zZSII+soYBAgEEAESTQoIR2V0RHJhaW4SGy5ibGl4YXJkLnYxLkdldERyYWluUmVxdWVzdBocLmJsaXhhcmQudjEuR2V0RHJhaW5SZXNwb25zZSIG+soYAggCElUKClJlbW92ZU5vZGUSHS5ibGl4YXJkLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW1vdmVOb2RlUmVzcG9uc2UiCPrKGAQIBBABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChVibGl4YXJkL3YxL25vZGUucHJvdG8SCmJsaXhhcmQudjEizgUKBE5vZGUSCgoCaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5ibGl4YXJkLnYxLk5vZGVTdGF0ZRITCgtzY2hlZHVsYWJsZRgDIAEoCBIrCghjYXBhY2l0eRgEIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIsCglhbGxvY2F0ZWQYBSABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgGIAEoCRIOCgZkcml2ZXIYByABKAkSEwoLYWNjZWxlcmF0b3IYCCABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAkgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgKIAEoCRIuCgpzdGFydF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYDCABKAgSEAoIdm1fY291bnQYDSABKA0SLAoHbWV0cmljcxgOIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50EjcKFGFsbG9jYXRlZF90b19zdG9wcGVkGA8gASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEhgKEHN0b3BwZWRfdm1fY291bnQYECABKA0SLAoGbGFiZWxzGBEgAygLMhwuYmxpeGFyZC52MS5Ob2RlLkxhYmVsc0VudHJ5EhAKCGRyYWluaW5nGBIgASgIEg8KB3JlbW92ZWQYEyABKAgSMgoPcm91bmRfdHJpcF90aW1lGBQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KDGNsb2NrX29mZnNldBgVIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl8KD01ldHJpY3NFbmRwb2ludBIPCgdhZGRyZXNzGAEgASgJEg4KBnNjaGVtZRgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA2pvYhgEIAEoCRIQCghpbnN0YW5jZRgFIAEoCSJICg1Ob2RlUmVzb3VyY2VzEg0KBXZjcHVzGAEgASgNEhQKDG1lbW9yeV9ieXRlcxgCIAEoBBISCgpkaXNrX2J5dGVzGAMgASgEIh4KDkdldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkiMQoPR2V0Tm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiEgoQTGlzdE5vZGVzUmVxdWVzdCI0ChFMaXN0Tm9kZXNSZXNwb25zZRIfCgVub2RlcxgBIAMoCzIQLmJsaXhhcmQudjEuTm9kZSI3ChFDb3Jkb25Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSI0ChJDb3Jkb25Ob2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSI5ChNVbmNvcmRvbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjYKFFVuY29yZG9uTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiNgoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIzChFEcmFpbk5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlIh8KD0dldERyYWluUmVxdWVzdBIMCgRub2RlGAEgASgJIoMBChBHZXREcmFpblJlc3BvbnNlEiQKA3ZtcxgBIAMoCzIXLmJsaXhhcmQudjEuUmVtYWluaW5nVm0SKQoKc3dpdGNoX29mZhgCIAEoCzIVLmJsaXhhcmQudjEuU3dpdGNoT2ZmEh4KBG5vZGUYAyABKAsyEC5ibGl4YXJkLnYxLk5vZGUiXQoJU3dpdGNoT2ZmEgwKBHNhZmUYASABKAgSMAoJb2JzdGFjbGVzGAIgAygLMh0uYmxpeGFyZC52MS5Td2l0Y2hPZmZPYnN0YWNsZRIQCgh3YXJuaW5ncxgDIAMoCSJVChFTd2l0Y2hPZmZPYnN0YWNsZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRoaW50GAMgASgJEhEKCXRlbXBvcmFyeRgEIAEoCCJyCgtSZW1haW5pbmdWbRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXlzGAMgASgIEhAKCHJlZnVzYWxzGAQgAygJEg8KB2ZhaWx1cmUYBSABKAkSFwoPZmFpbGVkX2F0dGVtcHRzGAYgASgNIkYKEVJlbW92ZU5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg0KBWZvcmNlGAMgASgIIjQKElJlbW92ZU5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlKmoKCU5vZGVTdGF0ZRIaChZOT0RFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFAoQTk9ERV9TVEFURV9SRUFEWRABEhMKD05PREVfU1RBVEVfRE9XThACEhYKEk5PREVfU1RBVEVfU1RPUFBFRBADMtkECgtOb2RlU2VydmljZRJKCgdHZXROb2RlEhouYmxpeGFyZC52MS5HZXROb2RlUmVxdWVzdBobLmJsaXhhcmQudjEuR2V0Tm9kZVJlc3BvbnNlIgb6yhgCCAISUAoJTGlzdE5vZGVzEhwuYmxpeGFyZC52MS5MaXN0Tm9kZXNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0Tm9kZXNSZXNwb25zZSIG+soYAggCElUKCkNvcmRvbk5vZGUSHS5ibGl4YXJkLnYxLkNvcmRvbk5vZGVSZXF1ZXN0Gh4uYmxpeGFyZC52MS5Db3Jkb25Ob2RlUmVzcG9uc2UiCPrKGAQIBBABElsKDFVuY29yZG9uTm9kZRIfLmJsaXhhcmQudjEuVW5jb3Jkb25Ob2RlUmVxdWVzdBogLmJsaXhhcmQudjEuVW5jb3Jkb25Ob2RlUmVzcG9uc2UiCPrKGAQIBBABElIKCURyYWluTm9kZRIcLmJsaXhhcmQudjEuRHJhaW5Ob2RlUmVxdWVzdBodLmJsaXhhcmQudjEuRHJhaW5Ob2RlUmVzcG9uc2UiCPrKGAQIBBABEk0KCEdldERyYWluEhsuYmxpeGFyZC52MS5HZXREcmFpblJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldERyYWluUmVzcG9uc2UiBvrKGAIIAhJVCgpSZW1vdmVOb2RlEh0uYmxpeGFyZC52MS5SZW1vdmVOb2RlUmVxdWVzdBoeLmJsaXhhcmQudjEuUmVtb3ZlTm9kZVJlc3BvbnNlIgj6yhgECAQQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Node
@@ -434,6 +434,18 @@ export type GetDrainResponse = Message<"blixard.v1.GetDrainResponse"> & {
    * @generated from field: repeated blixard.v1.RemainingVm vms = 1;
    */
   vms: RemainingVm[];
+
+  /**
+   * Absent if the server has an earlier release.
+   *
+   * @generated from field: blixard.v1.SwitchOff switch_off = 2;
+   */
+  switchOff?: SwitchOff | undefined;
+
+  /**
+   * @generated from field: blixard.v1.Node node = 3;
+   */
+  node?: Node | undefined;
 };
 
 /**
@@ -442,6 +454,80 @@ export type GetDrainResponse = Message<"blixard.v1.GetDrainResponse"> & {
  */
 export const GetDrainResponseSchema: GenMessage<GetDrainResponse> = /*@__PURE__*/
   messageDesc(file_blixard_v1_node, 14);
+
+/**
+ * Whether the machine of a node can be switched off.
+ *
+ * @generated from message blixard.v1.SwitchOff
+ */
+export type SwitchOff = Message<"blixard.v1.SwitchOff"> & {
+  /**
+   * No guest runs there, no guest writes to a disk copy there, and the other servers have a majority.
+   *
+   * @generated from field: bool safe = 1;
+   */
+  safe: boolean;
+
+  /**
+   * Why not. Those that need an operator come first. At most 50.
+   *
+   * @generated from field: repeated blixard.v1.SwitchOffObstacle obstacles = 2;
+   */
+  obstacles: SwitchOffObstacle[];
+
+  /**
+   * What the cluster lacks while the machine is off. At most 50.
+   *
+   * @generated from field: repeated string warnings = 3;
+   */
+  warnings: string[];
+};
+
+/**
+ * Describes the message blixard.v1.SwitchOff.
+ * Use `create(SwitchOffSchema)` to create a new message.
+ */
+export const SwitchOffSchema: GenMessage<SwitchOff> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_node, 15);
+
+/**
+ * @generated from message blixard.v1.SwitchOffObstacle
+ */
+export type SwitchOffObstacle = Message<"blixard.v1.SwitchOffObstacle"> & {
+  /**
+   * Machine-readable: "not_drained", "node_lost", "node_silent", "vm_leaving", "no_room", "migration_failed",
+   * "guest_running", "saved_memory", "disk_copy", "store_unavailable", "server_replacement" or "quorum".
+   *
+   * @generated from field: string reason = 1;
+   */
+  reason: string;
+
+  /**
+   * @generated from field: string message = 2;
+   */
+  message: string;
+
+  /**
+   * What to do. Empty: only wait.
+   *
+   * @generated from field: string hint = 3;
+   */
+  hint: string;
+
+  /**
+   * It can end without an operator.
+   *
+   * @generated from field: bool temporary = 4;
+   */
+  temporary: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.SwitchOffObstacle.
+ * Use `create(SwitchOffObstacleSchema)` to create a new message.
+ */
+export const SwitchOffObstacleSchema: GenMessage<SwitchOffObstacle> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_node, 16);
 
 /**
  * @generated from message blixard.v1.RemainingVm
@@ -472,11 +558,19 @@ export type RemainingVm = Message<"blixard.v1.RemainingVm"> & {
   refusals: string[];
 
   /**
-   * Why its guest could not move while it ran. VMs that may start elsewhere are then stopped, the others stay.
+   * Why its guest could not move while it ran. After the last attempt, VMs that may start elsewhere are stopped, and
+   * the others stay.
    *
    * @generated from field: string failure = 5;
    */
   failure: string;
+
+  /**
+   * Number of its migrations that have failed since the drain was last requested.
+   *
+   * @generated from field: uint32 failed_attempts = 6;
+   */
+  failedAttempts: number;
 };
 
 /**
@@ -484,7 +578,7 @@ export type RemainingVm = Message<"blixard.v1.RemainingVm"> & {
  * Use `create(RemainingVmSchema)` to create a new message.
  */
 export const RemainingVmSchema: GenMessage<RemainingVm> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 15);
+  messageDesc(file_blixard_v1_node, 17);
 
 /**
  * @generated from message blixard.v1.RemoveNodeRequest
@@ -513,7 +607,7 @@ export type RemoveNodeRequest = Message<"blixard.v1.RemoveNodeRequest"> & {
  * Use `create(RemoveNodeRequestSchema)` to create a new message.
  */
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 16);
+  messageDesc(file_blixard_v1_node, 18);
 
 /**
  * @generated from message blixard.v1.RemoveNodeResponse
@@ -530,7 +624,7 @@ export type RemoveNodeResponse = Message<"blixard.v1.RemoveNodeResponse"> & {
  * Use `create(RemoveNodeResponseSchema)` to create a new message.
  */
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 17);
+  messageDesc(file_blixard_v1_node, 19);
 
 /**
  * @generated from enum blixard.v1.NodeState
@@ -615,7 +709,7 @@ export const NodeService: GenService<{
     output: typeof UncordonNodeResponseSchema;
   },
   /**
-   * Cordons the node and moves its VMs to other nodes, a few at a time. VMs with disks on the node stay.
+   * Cordons the node and moves its VMs to other nodes, a few at a time. GetDrain shows the progress.
    *
    * @generated from rpc blixard.v1.NodeService.DrainNode
    */
@@ -625,7 +719,7 @@ export const NodeService: GenService<{
     output: typeof DrainNodeResponseSchema;
   },
   /**
-   * VMs that are still on a drained node, and why.
+   * Whether the machine of a drained node can be switched off, and which VMs are still there.
    *
    * @generated from rpc blixard.v1.NodeService.GetDrain
    */

@@ -1,0 +1,301 @@
+/**
+ * Decides whether the machine of a drained node can be switched off, and says what is in the way. Pure.
+ *
+ * It can if no guest runs there, no guest elsewhere writes to a disk copy there, and the other servers have a majority.
+ * Servers that are drained too count as switched off, because somebody may have been told that they can be.
+ */
+import { quorumOf } from "#model/cluster/consensus.ts";
+import { hasStopped, type Node } from "#model/cluster/node.ts";
+import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import type { Vm, VmDiskCopy } from "#model/vm/vm.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
+import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { forecastMembers, type VoterMember } from "../cluster/plan-voters.ts";
+import { voterNodesOf } from "../cluster/voters-reconciler.ts";
+import { MIGRATION_ATTEMPTS, type RemainingVm } from "./plan-drain.ts";
+
+export interface Obstacle {
+  readonly reason:
+    | "not_drained"
+    | "node_lost"
+    | "node_silent"
+    | "vm_leaving"
+    | "no_room"
+    | "migration_failed"
+    | "guest_running"
+    | "saved_memory"
+    | "disk_copy"
+    | "store_unavailable"
+    | "server_replacement"
+    | "quorum";
+  readonly message: string;
+  /** What to do. Empty: only wait. */
+  readonly hint: string;
+  /** It can end without the operator. */
+  readonly temporary: boolean;
+}
+
+export interface SwitchOff {
+  readonly safe: boolean;
+  /** Those that need the operator come first. At most 50. */
+  readonly obstacles: readonly Obstacle[];
+  /** What the cluster lacks while the machine is off. At most 50. */
+  readonly warnings: readonly string[];
+}
+
+export interface SwitchOffMember {
+  readonly memberId: string;
+  readonly nodeId: string | undefined;
+  readonly learner: boolean;
+  readonly healthy: boolean;
+}
+
+/** What the view does not show. */
+export interface SwitchOffFacts {
+  /** From `explainDrain`. */
+  readonly remaining: readonly RemainingVm[];
+  /** The node has just answered. Its lease outlives its machine by seconds. */
+  readonly answers: boolean;
+  /** Members of the consensus, none for an external store. Undefined: the store does not answer. */
+  readonly members: readonly SwitchOffMember[] | undefined;
+}
+
+/** A string is a warning. */
+type Finding = Obstacle | string;
+
+const MAXIMUM_FINDINGS = 50;
+const MAXIMUM_NAMES = 10;
+/** Different servers note the times of a drain and of a disk copy. */
+const CLOCK_TOLERANCE_MS = 60_000;
+
+export function judgeSwitchOff(view: StoreView, node: Node, facts: SwitchOffFacts): SwitchOff {
+  const findings = findAll(view, node, facts);
+  const obstacles = findings
+    .filter((finding) => typeof finding !== "string")
+    .toSorted((left, right) => Number(left.temporary) - Number(right.temporary));
+  return {
+    safe: obstacles.length === 0,
+    obstacles: obstacles.slice(0, MAXIMUM_FINDINGS),
+    warnings: findings.filter((finding) => typeof finding === "string").slice(0, MAXIMUM_FINDINGS),
+  };
+}
+
+function findAll(view: StoreView, node: Node, { remaining, answers, members }: SwitchOffFacts): readonly Finding[] {
+  const { id } = node;
+  const voters = members?.filter(({ learner }) => !learner) ?? [];
+  const hasQuorum = voters.length === 0 || voters.filter(({ healthy }) => healthy).length >= quorumOf(voters.length);
+  // The view may be old then.
+  if (members === undefined || !hasQuorum) {
+    const hint = "`blixard cluster status` shows which servers are missing.";
+    return [temporary("store_unavailable", "no majority of the servers answers", hint)];
+  }
+  if (!node.draining) {
+    const message = `${id} is not being drained: \`blixard node uncordon\` ends a drain`;
+    return [lasting("not_drained", message, `\`blixard explain node ${id}\` shows who has changed the node.`)];
+  }
+  if (!node.alive) {
+    const message = `${id} is lost, so the cluster cannot tell whether guests still run there`;
+    const hint = `\`blixard explain node ${id}\` shows what happened to its VMs. If the machine should be on, start it and repeat the drain.`;
+    return [lasting("node_lost", message, hint)];
+  }
+  if (!answers || hasStopped(node)) return [temporary("node_silent", `${id} does not answer`)];
+  return [
+    ...findInVms(view, node, remaining),
+    ...findOtherGuests(view, id),
+    ...findInDiskCopies(view, id),
+    ...(members.length === 0 ? [] : findInConsensus(view, id, members)),
+  ];
+}
+
+// --- VMs
+
+function findInVms(view: StoreView, node: Node, remaining: readonly RemainingVm[]): readonly Finding[] {
+  const resting: string[] = [];
+  const obstacles = remaining.flatMap((left) => {
+    const vm = view.vm(left.id);
+    const obstacle = vm === undefined ? undefined : judgeVm(vm, left, node, view.registrations.size === 1);
+    if (obstacle === undefined) resting.push(left.name);
+    return obstacle ?? [];
+  });
+  if (resting.length === 0) return obstacles;
+  const more = resting.length > MAXIMUM_NAMES ? ` and ${resting.length - MAXIMUM_NAMES} more` : "";
+  return [...obstacles, `VMs that do not run stay on ${node.id}: ${resting.slice(0, MAXIMUM_NAMES).join(", ")}${more}`];
+}
+
+function judgeVm(vm: Vm, left: RemainingVm, node: Node, isOnlyNode: boolean): Obstacle | undefined {
+  const { name, stays, refusals, failure, failedAttempts } = left;
+  const { intent, status } = vm;
+  const stop = `shut it down with \`blixard vm stop ${name}\``;
+  if (!stays && refusals.length === 0) {
+    if (failure === "") return temporary("vm_leaving", `${name} is leaving ${node.id}`);
+    const next = failedAttempts < MIGRATION_ATTEMPTS ? "The drain tries again" : "It is stopped, and starts elsewhere";
+    const attempt = `attempt ${failedAttempts} of ${MIGRATION_ATTEMPTS}`;
+    return temporary("migration_failed", `${name} could not move while it ran (${attempt}): ${failure}. ${next}`);
+  }
+  if (isAtRest(vm)) {
+    if (!status.hasSavedMemory || intent.spec.onNodeLoss === "hold" || !node.fenced) return undefined;
+    const message = `${name} is suspended, and would lose its saved memory when the cluster moves it off the lost node`;
+    const hint = `Let it move with \`blixard vm resume ${name}\`, or give up its memory with \`blixard vm restart ${name}\`.`;
+    return lasting("saved_memory", message, hint);
+  }
+  if (intent.desiredState === "stopped" || intent.desiredState === "deleted") {
+    return temporary("guest_running", `${name} is still stopping`);
+  }
+  const stopOrSuspend = `${stop}, or save its memory with \`blixard vm suspend ${name}\``;
+  if (isOnlyNode) return lasting("guest_running", `${name} runs on the only node`, `First ${stopOrSuspend}.`);
+  if (!stays) {
+    const hint = `Make room on another node, or ${stop}.`;
+    return temporary("no_room", `${name} cannot move yet: ${refusals.join("; ")}`, hint);
+  }
+  if (intent.desiredState === "paused" || status.state === "paused") {
+    const hint = `It moves when it runs again (\`blixard vm resume ${name}\`). Otherwise, ${stop}.`;
+    return lasting("guest_running", `${name} is paused, and its memory is on ${node.id}`, hint);
+  }
+  if (status.nextRestartTimeMs !== undefined) {
+    return lasting("guest_running", `${name} keeps restarting on ${node.id}: ${status.message}`, `First ${stop}.`);
+  }
+  if (failure === "") return temporary("vm_leaving", `${name} is ${status.state}, and moves when it runs`);
+  const hint = `Remove the cause and repeat the drain, or ${stopOrSuspend}.`;
+  return lasting("migration_failed", `${name} still runs on ${node.id}, because it could not move: ${failure}`, hint);
+}
+
+/** It has no guest, and its node will not start one. */
+function isAtRest({ intent, status }: Vm): boolean {
+  const isDown = status.state === "stopped" || status.state === "failed";
+  return isDown && status.nextRestartTimeMs === undefined && status.observedGeneration >= intent.generation;
+}
+
+/** Guests of VMs that are not placed on the node: they arrive, have just left, or are orphans. */
+function findOtherGuests(view: StoreView, nodeId: string): readonly Finding[] {
+  const placed = view.vmIdsOnNode(nodeId);
+  const moving = view
+    .assignmentsOf(nodeId)
+    .values()
+    .flatMap(({ value: { vmId, vmName } }) => {
+      if (placed.has(vmId)) return [];
+      if (currentMigration(view.placements.get(vmId)?.value)?.toNodeId === nodeId) {
+        return [temporary("vm_leaving", `${vmName} is still moving to ${nodeId}`)];
+      }
+      const status = view.status(nodeId, vmId)?.value;
+      const hasMachine = status !== undefined && !status.removed && mayHaveMachine(status.state);
+      return hasMachine ? [temporary("vm_leaving", `${vmName} is leaving ${nodeId}`)] : [];
+    });
+  const orphans = view
+    .orphans()
+    .filter((status) => status.nodeId === nodeId && mayHaveMachine(status.state))
+    .map(({ vmId, orphan }) => {
+      const message = `the guest of the orphan ${orphan?.description?.vmName ?? vmId} runs on ${nodeId}`;
+      return lasting("guest_running", message, "Adopt it with `blixard orphan adopt`, so that the drain can move it.");
+    });
+  return [...moving, ...orphans];
+}
+
+// --- Disk copies
+
+/** A new copy does not say which one it replaces, so all count that have changed during the drain. */
+function findInDiskCopies(view: StoreView, nodeId: string): readonly Finding[] {
+  const events = view.policy(nodeId)?.events ?? [];
+  const end = events.findIndex(({ change }) => change === "uncordon");
+  const first = events.slice(0, end < 0 ? undefined : end).findLast(({ change }) => change === "drain");
+  const sinceMs = (first?.timeMs ?? 0) - CLOCK_TOLERANCE_MS;
+  const findings: Finding[] = [];
+  for (const [vmId, { value: placement }] of view.placements) {
+    const { diskCopy } = placement;
+    if (diskCopy === undefined || placement.nodeId === nodeId) continue;
+    const vm = diskCopy.timeMs >= sinceMs || diskCopy.toNodeId === nodeId ? view.vm(vmId) : undefined;
+    const finding = vm === undefined ? undefined : judgeDiskCopy(vm, diskCopy, nodeId);
+    if (finding !== undefined) findings.push(finding);
+  }
+  return findings;
+}
+
+function judgeDiskCopy({ intent, placement, status }: Vm, last: VmDiskCopy, nodeId: string): Finding | undefined {
+  const { name } = intent;
+  if (intent.desiredState === "deleted") return undefined;
+  const current = currentDiskCopy(placement);
+  if (current?.toNodeId === nodeId) {
+    if (status.state !== "lost") return temporary("disk_copy", `${name} still writes to its disk copy on ${nodeId}`);
+    const message = `${current.fromNodeId} is lost, so the only reachable copy of the disks of ${name} is on ${nodeId}`;
+    return lasting(
+      "disk_copy",
+      message,
+      `Start ${current.fromNodeId}, or end the drain, so that the VM can start here.`,
+    );
+  }
+  if (current?.state === "complete") return undefined;
+  const isRunning = ["running", "migrating", "scheduled"].includes(status.state);
+  if (current !== undefined) {
+    const message = `the new disk copy of ${name} on ${current.toNodeId} is not complete yet`;
+    return isRunning ? temporary("disk_copy", message) : undefined;
+  }
+  if (last.toNodeId === "") return `${name} has no second copy of its disks: ${last.reason}`;
+  if (last.fromNodeId !== nodeId && last.toNodeId !== nodeId) return undefined;
+  return isRunning ? temporary("disk_copy", `${name} gets a new copy of its disks`) : undefined;
+}
+
+// --- Consensus
+
+function findInConsensus(view: StoreView, nodeId: string, known: readonly SwitchOffMember[]): readonly Finding[] {
+  if (!known.some((member) => member.nodeId === nodeId)) return [];
+  const members = known.map(toVoterMember);
+  const later = forecastMembers({ nodes: voterNodesOf(view), members });
+  const added = later.filter(
+    ({ id, learner }) => !learner && !known.some((one) => one.memberId === id && !one.learner),
+  );
+  const isLeaving = !later.some((member) => member.nodeId === nodeId);
+  if (isLeaving || added.length > 0) {
+    const message = `${nodeId} still votes in the consensus, and ${isLeaving ? "is being replaced" : "the voters change"}`;
+    return [temporary("server_replacement", message)];
+  }
+  const voters = members.filter(({ learner }) => !learner);
+  const others = voters.filter((voter) => voter.nodeId !== nodeId);
+  const missing = others.flatMap((voter) => whyMissing(view.node(voter.nodeId ?? ""), voter) ?? []);
+  const margin = others.length - missing.length - quorumOf(voters.length);
+  if (margin > 0) return [];
+  if (margin === 0) return [`${nodeId} stays a server: while it is off, the cluster tolerates no further loss of one`];
+  if (others.length === 0) return [judgeOnlyServer(view, nodeId)];
+  const why = missing.map(({ message }) => message).join(", ");
+  return [
+    {
+      reason: "quorum",
+      message: `without ${nodeId}, the servers would have no majority: ${why}`,
+      hint: missing.flatMap(({ hint }) => (hint === "" ? [] : [hint])).join(" "),
+      temporary: margin + missing.filter(({ hint }) => hint === "").length >= 0,
+    },
+  ];
+}
+
+/** Without a hint, it is expected back. */
+function whyMissing(node: Node | undefined, voter: VoterMember): Pick<Obstacle, "message" | "hint"> | undefined {
+  const name = voter.nodeId ?? `member ${voter.id}`;
+  const isReachable = voter.unreachableForMs === undefined;
+  if (!isReachable && node?.alive !== true) return { message: `${name} is down`, hint: `Start ${name} first.` };
+  if (node?.draining === true) {
+    const hint = `End the other drain with \`blixard node uncordon ${name}\`, or add a node to the cluster.`;
+    return { message: `${name} is drained too`, hint };
+  }
+  return isReachable ? undefined : { message: `the member of ${name} does not answer`, hint: "" };
+}
+
+function judgeOnlyServer(view: StoreView, nodeId: string): Finding {
+  if (!view.nodes().some(({ id, alive }) => alive && id !== nodeId)) {
+    return `${nodeId} is the only server: while it is off, the cluster does not answer`;
+  }
+  const message = `${nodeId} is the only server, and no other node can take its place`;
+  const hint =
+    "A node can if it is not cordoned, drained or removed by `blixard cluster remove`. To switch off the whole cluster, begin with the other nodes.";
+  return lasting("quorum", message, hint);
+}
+
+function toVoterMember({ memberId: id, nodeId, learner, healthy }: SwitchOffMember): VoterMember {
+  return { id, nodeId, learner, started: true, unreachableForMs: healthy ? undefined : 0, ageMs: 0, own: false };
+}
+
+function temporary(reason: Obstacle["reason"], message: string, hint = ""): Obstacle {
+  return { reason, message, hint, temporary: true };
+}
+
+function lasting(reason: Obstacle["reason"], message: string, hint: string): Obstacle {
+  return { reason, message, hint, temporary: false };
+}
