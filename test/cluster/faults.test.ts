@@ -1,17 +1,17 @@
 /**
- * Users constantly change VMs on three nodes, while machines are killed, disconnected and suspended. Afterwards, all
+ * Users constantly change VMs on several nodes, while machines are killed, disconnected and suspended. Afterwards, all
  * acknowledged changes exist, no VM ran twice, and VMs that must wait for their node have not moved.
  * `BLIXARD_TEST_FAULTS` sets the number of faults (`npm run test:cluster` causes every kind twice),
+ * `BLIXARD_TEST_NODES` that of nodes,
  * `BLIXARD_TEST_FIRST_FAULT` sets the first one, and `BLIXARD_TEST_SEED` repeats a run.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { DesiredVmState, NodeLossPolicy, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { createSeededRandom, type SeededRandom, testSeed } from "#test/support/seeded-random.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { findDoubles, readGuestRuns } from "./support/guest-history.ts";
-import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
+import { type ClusterMachine, NODES, type TestCluster, withCluster } from "./support/test-cluster.ts";
 import { usesMember } from "./support/uses-member.ts";
 import { showsWholeTrace } from "./support/whole-trace.ts";
 import { createWorkload, type Workload } from "./support/workload.ts";
@@ -39,7 +39,7 @@ const faults: readonly Fault[] = [
       const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
       const returnTimeMs = Date.now();
       await lost.start();
-      await isReady(cluster, lost);
+      await cluster.waitForReturn(lost);
       const taken = readGuestRuns(lost.history).filter(
         ({ vm, startTimeMs }) => moved.includes(vm) && startTimeMs > returnTimeMs,
       );
@@ -54,7 +54,7 @@ const faults: readonly Fault[] = [
       await cluster.isolate(leader);
       await isEmptied(cluster, leader);
       await cluster.network.heal();
-      await isReady(cluster, leader);
+      await cluster.waitForReturn(leader);
       return undefined;
     },
   },
@@ -66,7 +66,7 @@ const faults: readonly Fault[] = [
       const killed = random.pick(cluster.others(leader));
       await killed.killDaemon();
       await killed.start();
-      await isReady(cluster, killed);
+      await cluster.waitForReturn(killed);
       return undefined;
     },
   },
@@ -75,7 +75,7 @@ const faults: readonly Fault[] = [
     async run(cluster, random) {
       const machine = random.pick(cluster.machines);
       await machine.suspend(() => isEmptied(cluster, machine));
-      await isReady(cluster, machine);
+      await cluster.waitForReturn(machine);
       return undefined;
     },
   },
@@ -86,14 +86,14 @@ const faults: readonly Fault[] = [
       for (const { number } of cluster.others(mute)) await cluster.network.lose(mute.number, number);
       await isEmptied(cluster, mute);
       await cluster.network.heal();
-      await isReady(cluster, mute);
+      await cluster.waitForReturn(mute);
       return undefined;
     },
   },
   {
     name: "the disk of a consensus member is full",
     async run(cluster, random) {
-      const machine = random.pick(cluster.machines);
+      const machine = random.pick(await cluster.servers());
       await machine.withFullMemberDisk(() => usesMember(machine, "another"));
       await usesMember(machine, "its own");
       return undefined;
@@ -115,7 +115,7 @@ const faults: readonly Fault[] = [
       await cluster.network.slowDown(leader.number);
       await usersGoOn(workload);
       await cluster.network.heal();
-      await isReady(cluster, leader);
+      await cluster.waitForReturn(leader);
       return undefined;
     },
   },
@@ -127,19 +127,19 @@ const faults: readonly Fault[] = [
       await cluster.isolate(machine);
       await isEmptied(cluster, machine);
       await cluster.network.heal();
-      await isReady(cluster, machine);
+      await cluster.waitForReturn(machine);
       return undefined;
     },
   },
 ];
 
-test(`${FAULTS} faults lose no change, start no VM twice, and move no VM that must wait`, (context) =>
-  withCluster(context, { nodes: 3, driver: "simulated" }, async (cluster) => {
+test(`${FAULTS} faults on ${NODES} nodes lose no change, start no VM twice, and move no VM that must wait`, (context) =>
+  withCluster(context, { nodes: NODES, driver: "simulated" }, async (cluster) => {
     context.diagnostic(`seed ${SEED}`);
     const random = createSeededRandom(SEED);
     await cluster.machine(1).node.importDisk("demo");
     const workload = createWorkload(cluster, random);
-    for (let number = 1; number <= 3; number++) {
+    for (let number = 1; number <= NODES; number++) {
       await workload.create(`held-${number}`, NodeLossPolicy.HOLD);
       await workload.create(`vm-first-${number}`);
     }
@@ -149,11 +149,11 @@ test(`${FAULTS} faults lose no change, start no VM twice, and move no VM that mu
       const what = `round ${round + 1}: ${name}`;
       const startMs = performance.now();
       const news = await workload.during(() => run(cluster, random, workload));
-      await cluster.waitForVoters(3);
+      await cluster.waitForVoters();
       await workload.create(`traced-${round}`);
       const vms = await workload.settle();
       for (const machine of cluster.machines) await showsWholeTrace(machine, `traced-${round}`);
-      // The machines have vCPUs for 24 VMs.
+      // Each machine has vCPUs for 8 VMs.
       await workload.delete(`traced-${round}`);
       const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
       context.diagnostic(`${what} (${seconds} s, ${vms.length} VMs)${news === undefined ? "" : `: ${news}`}`);
@@ -200,17 +200,4 @@ async function isEmptied(cluster: TestCluster, machine: ClusterMachine): Promise
 async function usersGoOn(workload: Workload): Promise<void> {
   const before = workload.acknowledged;
   await waitFor(`${OPERATIONS} operations to be acknowledged`, () => workload.acknowledged >= before + OPERATIONS);
-}
-
-/** Waits until every node reports that the machine is back. */
-async function isReady(cluster: TestCluster, { id }: ClusterMachine): Promise<void> {
-  for (const machine of cluster.machines) {
-    await waitFor(`${machine.id} to see ${id} again`, async () => {
-      const answer = await machine
-        .client(NodeService)
-        .listNodes({})
-        .catch(() => undefined);
-      return answer?.nodes.some((node) => node.id === id && node.state === NodeState.READY);
-    });
-  }
 }

@@ -12,7 +12,13 @@ import { createSeededRandom, type SeededRandom, testSeed } from "#test/support/s
 import { waitFor } from "#test/support/wait-for.ts";
 import { findDoubles, readGuestRuns } from "./support/guest-history.ts";
 import { watchHypervisors } from "./support/hypervisors.ts";
-import { type ClusterMachine, type TestCluster, type TestClusterOptions, withCluster } from "./support/test-cluster.ts";
+import {
+  type ClusterMachine,
+  NODES,
+  type TestCluster,
+  type TestClusterOptions,
+  withCluster,
+} from "./support/test-cluster.ts";
 import { showsWholeTrace } from "./support/whole-trace.ts";
 import { createWorkload, type Workload } from "./support/workload.ts";
 
@@ -36,8 +42,8 @@ const victims: Readonly<Record<Driver, readonly Victim[]>> = {
 };
 
 for (const { driver, operations } of runs) {
-  test(`kills during ${operations} operations on ${driver} guests lose no change, start no VM twice, and leave nothing behind`, (context) =>
-    withCluster(context, { nodes: 3, driver }, async (cluster) => {
+  test(`kills during ${operations} operations on ${driver} guests of ${NODES} nodes lose no change, start no VM twice, and leave nothing behind`, (context) =>
+    withCluster(context, { nodes: NODES, driver }, async (cluster) => {
       context.diagnostic(`seed ${SEED}`);
       const random = createSeededRandom(SEED);
       const { node } = cluster.machine(1);
@@ -45,17 +51,18 @@ for (const { driver, operations } of runs) {
       const limits = driver === "qemu" ? { callers: 2, maximumVms: 3 } : { callers: 4, maximumVms: 18 };
       const workload = createWorkload(cluster, random, { ...limits });
       await using watch = watchHypervisors(cluster.machines.map(({ node }) => node.dataDirectory));
+      const servers = await cluster.servers();
       await workload.during(async () => {
         for (let kills = 0; kills < victims[driver].length || workload.acknowledged < operations; kills++) {
           const victim = victims[driver][kills % victims[driver].length] ?? "daemon";
-          const machine = random.pick(cluster.machines);
+          const machine = random.pick(victim === "consensus member" ? servers : cluster.machines);
           const before = workload.acknowledged;
           await kill(machine, victim, random);
           context.diagnostic(`after ${before} operations: killed a ${victim} of ${machine.id}`);
           await untilAcknowledged(workload, before + OPERATIONS_PER_KILL);
         }
       });
-      await cluster.waitForVoters(3);
+      await cluster.waitForVoters();
       await workload.create("traced");
       const vms = await workload.settle();
       const doubles = [...(await watch.end())].filter(([, most]) => most > 1);

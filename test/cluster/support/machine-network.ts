@@ -18,6 +18,8 @@ export interface MachineNetwork extends AsyncDisposable {
   prefix(machine: number): readonly string[];
   /** Drops all packets from `from` to `to` from now on. */
   lose(from: number, to: number): Promise<void>;
+  /** Drops the connections that the machine has opened or opens to other nodes. It still answers their calls. */
+  loseCalls(from: number): Promise<void>;
   /** Drops five percent of the packets to the machine from now on. */
   loseSome(to: number): Promise<void>;
   /** Delays packets from the machine by up to 0.4 s from now on. */
@@ -95,6 +97,13 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
         'iifname "eth0" numgen random mod 100 < 5 drop; }; }',
     );
 
+  const loseCalls = (from: number): Promise<void> =>
+    runOn(
+      from,
+      nft,
+      "table inet calls { chain output { type filter hook output priority 0; tcp dport 7001-7002 drop; }; }",
+    );
+
   /** Few kernels have the delaying queue (netem), but all have one with a limited rate. */
   const slowDown = (from: number): Promise<void> =>
     runOn(from, ..."tc qdisc replace dev eth0 root tbf rate 1mbit burst 2kb latency 400ms".split(" "));
@@ -120,6 +129,7 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
     address,
     prefix,
     lose: (from, to) => direct(from, to, nobody),
+    loseCalls,
     loseSome,
     slowDown,
     readdress,

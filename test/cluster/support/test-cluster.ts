@@ -7,8 +7,9 @@ import type { DescService } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 import { ClusterService, type GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
-import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { voterCountFor } from "#control/cluster/plan-voters.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import { isRoot } from "#test/support/qemu-scene.ts";
 import { pidsMentioning, TestNode } from "#test/support/test-node.ts";
@@ -23,6 +24,9 @@ export interface TestClusterOptions {
   /** Called for each machine when its node is ready for the first time. */
   readonly onStarted?: (machine: ClusterMachine) => void;
 }
+
+/** For tests that work with any number of nodes from three on. `npm run test:cluster` runs them with three and five. */
+export const NODES = Number(process.env["BLIXARD_TEST_NODES"] ?? 3);
 
 /** Ends calls to a machine that is suspended. A busy one needs seconds. */
 const CALL_TIMEOUT_MS = 60_000;
@@ -72,6 +76,14 @@ export class ClusterMachine {
 
   async status(): Promise<GetClusterStatusResponse> {
     return this.client(ClusterService).getClusterStatus({});
+  }
+
+  /** The state of a node, as this machine knows it. Undefined: it does not answer. */
+  async stateOf(node: string): Promise<NodeState | undefined> {
+    const answer = await this.client(NodeService)
+      .getNode({ node })
+      .catch(() => undefined);
+    return answer?.node?.state;
   }
 
   /** Kills the daemon and its consensus member. Its guardian and real guests continue. */
@@ -202,7 +214,7 @@ export class TestCluster implements AsyncDisposable {
     this.machines = machines;
   }
 
-  /** Resolves when three nodes vote, or all there are. Needs root. */
+  /** Resolves when the cluster has all its servers. Needs root. */
   static async form(options: TestClusterOptions): Promise<TestCluster> {
     const network = await createMachineNetwork(options.nodes);
     const machines: ClusterMachine[] = [];
@@ -217,7 +229,7 @@ export class TestCluster implements AsyncDisposable {
         await machine.start(number === 1 ? [] : ["--join", await cluster.machine(1).node.invite()]);
         options.onStarted?.(machine);
       }
-      await cluster.waitForVoters(Math.min(options.nodes, 3));
+      await cluster.waitForVoters();
     } catch (error) {
       await cluster[Symbol.asyncDispose]();
       throw error;
@@ -226,7 +238,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Waits until every node reports this number of healthy voters and servers. */
-  async waitForVoters(count: number): Promise<void> {
+  async waitForVoters(count: number = voterCountFor(this.machines.length)): Promise<void> {
     for (const machine of this.machines) {
       const agrees = async (): Promise<boolean> => {
         const status = await machine.status().catch(() => undefined);
@@ -239,6 +251,21 @@ export class TestCluster implements AsyncDisposable {
       };
       await waitFor(`${machine.id} to see ${count} voters`, agrees);
     }
+  }
+
+  /** Waits until every node reports that the machine is back. */
+  async waitForReturn({ id }: ClusterMachine): Promise<void> {
+    for (const machine of this.machines) {
+      await waitFor(`${machine.id} to see ${id} again`, async () => (await machine.stateOf(id)) === NodeState.READY);
+    }
+  }
+
+  /** The machines whose members vote. */
+  servers(): Promise<readonly ClusterMachine[]> {
+    return waitFor("the members", async () => {
+      const voters = (await this.machine(1).status()).members.filter(({ learner }) => !learner);
+      return voters.length > 0 && this.machines.filter(({ id }) => voters.some(({ nodeId }) => nodeId === id));
+    });
   }
 
   /** The node whose control loops are active. */

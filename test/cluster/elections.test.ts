@@ -1,0 +1,53 @@
+/** The member that leads the consensus fails in every way. The election ends before other nodes must end their guests. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
+import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
+import { createGuests, isLost, keepsGuests } from "./support/healthy-guests.ts";
+import { type ClusterMachine, NODES, type TestCluster, withCluster } from "./support/test-cluster.ts";
+
+/** Causes the fault, waits for `lost`, and ends the fault. */
+type Fault = (cluster: TestCluster, leader: ClusterMachine, lost: () => Promise<void>) => Promise<void>;
+
+const faults: Readonly<Record<string, Fault>> = {
+  async "its outgoing calls are dropped"({ network }, leader, lost) {
+    await network.loseCalls(leader.number);
+    await lost();
+  },
+  async "it hears the others, but cannot send"(cluster, leader, lost) {
+    for (const { number } of cluster.others(leader)) await cluster.network.lose(leader.number, number);
+    await lost();
+  },
+  async "it sends, but hears nothing"(cluster, leader, lost) {
+    for (const { number } of cluster.others(leader)) await cluster.network.lose(number, leader.number);
+    await lost();
+  },
+  "its machine is frozen": (_cluster, leader, lost) => leader.suspend(lost),
+};
+
+test(`guests on healthy nodes survive the loss of the leader of ${NODES} nodes`, (context) =>
+  withCluster(context, { nodes: NODES, driver: "simulated" }, async (cluster) => {
+    await cluster.machine(1).node.importDisk("demo");
+    await createGuests(cluster);
+    for (const [name, fault] of Object.entries(faults)) {
+      const leader = await cluster.consensusLeader();
+      const healthy = cluster.others(leader);
+      const hosts = new Set((await leader.vms()).map(({ status }) => status?.nodeId));
+      assert.ok(
+        healthy.some(({ id }) => hosts.has(id)),
+        "healthy nodes have guests",
+      );
+      const startMs = performance.now();
+      await keepsGuests(healthy, () =>
+        fault(cluster, leader, async () => {
+          await isLost(cluster, leader);
+          context.diagnostic(`${name}: lost after ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+        }),
+      );
+      await cluster.network.heal();
+      await cluster.waitForVoters();
+      await cluster.waitForReturn(leader);
+      // While a server is missing, the others hold leases of a minute, with which the next round could not fail.
+      await delay(2 * heartbeatTiming.intervalMs);
+    }
+  }));
