@@ -30,8 +30,8 @@ export interface Obstacle {
     | "server_replacement"
     | "quorum";
   readonly message: string;
-  /** What to do. Empty: only wait. */
-  readonly hint: string;
+  /** What to do. Absent: only wait. */
+  readonly hint?: string;
   /** It can end without the operator. */
   readonly temporary: boolean;
 }
@@ -260,8 +260,8 @@ function findInConsensus(view: StoreView, nodeId: string, known: readonly Switch
     {
       reason: "quorum",
       message: `without ${nodeId}, the servers would have no majority: ${why}`,
-      hint: missing.flatMap(({ hint }) => (hint === "" ? [] : [hint])).join(" "),
-      temporary: margin + missing.filter(({ hint }) => hint === "").length >= 0,
+      hint: missing.flatMap(({ hint }) => hint ?? []).join(" "),
+      temporary: margin + missing.filter(({ hint }) => hint === undefined).length >= 0,
     },
   ];
 }
@@ -275,7 +275,7 @@ function whyMissing(node: Node | undefined, voter: VoterMember): Pick<Obstacle, 
     const hint = `End the other drain with \`blixard node uncordon ${name}\`, or add a node to the cluster.`;
     return { message: `${name} is drained too`, hint };
   }
-  return isReachable ? undefined : { message: `the member of ${name} does not answer`, hint: "" };
+  return isReachable ? undefined : { message: `the member of ${name} does not answer` };
 }
 
 function judgeOnlyServer(view: StoreView, nodeId: string): Finding {
@@ -292,8 +292,8 @@ function toVoterMember({ memberId: id, nodeId, learner, healthy }: SwitchOffMemb
   return { id, nodeId, learner, started: true, unreachableForMs: healthy ? undefined : 0, ageMs: 0, own: false };
 }
 
-function temporary(reason: Obstacle["reason"], message: string, hint = ""): Obstacle {
-  return { reason, message, hint, temporary: true };
+function temporary(reason: Obstacle["reason"], message: string, hint?: string): Obstacle {
+  return { reason, message, ...(hint === undefined ? {} : { hint }), temporary: true };
 }
 
 function lasting(reason: Obstacle["reason"], message: string, hint: string): Obstacle {
