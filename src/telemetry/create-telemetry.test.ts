@@ -6,11 +6,9 @@ import { vmRestarts, vmUptime } from "#gen/telemetry/metrics.ts";
 import { vmPlace, vmStart } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { Secret } from "#base/secret.ts";
-import type { TraceContext } from "#base/trace-context.ts";
 import { startOtlpReceiver, type OtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { createTelemetry, type TelemetryRuntime } from "./create-telemetry.ts";
-import type { ManualSpan } from "./port.ts";
 import type { OtlpOptions, TelemetryOptions } from "./telemetry-options.ts";
 
 interface Overrides {
@@ -253,34 +251,4 @@ test("the log level changes while the node runs", (t) => {
   telemetry.setLogLevel("debug");
   telemetry.logger.debug("two");
   assert.equal(lines.length, 1);
-});
-
-test("a transient span is exported, but only kept if somebody on the node may ask for its trace", async (t) => {
-  const receiver = await startReceiver(t);
-  const { telemetry } = start(t, { tracing: { destinations: [{ endpoint: receiver.grpcEndpoint }] } });
-  const { tracing, logger, metrics, recorder } = telemetry;
-  const traceIds: string[] = [];
-  function isKept(work: (span: ManualSpan) => unknown, parent: TraceContext | null = null): boolean {
-    const span = tracing.startSpan(vmStart, { ...place, parent, isTransient: true });
-    tracing.run(span.context, () => work(span));
-    span.end();
-    traceIds.push(span.context.traceId);
-    return recorder.trace(span.context.traceId)?.spans.some(({ name }) => name === vmStart.name) ?? false;
-  }
-  const restarts = metrics.bind(vmRestarts, { "blixard.vm.exit_cause": "crash" });
-  const nothing = (): void => undefined;
-  const kept = {
-    alone: isKept(nothing),
-    withCaller: isKept(nothing, { traceId: "1".repeat(32), spanId: "2".repeat(16), sampled: true }),
-    withChild: isKept(() => tracing.startSpan(vmPlace, place).end()),
-    withLogRecord: isKept(() => logger.info("something happened")),
-    withExemplar: isKept(({ context }) => restarts.add(1, context)),
-    passedOn: isKept(() => tracing.inject("ours")),
-    failed: isKept((span) => span.setError(new Error("broken"))),
-  };
-  assert.deepEqual(
-    Object.entries(kept).flatMap(([name, value]) => (value ? [] : name)),
-    ["alone"],
-  );
-  await receiver.waitFor(({ spans }) => traceIds.every((id) => spans.some(({ traceId }) => traceId === id)));
 });

@@ -35,7 +35,6 @@ import type { TelemetryOptions } from "./telemetry-options.ts";
 import { type ContextPolicy, createContextPolicy } from "./tracing/context-policy.ts";
 import { createInertTracing } from "./tracing/inert-tracing.ts";
 import { createExceptions, type Exceptions, notingExceptions } from "./tracing/exceptions.ts";
-import { markReferenced } from "./tracing/open-span.ts";
 import { createRandomIds } from "./tracing/random-ids.ts";
 import { createTracing, type TracingRuntime } from "./tracing/tracing.ts";
 
@@ -71,10 +70,6 @@ export interface TelemetryRuntime extends Telemetry {
    */
   shutdown(timeoutMs: number): Promise<void>;
 }
-
-/** How many ended spans are recorded together, and the longest time that one waits. */
-const BATCH_SPANS = 64;
-const BATCH_DELAY_MS = 100;
 
 /** @throws BlixardError CONFIG_INVALID if an OTLP endpoint or header is not valid */
 export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
@@ -117,7 +112,6 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   engine?.keepExemplars({
     filter: options.metrics.exemplars ?? "trace_based",
     active: () => tracing.activeOpen(),
-    onOffered: markReferenced,
     isPromoted: (traceId) => recorder.isPromoted(traceId),
   });
   const groups = new DisposableStack();
@@ -128,7 +122,6 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
 
   async function stop(timeoutMs: number): Promise<void> {
     logger.flush();
-    tracing.settle();
     await shutDownClient(client, timeoutMs);
     groups.dispose();
     engine?.stop();
@@ -139,7 +132,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     metrics,
     tracing,
     logger,
-    recorder: withEndedSpans(recorder, tracing),
+    recorder,
     resource,
     clock,
     startMetricsServer: (server) =>
@@ -237,29 +230,12 @@ function createSpans(
     applyRules: (traceId, attributes) => recorder.applyRules(traceId, attributes),
     policy,
     limits: tracing.limits,
-    record: (span, sampled, isReferenced) => recorder.record(span, sampled, isReferenced),
-    batch: { maximumSpans: BATCH_SPANS, delay: () => clock.delay(BATCH_DELAY_MS) },
+    record: (span, sampled) => recorder.record(span, sampled),
     exceptions,
     metrics,
     now: () => clock.now(),
     ids: createRandomIds(tracing.idGenerator === "xray" ? { traceTime: () => clock.now() } : {}),
   });
-}
-
-/** The recorder for readers and for the spans of other processes: first, it gets all spans that have ended here. */
-function withEndedSpans(recorder: SpanRecorder, { settle }: Pick<TracingRuntime, "settle">): SpanRecorder {
-  return {
-    trace(traceId) {
-      settle();
-      return recorder.trace(traceId);
-    },
-    ingest(spans, source) {
-      settle();
-      return recorder.ingest(spans, source);
-    },
-    usage: () => recorder.usage(),
-    setRules: (rules) => recorder.setRules(rules),
-  };
 }
 
 /** Content of the page if metrics are disabled. */

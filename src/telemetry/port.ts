@@ -210,11 +210,6 @@ export interface SpanOptions<D extends SpanDescriptor> {
   readonly links?: readonly SpanLink[];
   /** Unix time in ms, may have fractions. Default now. */
   readonly startTimeMs?: number;
-  /**
-   * For frequent spans whose `context` is only used for `run` and exemplars. If such a span is its whole trace, and no
-   * log record, exemplar or other data refers to it, it is exported like others, but the node does not keep it.
-   */
-  readonly isTransient?: boolean;
 }
 
 /** The guest to which a recorded span belongs. Spans with the same object are exported together. */

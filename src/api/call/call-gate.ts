@@ -21,14 +21,12 @@ export function gateCall(context: HandlerContext): void {
 
 function describeFailures(context: CallController, call: Call): void {
   const abort = context.abort.bind(context);
-  const describeAndAbort = (reason?: unknown): void => {
+  context.abort = (reason?: unknown): void => {
     const failure = reason instanceof ConnectError ? toConnectError(reason) : undefined;
     call.failure ??= failure;
     // Without a reason, each call would create an error with its stack.
     abort(reason ?? CALL_ENDED);
   };
-  // A function that is written here would keep the call in memory (findings/v8-keeps-functions-of-properties.sh).
-  context.abort = describeAndAbort;
   const onAbort = (): void => {
     const reason: unknown = context.signal.reason;
     // The signal is also aborted, without a reason, when a call ends normally.

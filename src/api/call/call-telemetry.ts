@@ -45,7 +45,6 @@ export interface CallTelemetry {
 
 /** The name that the caller used, as the conventions require, not the address. */
 interface CalledServer {
-  readonly authority: string;
   readonly address: string | undefined;
   readonly port: number | undefined;
 }
@@ -63,8 +62,6 @@ const rejectionReasons = ["auth", "overload", "invalid", "shutting_down"] as con
 /** @param monotonicMs a monotonic clock */
 export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs: () => number): CallTelemetry {
   const cellsByMethod = { grpc: new Map<string, MethodCells>(), connectrpc: new Map<string, MethodCells>() };
-  /** Of the last call. Most calls use the same name. */
-  let server: CalledServer = parseAuthority("");
   // Bound at once, so that rejections that never happened are 0 instead of missing.
   const rejections = new Map<RejectionReason, CounterCell>(
     rejectionReasons.map((reason) => [
@@ -101,15 +98,13 @@ export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs
   return {
     startSpan(call, place, peer, originalMethod) {
       // Callers on a Unix socket use no name.
-      const authority = peer.listener === "tcp" ? (peer.authority ?? "") : "";
-      if (authority !== server.authority) server = parseAuthority(authority);
+      const server = parseAuthority(peer.listener === "tcp" ? (peer.authority ?? "") : "");
       return tracing.startSpan(rpcServer, {
         // Without an explicit parent, the span would belong to the code that opened the listener.
         parent: place.parent,
         baggage: place.baggage,
         links: place.links,
         name: call.rpcMethod,
-        isTransient: true,
         attributes: {
           "rpc.system.name": call.system,
           "rpc.method": call.rpcMethod,
@@ -160,5 +155,5 @@ export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs
 
 function parseAuthority(authority: string): CalledServer {
   const [, bracketed, bare, port] = AUTHORITY.exec(authority) ?? [];
-  return { authority, address: bracketed ?? bare, port: port === undefined ? undefined : Number(port) };
+  return { address: bracketed ?? bare, port: port === undefined ? undefined : Number(port) };
 }

@@ -9,7 +9,6 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
-import { createActiveCalls } from "./active-calls.ts";
 import { answerCall, type AnswerLimits, type Exchange } from "./answer-call.ts";
 import { auditDenial } from "./audit.ts";
 import type { Call, Caller, Refusal, RejectionReason } from "./call.ts";
@@ -64,7 +63,8 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       return [handler.requestPath, { handler, rules: own, name: handler.requestPath.slice(1) }];
     }),
   );
-  const active = createActiveCalls();
+  const active = new Set<Call>();
+  const whenIdle: (() => void)[] = [];
   const shares = createCallShares(limits);
   const turns = createTurnQueue(options.clock);
   const heartbeatTurns = createTurnQueue(options.clock);
@@ -149,7 +149,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       response.on("error", () => undefined);
       const { exchange, place } = createExchange(view, request, response);
       const { call } = exchange;
-      const leave = active.add(call);
+      active.add(call);
       serve(exchange)
         .catch((error: unknown) => {
           telemetry.logger.error("a call could not be served", { "rpc.method": call.rpcMethod }, error);
@@ -157,26 +157,27 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
         })
         .finally(() => {
           place?.[Symbol.dispose]();
-          leave();
+          active.delete(call);
+          if (active.size === 0) for (const resolve of whenIdle.splice(0)) resolve();
         });
     },
     drain() {
       draining = true;
-      for (const call of active.list()) {
+      for (const call of active) {
         const kind = call.method?.methodKind;
         if (kind === "server_streaming" || kind === "bidi_streaming") call.abort.abort(shuttingDown());
       }
     },
     recheckCallers() {
-      for (const call of active.list()) {
+      for (const call of active) {
         const refusal = call.refusal === undefined && isStream(call.method) ? call.recheck() : undefined;
         if (refusal !== undefined) call.abort.abort(refusal.error);
       }
     },
     abort() {
-      for (const call of active.list()) call.abort.abort(shuttingDown());
+      for (const call of active) call.abort.abort(shuttingDown());
     },
-    idle: active.idle,
+    idle: () => (active.size === 0 ? Promise.resolve() : new Promise((resolve) => void whenIdle.push(resolve))),
   };
 }
 

@@ -12,7 +12,7 @@ import type { NumberSeries } from "../metrics/snapshot.ts";
 import type { OtlpSignal } from "../otlp/destination.ts";
 import { createLogEncoding } from "../otlp/encode/encode-logs.ts";
 import { encodeMetrics } from "../otlp/encode/encode-metrics.ts";
-import { createSpanEncoding } from "../otlp/encode/encode-spans.ts";
+import { spanEncoding } from "../otlp/encode/encode-spans.ts";
 import { encodeRequest } from "../otlp/request-queue.ts";
 
 export interface Canary {
@@ -82,7 +82,7 @@ export function createCanary(options: CanaryOptions): Canary {
     encode(signal) {
       switch (signal) {
         case "traces":
-          return encodeRequest(createSpanEncoding(), span);
+          return encodeRequest(spanEncoding, span);
         case "metrics":
           return onlyRequest(encodeMetrics([{ descriptor: canaryMetric, series: [series] }], nothingEnded, encoder));
         case "logs":

@@ -19,8 +19,6 @@ export interface ExemplarSource {
   readonly active: () => TraceContext | undefined;
   /** Whether the trace is exported even though it was not sampled. */
   readonly isPromoted: (traceId: string) => boolean;
-  /** Called when an exemplar may refer to this span. */
-  readonly onOffered?: (context: TraceContext) => void;
 }
 
 export const EPOCH_MS = 1_000;
@@ -71,11 +69,6 @@ export class ExemplarKeeper {
     return this.#source?.filter === "always_on";
   }
 
-  createExemplar(value: number, context: TraceContext): Exemplar {
-    this.#source?.onOffered?.(context);
-    return { value, timeMs: this.#nowMs(), traceId: context.traceId, spanId: context.spanId };
-  }
-
   now(): number {
     return this.#nowMs();
   }
@@ -112,7 +105,7 @@ export class SeriesExemplars {
 
   offer(place: number, value: number, context: TraceContext): void {
     const keeper = this.#keeper;
-    const exemplar = keeper.createExemplar(value, context);
+    const exemplar = { value, timeMs: keeper.now(), traceId: context.traceId, spanId: context.spanId };
     if (keeper.isPromoted(context.traceId)) {
       this.#keepPromoted(place, exemplar);
     } else if (context.sampled || keeper.takesAll()) {

@@ -9,7 +9,7 @@ import { buildSpan } from "#test/support/spans.ts";
 import { startTestProxy } from "#test/support/test-proxy.ts";
 import type { OtlpOptions, OtlpProtocol } from "../telemetry-options.ts";
 import { resolveDestination, type Destination } from "./destination.ts";
-import { createSpanEncoding } from "./encode/encode-spans.ts";
+import { spanEncoding } from "./encode/encode-spans.ts";
 import { createGrpcTransport } from "./grpc-transport.ts";
 import { encodeRequest } from "./request-queue.ts";
 import type { SendOutcome, Transport } from "./send-outcome.ts";
@@ -34,7 +34,7 @@ function open(t: TestContext, destination: Destination): Transport {
 }
 
 function send(transport: Transport, signal = new AbortController().signal): Promise<SendOutcome> {
-  return transport.send(encodeRequest(createSpanEncoding(), buildSpan()), signal);
+  return transport.send(encodeRequest(spanEncoding, buildSpan()), signal);
 }
 
 /** Passes bytes on to a port, until they vanish without a word; whoever comes later is led elsewhere. */

@@ -23,7 +23,7 @@ import type { MetricDescriptor } from "../port.ts";
 import { createSystemClock } from "../system-clock.ts";
 import type { OtlpOptions } from "../telemetry-options.ts";
 import { resolveDestination } from "./destination.ts";
-import { createSpanEncoding } from "./encode/encode-spans.ts";
+import { spanEncoding } from "./encode/encode-spans.ts";
 import { createExporterSignals } from "./exporter-signals.ts";
 import { encodeRequest } from "./request-queue.ts";
 import { createSignalSender, createTransport, type SignalSender } from "./signal-sender.ts";
@@ -74,7 +74,7 @@ function startPipeline(t: TestContext, { otlp, limits, unsupportedRetryMs = 60_0
   const allLimits = { ...defaultBatchLimits, batchDelayMs: 5, ...limits };
   const exporter = createBatchExporter({
     sender,
-    encoding: createSpanEncoding(),
+    encoding: spanEncoding,
     signals: createBatchSignals(telemetry.metrics, "span", 0, allLimits),
     clock,
     limits: allLimits,
@@ -196,7 +196,7 @@ for (const protocol of protocols) {
     const receiver = await startReceiver(t);
     receiver.misbehave({ kind: "throttle", delaySeconds: 1 }, { times: 1 });
     const { sender } = startPipeline(t, { otlp: endpointOf(receiver, protocol) });
-    const request = { bytes: encodeRequest(createSpanEncoding(), buildSpan()), items: 1 };
+    const request = { bytes: encodeRequest(spanEncoding, buildSpan()), items: 1 };
     assert.equal(await sender.deliver(request, 0), "failed");
     assert.equal(await sender.deliver(request, 60_000), "delivered");
     const [first, second] = receiver.requests;

@@ -13,7 +13,7 @@ import { startOtlpReceiver, type OtlpReceiver, type OtlpReceiverOptions } from "
 import { buildSpan } from "#test/support/spans.ts";
 import type { OtlpOptions, OtlpProtocol } from "../telemetry-options.ts";
 import { resolveDestination } from "./destination.ts";
-import { createSpanEncoding } from "./encode/encode-spans.ts";
+import { spanEncoding } from "./encode/encode-spans.ts";
 import { encodeRequest } from "./request-queue.ts";
 import type { SendOutcome } from "./send-outcome.ts";
 import type { NetworkProblem } from "./network-problem.ts";
@@ -30,7 +30,7 @@ async function send(
 ): Promise<SendOutcome> {
   const transport = createTransport(resolveDestination({ endpoint, ...options }, "traces"), "traces", "blixard/test");
   t.after(() => transport.close());
-  return transport.send(encodeRequest(createSpanEncoding(), span), new AbortController().signal);
+  return transport.send(encodeRequest(spanEncoding, span), new AbortController().signal);
 }
 
 function assertProblem(outcome: SendOutcome, cause: NetworkProblem, kind: SendOutcome["kind"] = "retry"): void {

@@ -24,7 +24,7 @@ import { resolveDestination, type Destination, type OtlpSignal } from "./destina
 import { createDestinationRoute, type DestinationRoute } from "./destination-route.ts";
 import type { DestinationStatus } from "./destination-status.ts";
 import { createLogEncoding } from "./encode/encode-logs.ts";
-import { createSpanEncoding } from "./encode/encode-spans.ts";
+import { spanEncoding } from "./encode/encode-spans.ts";
 import { createMetricsExporter, type MetricsExporter } from "./metrics-exporter.ts";
 import type { SendOutcome } from "./send-outcome.ts";
 import type { ItemEncoding } from "./request-queue.ts";
@@ -86,7 +86,7 @@ export function createOtlpClient(options: OtlpClientOptions): OtlpClient {
   const metricsRoutes = createRoutes("metrics", options.source === undefined ? [] : options.metrics, options);
   const logsRoutes = createRoutes("logs", options.logging, options);
   const spans = tracesRoutes.routes.map((route) =>
-    createQueue(route, options, { kind: "span", batch: options.tracingBatch, encoding: createSpanEncoding() }),
+    createQueue(route, options, { kind: "span", batch: options.tracingBatch, encoding: spanEncoding }),
   );
   const logs = logsRoutes.routes.map((route) =>
     createQueue(route, options, {

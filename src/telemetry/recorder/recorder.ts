@@ -1,7 +1,6 @@
 /**
- * The span recorder stores finished spans at any sampling ratio, so that `vm trace` is complete. Export is decided
- * separately. Callers find traces only by their ID. So an ordinary span is not kept if its trace ID was never passed on or
- * stored; it is only exported, if it is sampled.
+ * The span recorder stores every finished span at any sampling ratio, so that `vm trace` is complete. Export is decided
+ * separately.
  *
  *   span ends ─→ kept ─┬─ sampled, or its trace was promoted ──────────→ exported
  *                      ├─ failed, slow, or ruled: the trace is promoted → it and all held ones exported
@@ -51,11 +50,8 @@ export interface SpanRecorder {
 }
 
 export interface RecordingPipeline extends SpanRecorder {
-  /**
-   * @param sampled the sampled flag of the span's own context
-   * @param isReferenced the trace ID was passed on or stored. Default true
-   */
-  record(span: RecordedSpan, sampled: boolean, isReferenced?: boolean): void;
+  /** @param sampled the sampled flag of the span's own context */
+  record(span: RecordedSpan, sampled: boolean): void;
   /** Promotes the trace if the span names a VM with a trace rule. */
   applyRules(traceId: string, attributes: Readonly<Record<string, unknown>>): void;
   /** Whether an error, a slow span or a rule caused this trace to be exported. */
@@ -126,10 +122,7 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
   }
 
   return {
-    record(span, sampled, isReferenced = true) {
-      if (isReferenced || isNotable(span) || store.isPromoted(span.traceId)) keep(span, sampled, true);
-      else if (sampled) options.exportSpan(span);
-    },
+    record: (span, sampled) => keep(span, sampled, true),
     setRules: (wanted) => rules.set(wanted),
     applyRules(traceId, attributes) {
       if (!rules.matches(attributes)) return;

@@ -28,7 +28,6 @@ export function createInertTracing(policy: ContextPolicy): TracingRuntime {
     recordSpan: (_descriptor, options) => options.parent,
     active: () => contexts.getStore(),
     activeOpen: () => undefined,
-    settle: () => undefined,
     run: (context, fn) => contexts.run(context, fn),
     extract: (headers, caller) => extractContext(policy, headers, caller),
     inject: (callee) => injectContext(policy, contexts.getStore(), callee),

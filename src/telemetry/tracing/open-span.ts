@@ -43,17 +43,8 @@ export interface SpanEnvironment {
   readonly applyRules: (traceId: string, attributes: Attributes) => void;
   /** Receives the errors that end spans. */
   readonly exceptions: Pick<Exceptions, "record"> | undefined;
-  readonly onEnd: (span: EndedSpan) => void;
-}
-
-/** Most of its content is only computed when it is needed, because this can wait. */
-export interface EndedSpan {
-  /** When it began. */
-  readonly sampled: boolean;
-  readonly hasFailed: boolean;
-  /** The trace ID was passed on or stored. */
-  readonly isReferenced: boolean;
-  toRecord(): RecordedSpan;
+  /** @param sampled when the span began */
+  readonly onEnd: (span: RecordedSpan, sampled: boolean) => void;
 }
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
@@ -62,7 +53,7 @@ const OWN_SPAN = Symbol("span of this process");
 
 /** The context of a span of this process. Copies of it are recognized, too. */
 export interface OwnContext extends TraceContext {
-  readonly [OWN_SPAN]: { isOpen: boolean; isReferenced: boolean };
+  readonly [OWN_SPAN]: { isOpen: boolean };
 }
 
 export function createOwnContext(options: {
@@ -71,11 +62,9 @@ export function createOwnContext(options: {
   readonly sampled: boolean;
   readonly traceState: string | undefined;
   readonly baggage: string | undefined;
-  readonly isReferenced: boolean;
 }): OwnContext {
-  const { traceId, spanId, sampled, traceState, baggage, isReferenced } = options;
-  const context: Writable<OwnContext> = { traceId, spanId, sampled, [OWN_SPAN]: { isOpen: true, isReferenced } };
-  // Spreading optional fields would take longer than all the rest, here and below.
+  const { traceId, spanId, sampled, traceState, baggage } = options;
+  const context: Writable<OwnContext> = { traceId, spanId, sampled, [OWN_SPAN]: { isOpen: true } };
   if (traceState !== undefined) context.traceState = traceState;
   if (baggage !== undefined) context.baggage = baggage;
   return context;
@@ -86,22 +75,16 @@ export function isOpen(context: TraceContext): boolean {
   return OWN_SPAN in context && (context as OwnContext)[OWN_SPAN].isOpen;
 }
 
-/** Call it when the IDs of a span are copied to somewhere else. */
-export function markReferenced(context: TraceContext): void {
-  if (OWN_SPAN in context) (context as OwnContext)[OWN_SPAN].isReferenced = true;
-}
-
 const none: readonly never[] = Object.freeze([]);
 const unset: SpanStatus = Object.freeze({ code: "unset" });
 
-export class OpenSpan implements ManualSpan, EndedSpan {
+export class OpenSpan implements ManualSpan {
   readonly #options: OpenSpanOptions;
   readonly #environment: SpanEnvironment;
   readonly #attributes: AttributeList;
   #links: readonly RecordedSpanLink[] = none;
   #events: readonly RecordedSpanEvent[] = none;
   #status = unset;
-  #endTimeMs = Number.NaN;
 
   constructor(options: OpenSpanOptions, environment: SpanEnvironment) {
     this.#options = options;
@@ -147,34 +130,15 @@ export class OpenSpan implements ManualSpan, EndedSpan {
   end(endTimeMs: number = this.#environment.now()): void {
     if (this.#hasEnded) return;
     this.#options.context[OWN_SPAN].isOpen = false;
-    // Times from files and guests may not be numbers.
-    this.#endTimeMs = Number.isFinite(endTimeMs) ? endTimeMs : this.#environment.now();
-    this.#environment.onEnd(this);
-  }
-
-  get sampled(): boolean {
-    return this.#options.context.sampled;
-  }
-
-  get hasFailed(): boolean {
-    return this.#status !== unset;
-  }
-
-  get isReferenced(): boolean {
-    return this.#options.context[OWN_SPAN].isReferenced;
-  }
-
-  toRecord(): RecordedSpan {
     const { descriptor, name, context, parent, resource, scope } = this.#options;
-    const endTimeMs = this.#endTimeMs;
-    const startTimeMs = Number.isFinite(this.#options.startTimeMs) ? this.#options.startTimeMs : endTimeMs;
+    const startTimeMs = this.#valid(this.#options.startTimeMs);
     const span: Writable<RecordedSpan> = {
       traceId: context.traceId,
       spanId: context.spanId,
       name,
       kind: descriptor.kind,
       startUnixNano: toUnixNano(startTimeMs),
-      endUnixNano: toUnixNano(Math.max(startTimeMs, endTimeMs)),
+      endUnixNano: toUnixNano(Math.max(startTimeMs, this.#valid(endTimeMs))),
       status: this.#status,
       attributes: this.#attributes.values,
       links: this.#links,
@@ -187,7 +151,12 @@ export class OpenSpan implements ManualSpan, EndedSpan {
       span.parentIsRemote = parent.isRemote;
     }
     if (context.traceState !== undefined) span.traceState = context.traceState;
-    return span;
+    this.#environment.onEnd(span, context.sampled);
+  }
+
+  /** Times from files and guests may not be numbers. */
+  #valid(timeMs: number): number {
+    return Number.isFinite(timeMs) ? timeMs : this.#environment.now();
   }
 
   #limited(attributes: Attributes, maximumCount: number): SpanAttributes {
@@ -202,15 +171,11 @@ export function withPromotion(context: TraceContext, isPromoted: SpanEnvironment
   return context.sampled || !isPromoted(context.traceId) ? context : { ...context, sampled: true };
 }
 
-/** A long span may change its attributes very often. */
-const MAXIMUM_WAITING_ATTRIBUTES = 16;
-
 class AttributeList {
-  readonly #values: Record<string, SpanAttributeValue> = {};
+  readonly values: Record<string, SpanAttributeValue> = {};
   readonly #maximumCount: number;
   readonly #maximumLength: number;
   #count = 0;
-  #waiting: Attributes[] = [];
 
   constructor(maximumCount: number, maximumLength: number) {
     this.#maximumCount = maximumCount;
@@ -218,28 +183,13 @@ class AttributeList {
   }
 
   set(attributes: Attributes): void {
-    this.#waiting.push(attributes);
-    if (this.#waiting.length === MAXIMUM_WAITING_ATTRIBUTES) this.#merge();
-  }
-
-  get values(): SpanAttributes {
-    this.#merge();
-    return this.#values;
-  }
-
-  #merge(): void {
-    for (const attributes of this.#waiting) this.#add(attributes);
-    this.#waiting = [];
-  }
-
-  #add(attributes: Attributes): void {
     for (const key in attributes) {
       const value: unknown = attributes[key];
       if (value === undefined || value === null) continue;
-      if (this.#values[key] === undefined && ++this.#count > this.#maximumCount) continue;
+      if (this.values[key] === undefined && ++this.#count > this.#maximumCount) continue;
       const plain = plainValue(value);
       const isLong = typeof plain === "string" && plain.length > this.#maximumLength;
-      this.#values[key] = isLong ? plain.slice(0, this.#maximumLength) : plain;
+      this.values[key] = isLong ? plain.slice(0, this.#maximumLength) : plain;
     }
   }
 }

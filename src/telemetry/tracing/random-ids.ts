@@ -14,30 +14,27 @@ export interface RandomIdsOptions {
   readonly traceTime?: () => number;
 }
 
-/** Small, because V8 keeps the digits of the whole pool in memory as long as one ID from it. */
-const POOL_BYTES = 512;
+const POOL_BYTES = 4096;
 
-/** Uses a pool: one call of the system's random generator provides dozens of IDs. */
+/** Uses a pool: one call of the system's random generator provides hundreds of IDs. */
 export function createRandomIds({ fill = randomFillSync, traceTime }: RandomIdsOptions = {}): RandomIds {
   const pool = Buffer.alloc(POOL_BYTES);
-  let digits = "";
-  let offset = 0;
+  let offset = POOL_BYTES;
 
-  function draw(length: number): string {
+  function draw(bytes: number): string {
     for (;;) {
-      if (offset + length > digits.length) {
+      if (offset + bytes > POOL_BYTES) {
         fill(pool);
-        digits = pool.toString("hex");
         offset = 0;
       }
-      const id = digits.slice(offset, offset + length);
-      offset += length;
+      const id = pool.toString("hex", offset, offset + bytes);
+      offset += bytes;
       if (!/^0+$/.test(id)) return id;
     }
   }
 
   return {
-    generateTraceId: () => (traceTime === undefined ? draw(32) : timedTraceId(traceTime(), draw(24))),
-    generateSpanId: () => draw(16),
+    generateTraceId: () => (traceTime === undefined ? draw(16) : timedTraceId(traceTime(), draw(12))),
+    generateSpanId: () => draw(8),
   };
 }

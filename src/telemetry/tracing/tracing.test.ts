@@ -236,42 +236,11 @@ test("spans are counted by sampling result and origin", () => {
   assert.equal(telemetry.value(otelSdkSpanLive, { "otel.span.sampling_result": "RECORD_ONLY" }), 0);
 });
 
-test("ended spans are recorded in batches, and at once if one has failed or somebody asks for them", async () => {
-  let waited = Promise.withResolvers<void>();
-  const { tracing, recorded } = start({ batch: { maximumSpans: 3, delay: () => waited.promise } });
-  const names = (): string[] => recorded.splice(0).map(({ span }) => span.name);
-  const end = (name: string, error?: Error): void => {
-    const span = tracing.startSpan(descriptor, { attributes: none, name });
-    if (error !== undefined) span.setError(error);
-    span.end();
-  };
-
-  end("one");
-  end("two");
-  assert.deepEqual(names(), []);
-  end("three");
-  assert.deepEqual(names(), ["one", "two", "three"]);
-
-  end("four");
-  end("failed", new Error("no"));
-  assert.deepEqual(names(), ["four", "failed"], "a failure decides that its trace is exported");
-
-  end("five");
-  tracing.settle();
-  assert.deepEqual(names(), ["five"]);
-
-  end("six");
-  waited.resolve();
-  await waited.promise;
-  waited = Promise.withResolvers();
-  assert.deepEqual(names(), ["six"]);
-});
-
-test("a span keeps its last values, however often its attributes change", () => {
+test("a span keeps the last values that it got before its end", () => {
   const { tracing, recorded } = start();
   const span = tracing.startSpan(descriptor, { attributes: { "blixard.test.name": "first" } });
-  for (let count = 0; count < 100; count++) span.setAttributes({ "blixard.test.name": `name ${count}` });
+  span.setAttributes({ "blixard.test.name": "second" });
   span.end();
   span.setAttributes({ "blixard.test.name": "too late" });
-  assert.deepEqual(recorded[0]?.span.attributes, { "blixard.test.name": "name 99" });
+  assert.deepEqual(recorded[0]?.span.attributes, { "blixard.test.name": "second" });
 });

@@ -1,7 +1,7 @@
 /**
  * Creates spans and knows which one is active.
  *
- *   Tracing (port) ─→ OpenSpan ─(ends)─→ batch ─→ recorder ─→ (decision) ─→ OTLP
+ *   Tracing (port) ─→ OpenSpan ─(ends)─→ recorder ─→ (decision) ─→ OTLP
  *
  * Contexts are W3C `TraceContext` values. A context is remote, unless it comes from an open span of this process. Every
  * span goes to the recorder; the sampled flag says whether it is exported when it ends. The root span decides, and its
@@ -35,9 +35,7 @@ import { type ContextPolicy, extractContext, injectContext } from "./context-pol
 import type { Exceptions } from "./exceptions.ts";
 import {
   createOwnContext,
-  type EndedSpan,
   isOpen,
-  markReferenced,
   OpenSpan,
   type OwnContext,
   type SpanEnvironment,
@@ -50,18 +48,6 @@ import { isSampledByRatio } from "./trace-id-ratio.ts";
 export interface TracingRuntime extends Tracing {
   /** The active span, unless it has ended: background work after its end does not belong to it. */
   activeOpen(): TraceContext | undefined;
-  /** Records all spans that have ended. */
-  settle(): void;
-}
-
-/**
- * Ended spans that are recorded together. This takes less time, because the code and its data are then in the
- * processor's caches. `bench/api-throughput.ts` measures it.
- */
-export interface SpanBatch {
-  readonly maximumSpans: number;
-  /** Resolves when the first span has waited long enough. */
-  readonly delay: () => Promise<void>;
 }
 
 export interface TracingRuntimeOptions {
@@ -73,9 +59,7 @@ export interface TracingRuntimeOptions {
   readonly applyRules: (traceId: string, attributes: Attributes) => void;
   readonly policy: ContextPolicy;
   readonly limits?: SpanLimits | undefined;
-  readonly record: (span: RecordedSpan, sampled: boolean, isReferenced: boolean) => void;
-  /** Default: record each span when it ends. */
-  readonly batch?: SpanBatch | undefined;
+  readonly record: (span: RecordedSpan, sampled: boolean) => void;
   /** Receives the errors that end spans. */
   readonly exceptions?: Pick<Exceptions, "record"> | undefined;
   /** For `otel.sdk.span.*`. */
@@ -87,18 +71,10 @@ export interface TracingRuntimeOptions {
 }
 
 export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
-  const { applyRules, isPromoted, now, policy, batch, ids = createRandomIds() } = options;
+  const { applyRules, isPromoted, now, policy, ids = createRandomIds() } = options;
   const contexts = new AsyncLocalStorage<SpanParent | undefined>();
   const cells = { sampled: bindSpanCells(options.metrics, true), held: bindSpanCells(options.metrics, false) };
   const guestResources = new WeakMap<SpanGuest, SpanResource>();
-
-  let ended: EndedSpan[] = [];
-
-  function settle(): void {
-    const spans = ended;
-    ended = [];
-    for (const span of spans) options.record(span.toRecord(), span.sampled, span.isReferenced);
-  }
 
   const environment: SpanEnvironment = {
     limits: { ...telemetryDefaults.spanLimits, ...options.limits },
@@ -106,12 +82,9 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
     isPromoted,
     applyRules,
     exceptions: options.exceptions,
-    onEnd(span) {
-      cells[span.sampled ? "sampled" : "held"].live.add(-1);
-      ended.push(span);
-      // A failure promotes its trace, which changes later contexts.
-      if (batch === undefined || span.hasFailed || ended.length >= batch.maximumSpans) settle();
-      else if (ended.length === 1) void batch.delay().then(settle);
+    onEnd(span, sampled) {
+      cells[sampled ? "sampled" : "held"].live.add(-1);
+      options.record(span, sampled);
     },
   };
 
@@ -130,15 +103,7 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
     const sampled = isDecided ? parent.sampled : isSampledByRatio(traceId, options.samplingRatio);
     const baggage = parent?.baggage ?? spanOptions.baggage;
     const spanId = ids.generateSpanId();
-    if (parent !== undefined) markReferenced(parent);
-    return createOwnContext({
-      traceId,
-      spanId,
-      sampled: sampled || isPromoted(traceId),
-      traceState,
-      baggage,
-      isReferenced: parent !== undefined || spanOptions.isTransient !== true,
-    });
+    return createOwnContext({ traceId, spanId, sampled: sampled || isPromoted(traceId), traceState, baggage });
   }
 
   function begin(
@@ -171,9 +136,7 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
 
   function active(): TraceContext | undefined {
     const place = contexts.getStore();
-    if (place === undefined) return undefined;
-    markReferenced(place.context);
-    return withPromotion(place.context, isPromoted);
+    return place === undefined ? undefined : withPromotion(place.context, isPromoted);
   }
 
   return {
@@ -205,7 +168,6 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
       const place = contexts.getStore();
       return place !== undefined && (place.isRemote || isOpen(place.context)) ? active() : undefined;
     },
-    settle,
     run: (context, fn) => contexts.run(parentOf(context ?? null), fn),
     extract: (headers, caller) => extractContext(policy, headers, caller),
     inject: (callee) => injectContext(policy, active(), callee),

@@ -9,7 +9,7 @@ import { createRandom, randomMessage } from "#test/support/random-message.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import type { OtlpSignal } from "../destination.ts";
 import { encodeJson } from "./encode-json.ts";
-import { createSpanEncoding } from "./encode-spans.ts";
+import { spanEncoding } from "./encode-spans.ts";
 import { encodeRequest } from "../request-queue.ts";
 
 const schemas: Readonly<Record<OtlpSignal, DescMessage>> = {
@@ -45,7 +45,7 @@ test("the JSON of a span is exactly as expected", () => {
     attributes: { traceId: "q83vASNFZ4k=", count: 9_007_199_254_740_991, share: 0.5, ok: true },
     links: [{ traceId: "5b8efff798038103d269b633813fc60d", spanId: "eee19b7ec3c1b175", attributes: {} }],
   });
-  const request = encodeRequest(createSpanEncoding(), span);
+  const request = encodeRequest(spanEncoding, span);
   assert.deepEqual(JSON.parse(encodeJson("traces", request).toString("utf8")), {
     resourceSpans: [
       {

@@ -11,7 +11,7 @@ import {
   type SpanAttributes,
   type SpanAttributeValue,
 } from "#model/telemetry/recorded-span.ts";
-import { createSpanEncoding } from "./encode-spans.ts";
+import { spanEncoding } from "./encode-spans.ts";
 import type { EncodedRequest, RequestLimits } from "./encoded-request.ts";
 import { RequestQueue } from "../request-queue.ts";
 
@@ -88,30 +88,6 @@ test("the sent spans equal the recorded ones, each with its own resource and sco
   );
 });
 
-test("attributes that repeat and change are sent with the value of each span", () => {
-  const few = fc.constantFrom<SpanAttributeValue>("a", "b", "1", 1, 1.5, true, ["a"]);
-  const repeating = fc.dictionary(fc.constantFrom("one", "other"), few, plain);
-  fc.assert(
-    fc.property(span, fc.array(repeating, { maxLength: 40, size: "max" }), (model, values) => {
-      const spans = values.map((each) => ({ ...model, attributes: each }));
-      assert.deepEqual(decode(encode(spans).requests), spans);
-    }),
-    { numRuns: 30 },
-  );
-});
-
-test("spans with more different attributes than the encoder remembers are sent unchanged", () => {
-  const [model] = fc.sample(span, { numRuns: 1, seed: 1 });
-  assert.ok(model !== undefined);
-  const spans = Array.from({ length: 1_200 }, (_, index) => ({
-    ...model,
-    attributes: { always: "the same", [`key-${index}`]: index },
-    links: [],
-    events: [],
-  }));
-  assert.deepEqual(decode(encode(spans).requests), spans);
-});
-
 test("no request exceeds the limit, and every span is in exactly one", () => {
   fc.assert(
     fc.property(fc.array(span, { maxLength: 12 }), fc.integer({ min: 0, max: 6_000 }), (spans, maximumBytes) => {
@@ -135,7 +111,7 @@ function encode(
   spans: readonly RecordedSpan[],
   limits?: RequestLimits,
 ): { readonly requests: readonly EncodedRequest[]; readonly oversized: number } {
-  const queue = new RequestQueue(createSpanEncoding(), limits);
+  const queue = new RequestQueue(spanEncoding, limits);
   const oversized = spans.filter((one) => !queue.add(one)).length;
   const requests: EncodedRequest[] = [];
   for (let request = queue.take(); request !== undefined; request = queue.take()) requests.push(request);

@@ -2,7 +2,6 @@
 import type { RecordedSpan, RecordedSpanEvent, RecordedSpanLink, SpanKind } from "#model/telemetry/recorded-span.ts";
 import { writeAttributes } from "./encode-common.ts";
 import type { ProtobufWriter } from "./protobuf-writer.ts";
-import { RepeatedAttributes } from "./repeated-attributes.ts";
 import type { ItemEncoding } from "../request-queue.ts";
 
 const KIND_NUMBER: Readonly<Record<SpanKind, number>> = { internal: 1, server: 2, client: 3, producer: 4, consumer: 5 };
@@ -11,12 +10,9 @@ const FLAG_SAMPLED = 0x01;
 const FLAG_HAS_IS_REMOTE = 0x100;
 const FLAG_IS_REMOTE = 0x200;
 
-export function createSpanEncoding(): ItemEncoding<RecordedSpan> {
-  const attributes = new RepeatedAttributes(9);
-  return { originOf: (span) => span, write: (writer, field, span) => writeSpan(writer, field, span, attributes) };
-}
+export const spanEncoding: ItemEncoding<RecordedSpan> = { originOf: (span) => span, write: writeSpan };
 
-function writeSpan(writer: ProtobufWriter, field: number, span: RecordedSpan, attributes: RepeatedAttributes): void {
+function writeSpan(writer: ProtobufWriter, field: number, span: RecordedSpan): void {
   const mark = writer.begin(field);
   writer.hex(1, span.traceId);
   writer.hex(2, span.spanId);
@@ -26,7 +22,7 @@ function writeSpan(writer: ProtobufWriter, field: number, span: RecordedSpan, at
   writer.uint(6, KIND_NUMBER[span.kind]);
   writer.fixed64(7, span.startUnixNano);
   writer.fixed64(8, span.endUnixNano);
-  attributes.write(writer, span.attributes);
+  writeAttributes(writer, 9, span.attributes);
   for (const event of span.events) writeEvent(writer, 11, event);
   for (const link of span.links) writeLink(writer, 13, link);
   if (span.status.code !== "unset") writeStatus(writer, 15, span.status);

@@ -21,9 +21,9 @@ export class ProtobufWriter {
     this.#length = Math.min(length, this.#length);
   }
 
-  /** Returns a copy of the written bytes, from `start` on. */
-  toBytes(start = 0): Buffer {
-    return Buffer.copyBytesFrom(this.#buffer, start, this.#length - start);
+  /** Returns a copy of the written bytes. */
+  toBytes(): Buffer {
+    return Buffer.copyBytesFrom(this.#buffer, 0, this.#length);
   }
 
   /** Returns the written bytes as text, one character per byte. */
@@ -176,13 +176,6 @@ export class ProtobufWriter {
     const mark = this.begin(field);
     this.#length += this.#buffer.write(value, this.#length, "hex");
     this.end(mark);
-  }
-
-  /** Appends fields that are already encoded, including their tags. */
-  rawBytes(bytes: Uint8Array): void {
-    this.#reserve(bytes.length);
-    this.#buffer.set(bytes, this.#length);
-    this.#length += bytes.length;
   }
 
   /** Encoded fields including tags, one character per byte. */
