@@ -4,7 +4,6 @@ import { describe, test } from "node:test";
 import { readRegistry } from "../../scripts/generate/registry.ts";
 import { checkPromql } from "./promql.ts";
 import { createCatalogue, gaugeWith } from "./promql-catalogue.ts";
-import { parsePromql } from "./promql-parser.ts";
 
 const catalogue = createCatalogue(await readRegistry(join(import.meta.dirname, "../../telemetry/registry")));
 
@@ -48,10 +47,9 @@ describe("errors in an expression are described", () => {
     ["sum by (job) (up) / blixard_vm_count", /never match/],
     ["sum by (job) (up) * on (instance) up", /names instance/],
     ["up * on (job, instance) group_left (zone) blixard_node_build_info", /names zone/],
-    ["sum(up", /\) expected/],
-    ["up{job=~web}", /a string expected/],
-    ["up up", /too much/],
-    ["up § 1", /cannot be read/],
+    ["sum(up", /syntax error after "sum\(up"/],
+    ["up{job=~web}", /syntax error/],
+    ["rat(up[5m])", /syntax error/],
   ];
   for (const [expression, problem] of bad) {
     test(expression, () => assert.match(problemsOf(expression).join("\n"), problem));
@@ -73,11 +71,4 @@ test("a recorded series is a metric after it was added", () => {
   const recorded = catalogue.with("blixard:vms:sum", gaugeWith(["job"]));
   assert.deepEqual(checkPromql('blixard:vms:sum{job="a"} > 0', recorded).problems, []);
   assert.notDeepEqual(problemsOf("blixard:vms:sum"), []);
-});
-
-test("multiplication has precedence over addition, and addition over comparison", () => {
-  const tree = parsePromql("a + b * c > d");
-  assert.ok(tree.kind === "binary" && tree.operator === ">");
-  assert.ok(tree.left.kind === "binary" && tree.left.operator === "+");
-  assert.ok(tree.left.right.kind === "binary" && tree.left.right.operator === "*");
 });

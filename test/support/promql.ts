@@ -7,8 +7,7 @@
  *
  * It does not check types of values, which promtool does. It only checks label values of closed sets.
  */
-import { isDeepStrictEqual } from "node:util";
-import { type Expression, type LabelList, type Matcher, parsePromql } from "./promql-parser.ts";
+import { parser } from "@prometheus-io/lezer-promql";
 import type { Catalogue, Family } from "./promql-catalogue.ts";
 
 export interface PromqlReport {
@@ -39,61 +38,100 @@ interface Labels {
   readonly native?: boolean;
 }
 
+type SyntaxNode = ReturnType<typeof parser.parse>["topNode"];
+
+interface Matcher {
+  readonly label: string;
+  readonly operator: string;
+  readonly value: string;
+}
+
 const noLabels: Labels = { possible: new Set(), required: new Set() };
 const scalar: Labels = { ...noLabels, scalar: true };
 
 export function checkPromql(text: string, catalogue: Catalogue): PromqlReport {
-  const check = new PromqlCheck(catalogue);
-  const { possible: labels, required: requiredLabels } = check.run(text);
+  const check = new PromqlCheck(text, catalogue);
+  const { possible: labels, required: requiredLabels } = check.run();
   return { problems: check.problems, labels, requiredLabels, metrics: check.metrics };
 }
 
 class PromqlCheck {
   readonly problems: string[] = [];
   readonly metrics = new Set<string>();
+  readonly #text: string;
   readonly #catalogue: Catalogue;
 
-  constructor(catalogue: Catalogue) {
+  constructor(text: string, catalogue: Catalogue) {
+    this.#text = text;
     this.#catalogue = catalogue;
   }
 
-  run(text: string): Labels {
-    try {
-      return this.#labelsOf(parsePromql(text), undefined);
-    } catch (error) {
-      if (!(error instanceof SyntaxError)) throw error;
-      this.problems.push(error.message);
+  run(): Labels {
+    // The grammar knows no variables of Grafana, and applies an offset to all operands before it. Positions stay the same.
+    const plain = this.#text
+      .replaceAll(/(?<=\[)\$\w+/g, (variable) => "1m".padEnd(variable.length))
+      .replaceAll(/\boffset -?(\d+[smhdw])+/g, (offset) => "".padEnd(offset.length));
+    const tree = parser.parse(plain);
+    for (const cursor = tree.cursor(); cursor.next();) {
+      if (!cursor.type.isError) continue;
+      this.problems.push(`a syntax error after "${this.#text.slice(0, cursor.from)}"`);
       return noLabels;
     }
+    return this.#labelsOf(childrenOf(tree.topNode)[0], undefined);
+  }
+
+  /** The text of a node. Strings lose their quotes. */
+  #read(node: SyntaxNode | null | undefined): string {
+    const text = node ? this.#text.slice(node.from, node.to) : "";
+    if (node?.name !== "StringLiteral") return text;
+    return text.startsWith("`") ? text.slice(1, -1) : text.slice(1, -1).replaceAll(/\\(.)/g, "$1");
+  }
+
+  /** The labels in parentheses after one of these keywords, such as `by (job)`. Undefined without the keyword. */
+  #listAfter(clause: SyntaxNode | null, keyword: string): string[] | undefined {
+    const found = clause?.getChild(keyword);
+    return found ? childrenOf(found.nextSibling).map((label) => this.#read(label)) : undefined;
+  }
+
+  #matchersOf(selector: SyntaxNode | undefined): Matcher[] {
+    return childrenOf(selector?.getChild("LabelMatchers")).map((matcher) => {
+      const [label = "", operator = "", value = ""] = childrenOf(matcher).map((part) => this.#read(part));
+      return { label, operator, value };
+    });
   }
 
   /** @param reader function that reads the series, if there is one */
-  #labelsOf(expression: Expression, reader: string | undefined): Labels {
-    switch (expression.kind) {
-      case "number":
-      case "string":
+  #labelsOf(node: SyntaxNode | undefined, reader: string | undefined): Labels {
+    const children = childrenOf(node);
+    switch (node?.name) {
+      case "NumberDurationLiteral":
+      case "StringLiteral":
         return scalar;
-      case "negation":
-        return this.#labelsOf(expression.of, undefined);
-      case "range":
-      case "offset":
-        return this.#labelsOf(expression.of, reader);
-      case "subquery":
-        return this.#labelsOf(expression.of, undefined);
-      case "selector":
-        return this.#ofSelector(expression.metric, expression.matchers, reader);
-      case "call":
-        return this.#ofCall(expression.name, expression.parameters);
-      case "aggregation":
-        return this.#ofAggregation(expression);
-      case "binary":
-        return this.#ofBinary(expression);
+      case "UnaryExpr":
+        return this.#labelsOf(children[1], undefined);
+      case "ParenExpr":
+      case "MatrixSelector":
+      case "StepInvariantExpr":
+        return this.#labelsOf(children[0], reader);
+      case "SubqueryExpr":
+        return this.#labelsOf(children[0], undefined);
+      case "VectorSelector":
+        return this.#ofSelector(this.#read(node.getChild("Identifier")), this.#matchersOf(node), reader);
+      case "FunctionCall":
+        return this.#ofCall(this.#read(children[0]), childrenOf(children[1]));
+      case "AggregateExpr":
+        return this.#ofAggregation(node);
+      case "BinaryExpr":
+        return this.#ofBinary(node);
+      default:
+        this.problems.push(`"${this.#read(node)}" cannot be checked`);
+        return noLabels;
     }
   }
 
-  #ofSelector(metric: string | undefined, matchers: readonly Matcher[], reader: string | undefined): Labels {
+  #ofSelector(metric: string, matchers: readonly Matcher[], reader: string | undefined): Labels {
     const named = matchers.find(({ label }) => label === "__name__");
-    const names = metric === undefined ? this.#namesMatching(named) : [metric];
+    const names = metric === "" ? this.#namesMatching(named) : [metric];
     if (names.length === 0) this.problems.push("a selector names no metric that there is");
     const native = ofNative.has(reader ?? "") && names.every((name) => this.#catalogue.histograms.has(name));
     const found = names.flatMap((name) => {
@@ -152,13 +190,10 @@ class PromqlCheck {
     }
   }
 
-  #ofCall(name: string, parameters: readonly Expression[]): Labels {
+  #ofCall(name: string, parameters: readonly SyntaxNode[]): Labels {
     const of = parameters.map((parameter) => this.#labelsOf(parameter, name));
     const vector = of.find((labels) => labels.scalar !== true) ?? noLabels;
-    const text = (index: number): string => {
-      const parameter = parameters[index];
-      return parameter?.kind === "string" ? parameter.value : "";
-    };
+    const text = (index: number): string => this.#read(parameters[index]);
     if (name === "scalar" || name === "time" || name === "pi") return scalar;
     if (name === "vector") return noLabels;
     if (name === "label_replace" || name === "label_join") {
@@ -172,63 +207,56 @@ class PromqlCheck {
       return minus(vector, ["le"]);
     }
     if (name.startsWith("absent")) {
-      const [selector] = parameters.map((parameter) => (parameter.kind === "range" ? parameter.of : parameter));
-      const equal =
-        selector?.kind === "selector"
-          ? selector.matchers.filter(({ operator, value }) => operator === "=" && value !== "")
-          : [];
+      const [selector] = parameters[0]?.name === "MatrixSelector" ? childrenOf(parameters[0]) : parameters;
+      const equal = this.#matchersOf(selector).filter(({ operator, value }) => operator === "=" && value !== "");
       const kept = new Set(equal.map(({ label }) => label));
       return { possible: kept, required: kept };
     }
     return vector;
   }
 
-  #ofAggregation({ operator, grouping, parameters }: Extract<Expression, { kind: "aggregation" }>): Labels {
-    const last = parameters.at(-1);
-    const inner = last === undefined ? noLabels : this.#labelsOf(last, operator);
-    if (parameters.length > 1) for (const parameter of parameters.slice(0, -1)) this.#labelsOf(parameter, undefined);
-    this.#demand(grouping?.labels ?? [], inner, grouping?.kind ?? "");
+  #ofAggregation(node: SyntaxNode): Labels {
+    const operator = this.#read(node.firstChild);
+    const parameters = childrenOf(node.getChild("FunctionCallBody"));
+    const inner = this.#labelsOf(parameters.at(-1), operator);
+    for (const parameter of parameters.slice(0, -1)) this.#labelsOf(parameter, undefined);
+    const [by, without] = ["By", "Without"].map((word) => this.#listAfter(node.getChild("AggregateModifier"), word));
+    this.#demand(by ?? without ?? [], inner, operator);
     if (/^(?:topk|bottomk|limitk|limit_ratio)$/.test(operator)) return inner;
-    const grouped =
-      grouping === undefined
-        ? only(inner, [])
-        : grouping.kind === "by"
-          ? only(inner, grouping.labels)
-          : minus(inner, grouping.labels);
-    const [counted] = parameters;
-    return operator === "count_values" && counted?.kind === "string" ? plus(grouped, [counted.value]) : grouped;
+    const grouped = without === undefined ? only(inner, by ?? []) : minus(inner, without);
+    return operator === "count_values" ? plus(grouped, [this.#read(parameters[0])]) : grouped;
   }
 
-  #ofBinary({ operator, left, right, matching, group }: Extract<Expression, { kind: "binary" }>): Labels {
+  #ofBinary(node: SyntaxNode): Labels {
+    const children = childrenOf(node);
+    const [left, operator, right] = [children[0], this.#read(children[1]), children.at(-1)];
     // A new series started at zero, so its value is its increase.
-    const isNew = operator === "unless" && right.kind === "offset" && isDeepStrictEqual(left, right.of);
-    const reader = isNew ? "increase" : undefined;
+    const hasOffset = /^\s+offset\b/.test(this.#text.slice(right?.to));
+    const reader =
+      operator === "unless" && hasOffset && this.#read(left) === this.#read(right) ? "increase" : undefined;
     const [one, other] = [this.#labelsOf(left, reader), this.#labelsOf(right, reader)];
     if (one.scalar === true) return other;
     if (other.scalar === true) return one;
     if (operator === "or")
       return {
         possible: new Set([...one.possible, ...other.possible]),
-        required: intersect(one.required, other.required),
+        required: one.required.intersection(other.required),
       };
-    this.#checkMatching(one, other, matching);
+    const [on, ignoring = [], groupLeft, groupRight] = ["On", "Ignoring", "GroupLeft", "GroupRight"].map((word) =>
+      this.#listAfter(node.getChild("MatchingModifierClause"), word),
+    );
+    this.#demand(on ?? [], one, "on, on its left,");
+    this.#demand(on ?? [], other, "on, on its right,");
+    if (on === undefined) this.#checkMatching(one, other, new Set(ignoring));
     if (operator === "and" || operator === "unless") return one;
-    if (group !== undefined) {
-      const [many, few] = group.kind === "group_left" ? [one, other] : [other, one];
-      this.#demand(group.labels, few, group.kind);
-      return plus(many, group.labels);
-    }
-    if (matching?.kind === "on") return only(one, matching.labels);
-    return matching === undefined ? one : minus(one, matching.labels);
+    const group = groupLeft ?? groupRight;
+    if (group === undefined) return on === undefined ? minus(one, ignoring) : only(one, on);
+    const [many, few] = group === groupLeft ? [one, other] : [other, one];
+    this.#demand(group, few, "the group");
+    return plus(many, group);
   }
 
-  #checkMatching(one: Labels, other: Labels, matching: LabelList | undefined): void {
-    if (matching?.kind === "on") {
-      this.#demand(matching.labels, one, "on, on its left,");
-      this.#demand(matching.labels, other, "on, on its right,");
-      return;
-    }
-    const ignored = new Set(matching?.labels);
+  #checkMatching(one: Labels, other: Labels, ignored: ReadonlySet<string>): void {
     for (const [here, there] of [
       [one, other],
       [other, one],
@@ -245,8 +273,14 @@ class PromqlCheck {
   }
 }
 
+function childrenOf(node: SyntaxNode | null | undefined): SyntaxNode[] {
+  const children: SyntaxNode[] = [];
+  for (let child = node?.firstChild; child; child = child.nextSibling) children.push(child);
+  return children.filter(({ name }) => name !== "LineComment");
+}
+
 function only({ required, ...rest }: Labels, labels: readonly string[]): Labels {
-  return { ...rest, possible: new Set(labels), required: intersect(required, new Set(labels)) };
+  return { ...rest, possible: new Set(labels), required: required.intersection(new Set(labels)) };
 }
 
 function minus({ possible, required, ...rest }: Labels, labels: readonly string[]): Labels {
@@ -256,10 +290,6 @@ function minus({ possible, required, ...rest }: Labels, labels: readonly string[
 
 function plus({ possible, required }: Labels, labels: readonly string[]): Labels {
   return { possible: possible.union(new Set(labels)), required };
-}
-
-function intersect(one: ReadonlySet<string>, other: ReadonlySet<string>): ReadonlySet<string> {
-  return one.intersection(other);
 }
 
 /** Must match the whole value, as in Prometheus. */
