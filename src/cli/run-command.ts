@@ -1,5 +1,6 @@
 /** Runs one parsed command with a connection to the node and a trace. Renders its failure. */
 import { BlixardError } from "#base/errors.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
 import { findNode, type NodeTarget } from "./client/find-node.ts";
 import { NodeConnection } from "./client/node-connection.ts";
 import type { Command } from "./command.ts";
@@ -82,7 +83,7 @@ async function execute(
       ? { exitCode: exitCodes.done, successor: result }
       : { exitCode: result ?? exitCodes.done };
   } catch (error) {
-    const failure = io.interrupted.aborted ? new InterruptedError() : await asBlixardError(error);
+    const failure = io.interrupted.aborted ? new InterruptedError() : asBlixardError(error);
     return { exitCode: await reportFailure(failure, printer.format, io), failure };
   }
 }
@@ -119,10 +120,8 @@ function requireArguments(values: ArgumentValues): Readonly<Record<string, strin
 }
 
 /** Adds the node's details to the error of a failed call. */
-async function asBlixardError(error: unknown): Promise<unknown> {
-  if (!(error instanceof Error) || error.name !== "ConnectError") return error;
-  const { fromRpcError } = await import("#wire/rpc-error.ts");
-  return fromRpcError(error);
+function asBlixardError(error: unknown): unknown {
+  return error instanceof Error && error.name === "ConnectError" ? fromRpcError(error) : error;
 }
 
 /** Writes the error to stderr. Resolves with its exit code. */

@@ -7,6 +7,7 @@ import {
   type ImportImageResponse,
 } from "#gen/api/blixard/v1/image_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { createProgress, type Progress } from "../../output/progress.ts";
 import type { RegistryOptions } from "../../registry/registry-client.ts";
@@ -43,7 +44,6 @@ export async function sendImage(
     const pieces = readPieces(headerOf(name, files, image, operationId), files, progress, isTerminal);
     const response = await images.importImage(pieces, { signal, timeoutMs: 0 }).catch(async (error: unknown) => {
       // Downloading again only helps if the file itself was refused.
-      const { fromRpcError } = await import("#wire/rpc-error.ts");
       if (fromRpcError(error).code === "IMAGE_INVALID") await removeDownloads(files);
       throw error;
     });

@@ -10,6 +10,7 @@ import {
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { BlixardError } from "#base/errors.ts";
 import { parseVmName } from "#model/names.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
 import { anyText, defineCommand, flag, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import type { CommandContext } from "../../context.ts";
@@ -117,7 +118,6 @@ export async function withKnownImage<T>(context: CommandContext, name: string, c
   try {
     return await create();
   } catch (error) {
-    const { fromRpcError } = await import("#wire/rpc-error.ts");
     const failure = fromRpcError(error);
     if (failure.code !== "IMAGE_NOT_FOUND") throw error;
     const { findKnownImage } = await import("../image/known-image.ts");
