@@ -24,7 +24,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   trace: ["model"],
   process: ["model"],
   config: ["model"],
-  telemetry: ["model", "trace", "gen/telemetry", "gen/otlp"],
+  telemetry: ["model", "trace", "config/proxy.ts", "gen/telemetry", "gen/otlp"],
   wire: ["model", "gen/api", "gen/store"],
   view: ["model", "wire", "gen/api"],
   store: ["model", "process", "wire", ...SIGNALS, "gen/api", "gen/etcd", "gen/store"],

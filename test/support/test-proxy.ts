@@ -2,7 +2,8 @@
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
-import type { Proxy } from "#telemetry/otlp/proxy.ts";
+import { Secret } from "#base/secret.ts";
+import type { Proxy } from "#config/proxy.ts";
 
 export interface TestProxy extends AsyncDisposable {
   readonly url: string;
@@ -53,7 +54,14 @@ export async function startTestProxy(): Promise<TestProxy> {
   const url = `http://127.0.0.1:${port}`;
   return {
     url,
-    proxy: { display: `${url} (HTTPS_PROXY)`, secure: false, host: "127.0.0.1", port, forwards: false },
+    proxy: {
+      display: `${url} (HTTPS_PROXY)`,
+      url: new Secret(url),
+      secure: false,
+      host: "127.0.0.1",
+      port,
+      forwards: false,
+    },
     requests,
     refuse: (statusCode) => void (refusal = statusCode),
     async [Symbol.asyncDispose]() {

@@ -139,3 +139,12 @@ test("a proxy in the environment variables is used", async (context) => {
   const file = await download(new URL("http://images.example/disk.raw"), options);
   assert.deepEqual(await readFile(file.path), content);
 });
+
+test("NO_PROXY means the same for downloads as for telemetry, also with a network", async (context) => {
+  const site = await startSite(context);
+  // This address is not a loopback address, but leads to this machine. The proxy does not exist.
+  const url = new URL(site.url.href.replace("127.0.0.1", "0.0.0.0"));
+  const environment = { ...site.options.io.environment, HTTP_PROXY: "http://127.0.0.1:1", NO_PROXY: "0.0.0.0/8" };
+  const file = await download(url, { ...site.options, io: { ...site.options.io, environment } });
+  assert.deepEqual(await readFile(file.path), content);
+});

@@ -7,6 +7,7 @@ import https from "node:https";
 import { setTimeout as delay } from "node:timers/promises";
 import { getCACertificates } from "node:tls";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { chooseProxy } from "#config/proxy.ts";
 
 export interface HttpGetOptions {
   readonly headers?: Readonly<Record<string, string>>;
@@ -72,9 +73,9 @@ function parseRetryAfterMs(value: string | undefined): number | undefined {
   return Number.isNaN(waitMs) ? undefined : Math.max(0, waitMs);
 }
 
-/** Whether the address is this machine's own, which no proxy can reach. */
-export function isLoopback({ hostname }: URL): boolean {
-  return hostname === "localhost" || hostname === "[::1]" || /^127(?:\.\d+){3}$/.test(hostname);
+/** Of an address, without the brackets of IPv6. */
+export function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, "");
 }
 
 function followRedirect(from: URL, location: string): URL {
@@ -91,10 +92,13 @@ function followRedirect(from: URL, location: string): URL {
 async function request(url: URL, options: HttpGetOptions): Promise<IncomingMessage> {
   const { headers, authorization, form, signal } = options;
   const secure = url.protocol === "https:";
-  const environment = isLoopback(url) ? {} : options.environment;
+  const port = Number(url.port || (secure ? 443 : 80));
+  const proxy = chooseProxy({ secure, host: hostOf(url), port }, options.environment)?.url.reveal();
+  // Node.js gets only the result, because it has other rules for NO_PROXY.
+  const proxyEnv = { HTTP_PROXY: proxy, HTTPS_PROXY: proxy };
   const agent = secure
-    ? new https.Agent({ proxyEnv: environment, ca: [...getCACertificates("default"), ...getCACertificates("system")] })
-    : new http.Agent({ proxyEnv: environment });
+    ? new https.Agent({ proxyEnv, ca: [...getCACertificates("default"), ...getCACertificates("system")] })
+    : new http.Agent({ proxyEnv });
   const answered = Promise.withResolvers<IncomingMessage>();
   const sent = (secure ? https : http).request(url, {
     agent,

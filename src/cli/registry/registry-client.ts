@@ -3,7 +3,8 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod/mini";
 import { BlixardError, causeChain } from "#base/errors.ts";
 import { matchJson, omittable, parseJson } from "#base/json.ts";
-import { httpGet, httpGetText, isLoopback, readText } from "../download/http-get.ts";
+import { isLoopback } from "#config/proxy.ts";
+import { hostOf, httpGet, httpGetText, readText } from "../download/http-get.ts";
 import { type FoundCredentials, findCredentials } from "./credentials.ts";
 import { type ContainerImageName, isDockerHub } from "./image-name.ts";
 
@@ -59,7 +60,7 @@ export async function openRegistry(image: ContainerImageName, options: RegistryO
 async function chooseScheme(host: string, options: RegistryOptions): Promise<"http" | "https"> {
   if (options.plainHttp) return "http";
   const url = new URL(`https://${host}/v2/`);
-  if (!isLoopback(url)) return "https";
+  if (!isLoopback(hostOf(url))) return "https";
   try {
     const { environment, signal } = options;
     (await httpGet(url, { environment, signal, accepts: [401, 403, 404] })).destroy();

@@ -15,7 +15,7 @@ import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts"
 import type { CardinalityReport } from "../metrics/cardinality.ts";
 import type { DestinationStatus } from "../otlp/destination-status.ts";
 import { otlpSignals, resolveDestination, type OtlpSignal } from "../otlp/destination.ts";
-import { chooseProxy, type ProxyVariables } from "../otlp/proxy.ts";
+import { chooseProxy, type ProxyVariables } from "#config/proxy.ts";
 import { connectionOutcome, type SendOutcome } from "../otlp/send-outcome.ts";
 import { createTransport } from "../otlp/signal-sender.ts";
 import { prometheusIdentity } from "../resource/prometheus-identity.ts";

@@ -7,7 +7,7 @@ import { request as httpsRequest } from "node:https";
 import { callbackify } from "node:util";
 import { systemCodeOf } from "#base/system-error.ts";
 import { openProxy, openSocket, openTls, proxyHeaders } from "../otlp/connection.ts";
-import type { Proxy, Target } from "../otlp/proxy.ts";
+import type { Proxy, Target } from "#config/proxy.ts";
 
 export interface SmallRequest {
   readonly url: string;

@@ -6,7 +6,7 @@ import { request as httpRequest } from "node:http";
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import type { Destination } from "./destination.ts";
-import type { Proxy } from "./proxy.ts";
+import type { Proxy } from "#config/proxy.ts";
 
 type Place = Pick<Destination, "host" | "port" | "proxy">;
 

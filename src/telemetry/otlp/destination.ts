@@ -14,7 +14,7 @@ import { Secret } from "#base/secret.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { OtlpOptions, OtlpProtocol } from "../telemetry-options.ts";
 import { MAXIMUM_REQUEST_BYTES, type RequestLimits } from "./encode/encoded-request.ts";
-import { chooseProxy, isLoopback, type Proxy } from "./proxy.ts";
+import { chooseProxy, isLoopback, type Proxy } from "#config/proxy.ts";
 
 export const otlpSignals = ["traces", "metrics", "logs"] as const;
 export type OtlpSignal = (typeof otlpSignals)[number];

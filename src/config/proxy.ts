@@ -1,12 +1,11 @@
 /**
- * Determines the proxy for a host from the usual environment variables. Pure.
+ * Determines the proxy for a host from the usual environment variables, for downloads and for telemetry. Pure.
  *
  *   https://…   HTTPS_PROXY, or else HTTP_PROXY
  *   http://…    HTTP_PROXY, or else HTTPS_PROXY
  *   direct      what NO_PROXY lists, and this machine itself
  *
- * Names can be in lower case, which takes precedence. Connections through proxies use a tunnel (CONNECT). Only
- * plain-text OTLP over HTTP is forwarded by an HTTP_PROXY, because many proxies allow tunnels only to port 443.
+ * Names can be in lower case, which takes precedence.
  */
 import { BlockList, isIP } from "node:net";
 import { Secret } from "#base/secret.ts";
@@ -14,13 +13,15 @@ import { Secret } from "#base/secret.ts";
 export interface Proxy {
   /** For humans: the variable and the proxy's address, without credentials. */
   readonly display: string;
+  /** With credentials. */
+  readonly url: Secret;
   readonly secure: boolean;
   /** IPv6 addresses have no brackets. */
   readonly host: string;
   readonly port: number;
   /** Value of `Proxy-Authorization`. */
   readonly authorization?: Secret;
-  /** The proxy can forward plain HTTP requests. */
+  /** It forwards plain HTTP requests. Many proxies allow tunnels (CONNECT) only to port 443. */
   readonly forwards: boolean;
 }
 
@@ -49,6 +50,7 @@ function parseProxy(name: string, text: string): Proxy | undefined {
   const credentials = `${decoded(url.username)}:${decoded(url.password)}`;
   return {
     display: `${url.protocol}//${url.hostname}:${port} (${name})`,
+    url: new Secret(url.href),
     secure,
     host: url.hostname.replace(/^\[|\]$/g, ""),
     port,
