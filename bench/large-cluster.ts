@@ -8,9 +8,9 @@ import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { compareCreates } from "./compare-creates.ts";
 import { createLoopWatch } from "./loop-watch.ts";
-import { readCpuSeconds, readRssGigabytes } from "./process-usage.ts";
+import { readCpuSeconds, readRssBytes } from "./process-usage.ts";
 import { startRemoteNodes } from "./remote-nodes.ts";
-import { type BenchmarkRow, describeMachine } from "./report.ts";
+import { type BenchmarkRow, describeMachine, once } from "./report.ts";
 import { type ClusterClient, connectToCluster, prepareCluster } from "./simulated-cluster.ts";
 import { bootstrap, median } from "./statistics.ts";
 import { type ClusterSize, inParallel, storeVms } from "./stored-cluster.ts";
@@ -52,7 +52,9 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
     const used = [(await cpu()) - before[0], (await readCpuSeconds(cluster.etcdPid)) - before[1]] as const;
     rows.push(once("steady state, CPUs of the node", "CPUs", used[0] / seconds, { atMost: 1 }));
     rows.push(once("steady state, CPUs of etcd", "CPUs", used[1] / seconds));
-    rows.push(once("steady state, resident memory of the node", "GB", await readRssGigabytes(pid), { atMost: 1.5 }));
+    rows.push(
+      once("steady state, resident memory of the node", "GB", (await readRssBytes(pid)) / 1e9, { atMost: 1.5 }),
+    );
   });
 
   await phase("lists of all VMs and nodes", () => readLists({ vms, nodes }));
@@ -96,10 +98,6 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
     rows.push(once("the same, time on this machine", "s", (performance.now() - startMs) / 1000));
   });
   return rows;
-}
-
-function once(what: string, unit: string, value: number, budget?: BenchmarkRow["budget"]): BenchmarkRow {
-  return { what, unit, interval: { estimate: value, low: value, high: value }, budget, observations: 1 };
 }
 
 /** Resolves when all have a node. */

@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
-import type { BenchmarkRow } from "./report.ts";
+import { type BenchmarkRow, once } from "./report.ts";
 
 export interface LoopWatch extends Disposable {
   /** For the node. */
@@ -32,13 +32,7 @@ export function createLoopWatch(): LoopWatch {
         .filter(({ timeMs }) => timeMs >= startMs)
         .map(({ blockedMs }) => blockedMs);
       const longest = Math.max(0, ...blocks);
-      const row: BenchmarkRow = {
-        what: `longest block of the event loop, ${what}`,
-        unit: "ms",
-        interval: { estimate: longest, low: longest, high: longest },
-        budget: { atMost: LONGEST_BLOCK_MS },
-        observations: 1,
-      };
+      const row = once(`longest block of the event loop, ${what}`, "ms", longest, { atMost: LONGEST_BLOCK_MS });
       return { result, row };
     },
     [Symbol.dispose]: () => rmSync(file, { force: true }),

@@ -13,7 +13,7 @@ export async function readCpuSeconds(pid: number): Promise<number> {
   return nanoseconds.reduce((sum, value) => sum + value, 0) / 1e9;
 }
 
-export async function readRssGigabytes(pid: number): Promise<number> {
+export async function readRssBytes(pid: number): Promise<number> {
   const status = await readFile(`/proc/${pid}/status`, "utf8");
-  return (Number(/VmRSS:\s*(\d+)/.exec(status)?.[1]) * 1024) / 1e9;
+  return Number(/VmRSS:\s*(\d+)/.exec(status)?.[1]) * 1024;
 }

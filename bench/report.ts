@@ -11,6 +11,11 @@ export interface BenchmarkRow {
   readonly observations: number;
 }
 
+/** The row of a single observation. */
+export function once(what: string, unit: string, value: number, budget?: Budget): BenchmarkRow {
+  return { what, unit, interval: { estimate: value, low: value, high: value }, budget, observations: 1 };
+}
+
 /** Prints the rows. Returns true unless a budget was clearly exceeded. */
 export function report(rows: readonly BenchmarkRow[], print: (line: string) => void): boolean {
   for (const row of rows) {

@@ -6,6 +6,7 @@ import { benchApiThroughput } from "./api-throughput.ts";
 import { benchCollectorOutage } from "./collector-outage.ts";
 import { benchConsoleFlood } from "./console-flood.ts";
 import { benchCreateVms } from "./create-vms.ts";
+import { benchDaemonMemory } from "./daemon-memory.ts";
 import { benchFailover } from "./failover.ts";
 import { benchHostileCalls } from "./hostile-calls.ts";
 import { benchLargeCluster } from "./large-cluster.ts";
@@ -27,6 +28,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   "scrape-series": benchScrapeSeries,
   "otlp-encoding": benchOtlpEncoding,
   "vm-list": benchVmList,
+  "daemon-memory": benchDaemonMemory,
   templates: benchTemplates,
   failover: benchFailover,
   "create-vms": benchCreateVms,

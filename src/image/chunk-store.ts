@@ -8,7 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { syncDirectory, type DurableFiles } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
-import { isSha256 } from "./manifest.ts";
+import { CHUNK_SIZE_BYTES, isSha256 } from "./manifest.ts";
 
 export interface ChunkStore {
   start(): Promise<void>;
@@ -21,9 +21,10 @@ export interface ChunkStore {
   has(sha256: string): Promise<boolean>;
   /**
    * Reads a chunk and checks its checksum, and its size if given.
+   * @param space holds the result, if the chunk fits
    * @throws BlixardError IMAGE_CORRUPT if it is missing or damaged
    */
-  read(sha256: string, expectedBytes?: number): Promise<Buffer>;
+  read(sha256: string, expectedBytes?: number, space?: Buffer): Promise<Buffer>;
   pathOf(sha256: string): string;
   /** Disk space of all chunks. */
   usedBytes(): Promise<number>;
@@ -31,6 +32,15 @@ export interface ChunkStore {
   sync(): Promise<void>;
   /** Removes every chunk for which `isReferenced` returns false. */
   removeUnless(isReferenced: (sha256: string) => boolean): Promise<{ count: number; bytes: number }>;
+}
+
+/**
+ * Memory for one chunk at a time. Disposing of it frees it at once: a quiet node would keep it for minutes, until its
+ * next full garbage collection.
+ */
+export function allocateChunkSpace(): Buffer & Disposable {
+  const memory = new ArrayBuffer(CHUNK_SIZE_BYTES);
+  return Object.assign(Buffer.from(memory), { [Symbol.dispose]: () => void memory.transfer(0) });
 }
 
 export function createChunkStore(directory: string, files: DurableFiles): ChunkStore {
@@ -56,8 +66,8 @@ export function createChunkStore(directory: string, files: DurableFiles): ChunkS
         throw toStorageError(error);
       }
     },
-    async read(sha256, expectedBytes) {
-      const data = isSha256(sha256) ? await readSound(pathOf(sha256), sha256) : undefined;
+    async read(sha256, expectedBytes, space) {
+      const data = isSha256(sha256) ? await readSound(pathOf(sha256), sha256, space) : undefined;
       if (data === undefined) throw corrupt(`chunk ${sha256} is missing`);
       if (data === "corrupt") throw corrupt(`the bytes of chunk ${sha256} are not those of its name`);
       if (expectedBytes !== undefined && data.length !== expectedBytes) {
@@ -86,9 +96,10 @@ export function createChunkStore(directory: string, files: DurableFiles): ChunkS
   };
 }
 
-async function readSound(path: string, sha256: string): Promise<Buffer | "corrupt" | undefined> {
+async function readSound(path: string, sha256: string, space?: Buffer): Promise<Buffer | "corrupt" | undefined> {
   try {
-    const data = await readFile(path);
+    const buffer = (size: number): Buffer => (space !== undefined && size <= space.length ? space : Buffer.alloc(size));
+    const data = await readFile(path, { buffer });
     return createHash("sha256").update(data).digest("hex") === sha256 ? data : "corrupt";
   } catch (error) {
     if (systemCodeOf(error) === "ENOENT") return undefined;

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { ImageFile } from "#model/image/image.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import type { ChunkStore } from "./chunk-store.ts";
+import { allocateChunkSpace, type ChunkStore } from "./chunk-store.ts";
 import { syncDirectory, type DurableFiles } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
@@ -41,9 +41,10 @@ export function createFileStore({ directory, chunks, files }: FileStoreOptions):
   async function assembleFromMany(file: ImageFile, signal: AbortSignal): Promise<void> {
     await files.create(pathOf(file.sha256), async (handle) => {
       const sum = createHash("sha256");
+      using space = allocateChunkSpace();
       for (const chunk of chunksOf(file)) {
         signal.throwIfAborted();
-        const data = await chunks.read(chunk.sha256, chunk.sizeBytes);
+        const data = await chunks.read(chunk.sha256, chunk.sizeBytes, space);
         sum.update(data);
         if (!isZero(data)) await writeAt(handle, data, chunk.offset);
       }
@@ -55,7 +56,8 @@ export function createFileStore({ directory, chunks, files }: FileStoreOptions):
 
   /** The file consists of a single chunk. A hard link needs no space. */
   async function assembleFromOne(file: ImageFile, chunk: string): Promise<void> {
-    await chunks.read(chunk, file.sizeBytes);
+    using space = allocateChunkSpace();
+    await chunks.read(chunk, file.sizeBytes, space);
     if (chunk !== file.sha256) throw mismatch(file);
     await rm(pathOf(file.sha256), { force: true });
     try {

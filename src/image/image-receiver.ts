@@ -9,7 +9,7 @@ import type { ImageFile, ImageFileRole } from "#model/image/image.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { createByteReader, type ByteReader } from "./formats/byte-reader.ts";
 import { readAnnounced } from "./convert/announced-bytes.ts";
-import type { ChunkStore } from "./chunk-store.ts";
+import { allocateChunkSpace, type ChunkStore } from "./chunk-store.ts";
 import type { FileStore } from "./file-store.ts";
 import { type AnnouncedFile, MAXIMUM_FILE_BYTES } from "./image-header.ts";
 import { createGuestReader } from "./formats/guest-reader.ts";
@@ -71,17 +71,19 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
     content: ByteReader,
     sizeBytes: number | undefined,
   ): Promise<ImageFile> {
-    const buffer = Buffer.allocUnsafe(CHUNK_SIZE_BYTES);
+    using first = allocateChunkSpace();
+    using later = allocateChunkSpace();
     const sum = createHash("sha256");
     const chunkSha256: string[] = [];
-    let start = Buffer.alloc(0);
+    let start: Buffer = Buffer.alloc(0);
     let storedBytes = 0;
     let replaced = false;
     for (;;) {
+      const buffer = storedBytes === 0 ? first : later;
       const chunk = buffer.subarray(0, await fill(buffer, content));
       if (chunk.length === 0) break;
       if (storedBytes === 0) {
-        start = Buffer.from(chunk);
+        start = chunk;
         // Checked before anything is stored. Without a size, only the file type is checked.
         if (!isSaved) inspectFile(role, start, sizeBytes ?? Number.POSITIVE_INFINITY);
       }
