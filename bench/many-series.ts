@@ -6,7 +6,6 @@ import { createMetricsEngine, type MetricsEngine } from "#telemetry/metrics/metr
 export const METRICS = 20;
 export const VMS = 10_000;
 export const SERIES = METRICS * VMS;
-export const SERIES_LIMIT = VMS + 1;
 
 export interface VmLabels {
   readonly "blixard.vm.id": string;
@@ -31,7 +30,7 @@ export function createFullEngine(clock: Clock): MetricsEngine {
   const engine = createMetricsEngine({ clock });
   for (let metric = 0; metric < METRICS; metric++) {
     const name = metricName(metric);
-    const descriptor = { ...vmUptime, name, prometheusName: name.replaceAll(".", "_"), seriesLimit: SERIES_LIMIT + 1 };
+    const descriptor = { ...vmUptime, name, prometheusName: name.replaceAll(".", "_"), seriesLimit: VMS + 2 };
     for (let vm = 0; vm < VMS; vm++) engine.bind(descriptor, vmLabels(vm)).set(valueOf(metric, vm));
   }
   return engine;

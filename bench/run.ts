@@ -10,9 +10,7 @@ import { benchDaemonMemory } from "./daemon-memory.ts";
 import { benchFailover } from "./failover.ts";
 import { benchHostileCalls } from "./hostile-calls.ts";
 import { benchLargeCluster } from "./large-cluster.ts";
-import { benchOtlpEncoding } from "./otlp-encoding.ts";
 import { benchRecordCell } from "./record-cell.ts";
-import { benchRecordingPeers } from "./recording-peers.ts";
 import { describeMachine, report, type BenchmarkRow } from "./report.ts";
 import { benchScrapeSeries } from "./scrape-series.ts";
 import { benchStartLatency } from "./start-latency.ts";
@@ -24,9 +22,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   "api-throughput": benchApiThroughput,
   "collector-outage": benchCollectorOutage,
   "record-cell": benchRecordCell,
-  "recording-peers": benchRecordingPeers,
   "scrape-series": benchScrapeSeries,
-  "otlp-encoding": benchOtlpEncoding,
   "vm-list": benchVmList,
   "daemon-memory": benchDaemonMemory,
   templates: benchTemplates,

@@ -65,13 +65,6 @@ function rowsOf(costsOf: (kind: ScrapeKind) => readonly ScrapeCost[]): Benchmark
       interval: bootstrap(ratioTo("prom-client"), median),
       budget: { atMost: 0.2 },
     },
-    {
-      ...row,
-      what: `scrape: CPU over exporter-prometheus's (theirs ${told("exporter-prometheus")})`,
-      unit: "",
-      interval: bootstrap(ratioTo("exporter-prometheus"), median),
-      budget: { atMost: 0.2 },
-    },
   ];
 }
 

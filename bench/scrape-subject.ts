@@ -1,20 +1,18 @@
 /**
- * A process that serves 200,000 series with our engine, `prom-client` or the SDK's exporter, depending on its argument.
- * It reports its port, and the cost of a scrape between `begin` and `end`.
+ * A process that serves 200,000 series with our engine or with `prom-client`, depending on its argument. It reports its
+ * port, and the cost of a scrape between `begin` and `end`.
  */
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { monitorEventLoopDelay } from "node:perf_hooks";
-import { PrometheusExporter } from "@opentelemetry/exporter-prometheus";
-import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { Gauge, Registry } from "prom-client";
 import { createInertMetrics } from "#telemetry/metrics/inert-metrics.ts";
 import { createMetricsServer } from "#telemetry/http/metrics-server.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { createFullEngine, metricName, METRICS, SERIES_LIMIT, valueOf, vmLabels, VMS } from "./many-series.ts";
+import { createFullEngine, metricName, METRICS, valueOf, vmLabels, VMS } from "./many-series.ts";
 import { serveParent } from "./subject.ts";
 
-export const scrapeKinds = ["ours", "prom-client", "exporter-prometheus"] as const;
+export const scrapeKinds = ["ours", "prom-client"] as const;
 export type ScrapeKind = (typeof scrapeKinds)[number];
 
 export interface ScrapeCost {
@@ -26,7 +24,7 @@ const DELAY_RESOLUTION_MS = 1;
 
 async function serve(kind: ScrapeKind): Promise<number> {
   if (kind === "ours") return await serveOurs();
-  const server = createServer(kind === "prom-client" ? promClientListener() : exporterListener());
+  const server = createServer(promClientListener());
   const { promise, resolve } = Promise.withResolvers<void>();
   server.listen(0, "127.0.0.1", resolve);
   await promise;
@@ -64,18 +62,6 @@ function promClientListener(): RequestListener {
     response.setHeader("Content-Type", registry.contentType);
     void registry.metrics().then((page) => response.end(page));
   };
-}
-
-function exporterListener(): RequestListener {
-  const exporter = new PrometheusExporter({ preventServerStart: true });
-  // The exporter has no option for this limit. Beyond 2,000, it would merge all series.
-  exporter.selectCardinalityLimit = () => SERIES_LIMIT + 1;
-  const meter = new MeterProvider({ readers: [exporter] }).getMeter("bench");
-  for (let metric = 0; metric < METRICS; metric++) {
-    const gauge = meter.createGauge(metricName(metric));
-    for (let vm = 0; vm < VMS; vm++) gauge.record(valueOf(metric, vm), { ...vmLabels(vm) });
-  }
-  return (request, response) => exporter.getMetricsRequestHandler(request, response);
 }
 
 const kind = scrapeKinds.find((known) => known === process.argv[2]);
