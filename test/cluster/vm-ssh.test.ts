@@ -11,8 +11,8 @@ import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { importSshGuest, makeSshKey } from "#test/support/ssh-guest.ts";
-import { pidsMentioning } from "#test/support/test-node.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
+import { hypervisorsOf } from "./support/hypervisors.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
 
 const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
@@ -45,8 +45,7 @@ test("ssh, exec, cp and console reach a VM from another node and from a laptop",
     assert.equal(login.exitCode, 0, login.stderr);
 
     // Longer than a node keeps a connection that is not used.
-    const host = cluster.machineOf(vm?.status?.nodeId ?? "");
-    const guests = await pidsMentioning(join(host.node.dataDirectory, "vms"));
+    const guests = await hypervisorsOf(vm?.id ?? "");
     assert.notDeepEqual(guests, []);
     for (const pid of guests) process.kill(pid, "SIGSTOP");
     const waiting = onLaptop(["vm", "exec", "web", ...identity, "--", "sh", "-c", "echo ran; exit 7"]);
