@@ -13,6 +13,7 @@ import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
+import { ownEpochOf } from "#model/vm/vm-log.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
 import { backoffMs, pause, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
@@ -22,6 +23,8 @@ import { createAssignedVms } from "./assigned-vms.ts";
 import { createFencing } from "./node/fencing.ts";
 import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
+import { createLogCourier, type LogCourier } from "./log/log-courier.ts";
+import { readVmLog } from "./log/read-log.ts";
 import type { Machines } from "./machines.ts";
 import { createLaunchGate } from "./node/launch-gate.ts";
 import { createSlots } from "#base/slots.ts";
@@ -69,6 +72,7 @@ export interface Agent extends Machines {
    * @throws BlixardError VM_NOT_ON_NODE if this node does not expect it (yet); what the launch throws
    */
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
+  readonly appendLog: LogCourier["receive"];
   /** Connections of another node to the machine for its guest, or to the copy of its disks. @throws BlixardError VM_NOT_ON_NODE */
   openChannel(vmId: string, fromNodeId: string, channel: number): Promise<Duplex>;
 }
@@ -114,6 +118,13 @@ export function createAgent(options: AgentOptions): Agent {
     clock,
     telemetry,
   });
+  const { logFiles } = runtime;
+  const logs = createLogCourier({
+    ...options,
+    logFiles,
+    findVm: (vmId) => (vms.get(vmId)?.status.removed === false ? vms.get(vmId) : undefined),
+    stopped: stopped.signal,
+  });
   const environment: VmEnvironment = {
     identity: { nodeId: registration.id, driver: capabilities.driver, accelerator: capabilities.accelerator },
     capabilities,
@@ -123,6 +134,7 @@ export function createAgent(options: AgentOptions): Agent {
     endMigration: (vmId, epoch, end) => controlPlane.endMigration(vmId, epoch, end),
     changeDiskCopy: (vmId, change) => controlPlane.changeDiskCopy(vmId, change),
     peerNodes: options.peerNodes,
+    logs,
     reporter,
     clock,
     newInstanceId: options.newInstanceId,
@@ -144,6 +156,7 @@ export function createAgent(options: AgentOptions): Agent {
           if (signal.aborted) break;
           failures = 0;
           vms.follow(event);
+          logs.follow(event);
           if (event.kind !== "snapshot") continue;
           launches.open();
           firstSnapshot.resolve();
@@ -206,10 +219,15 @@ export function createAgent(options: AgentOptions): Agent {
     get lastHeartbeat() {
       return heartbeats.last;
     },
-    readLog(vmId, logOptions, signal) {
-      requireVm(vmId);
-      return runtime.readLog(vmId, logOptions, signal);
+    async *readLog(vmId, logOptions, signal) {
+      const { assignment, status } = requireVm(vmId);
+      const epoch = assignment === undefined ? status.epoch : ownEpochOf(assignment);
+      // The VM is coming back, and this is still its earlier life here.
+      if (logOptions.earlier?.some((stay) => stay.epoch === epoch) === true) throw notHere(vmId);
+      await logs.trim(vmId);
+      yield* readVmLog({ logFiles, vmId, epoch, clock }, logOptions, signal);
     },
+    appendLog: logs.receive,
     openConsole: async (vmId, signal) => requireMachine(vmId).console(signal),
     openSsh: async (vmId, signal) => requireActiveMachine(vmId).ssh(signal),
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),

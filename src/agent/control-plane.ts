@@ -9,6 +9,7 @@ import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { PortRoute } from "#model/vm/port-route.ts";
 import type { ConnectChannel, GuestState } from "#runtime/runtime.ts";
+import type { LogDestination, LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import type { VmAssignment, VmMigration, VmStatus } from "#model/vm/vm.ts";
 
@@ -60,6 +61,8 @@ export interface ControlPlane {
    * until there is an answer: whether the node may act on the change.
    */
   changeDiskCopy(vmId: string, change: DiskCopyChange): Promise<boolean>;
+  /** Where this node sends what it has of the serial log of a VM that is not here. */
+  findLogDestination(vmId: string): Promise<LogDestination>;
   /** @throws BlixardError IMAGE_NOT_FOUND */
   resolveImage(name: string): Promise<ImageManifest>;
   listImages(): Promise<readonly ImageManifest[]>;
@@ -75,4 +78,11 @@ export interface PeerNodes {
   prepareMigration(vmId: string, migration: VmMigration, state: GuestState, signal: AbortSignal): Promise<void>;
   /** Connections to that machine, or to a copy of the VM's disks. */
   connect(vmId: string, route: Pick<VmMigration, "toNodeId" | "toAddress">): ConnectChannel;
+  /** As `Agent.appendLog` of the node at this address. */
+  appendLog(
+    vmId: string,
+    address: string,
+    piece: LogPiece | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly LogPart[]>;
 }

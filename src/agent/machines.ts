@@ -2,8 +2,9 @@
  * What the API needs from the node of a VM. The agent implements it for the VMs of its own node, and
  * `peer/cluster-machines.ts` for those of any node. Every method throws VM_NOT_ON_NODE if the VM is not there.
  */
+import type { EarlierStay, LogPosition } from "#model/vm/vm-log.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
-import type { GuestSave, LogChunk, MachineConsole, ReadLogOptions } from "#runtime/runtime.ts";
+import type { GuestSave, MachineConsole } from "#runtime/runtime.ts";
 
 export interface Machines {
   /** The stored serial log and, with `follow`, new output. */
@@ -18,4 +19,26 @@ export interface Machines {
   listSnapshots(vmId: string): Promise<readonly VmSnapshot[]>;
   /** @throws BlixardError SNAPSHOT_UNSUPPORTED, and as `Runtime.changeSnapshots` */
   changeSnapshots(vmId: string, change: SnapshotChange): Promise<VmSnapshot>;
+}
+
+export interface ReadLogOptions {
+  readonly follow: boolean;
+  /** Number of bytes from the end. 0: everything. */
+  readonly tailBytes: number;
+  /** Number of lines from the end, instead of bytes. */
+  readonly tailLines?: number | undefined;
+  /** Continues at the end of an earlier chunk, instead of a tail. */
+  readonly after?: LogPosition | undefined;
+  /** The log should have a part from each of them. */
+  readonly earlier?: readonly EarlierStay[] | undefined;
+}
+
+/** Its data may be empty. */
+export interface LogChunk {
+  readonly data: Uint8Array;
+  /** Number of missing bytes before this chunk. */
+  readonly skippedBytes: number;
+  readonly end?: LogPosition | undefined;
+  /** This node has not handed over the output that belongs here. */
+  readonly missingNodeId?: string | undefined;
 }

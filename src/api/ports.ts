@@ -5,12 +5,15 @@
 import type { MemberReport } from "#model/cluster/consensus.ts";
 import type { DiskFirmware, ImageManifest, SavedGuest } from "#model/image/image.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
+import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestSave, GuestState } from "#runtime/runtime.ts";
 
-/** Receives guests that other nodes send to this one. */
+/** Receives the guests and logs that other nodes send to this one. */
 export interface GuestReceiver {
   /** @throws BlixardError VM_NOT_ON_NODE if the guest is not expected, VM_STATE_CONFLICT, HYPERVISOR_FAILED, DISK_FULL */
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
+  /** Stores a piece of a VM's serial log, if there is one. Returns how much this node has of each part. */
+  appendLog(vmId: string, piece: LogPiece | undefined): Promise<readonly LogPart[]>;
 }
 
 /** Chunks of images on this node. */

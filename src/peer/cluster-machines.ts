@@ -1,15 +1,16 @@
 /** Logs, consoles and SSH connections of guests on any node: from this node's agent, or by a call to another node. */
-import type { GuestSave, LogChunk, MachineConsole, ReadLogOptions } from "#runtime/runtime.ts";
+import type { GuestSave, MachineConsole } from "#runtime/runtime.ts";
 import {
   MachineService,
   type OpenConsoleRequest,
   type SaveGuestResponse,
 } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { Machines } from "#agent/machines.ts";
+import type { LogChunk, Machines, ReadLogOptions } from "#agent/machines.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { savedMachineFromMessage } from "#wire/template-codec.ts";
+import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import { vmSnapshotFromMessage } from "#wire/vm-snapshot-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
@@ -98,13 +99,22 @@ async function saveRemoteGuest(
 async function* readRemoteLog(
   peers: PeerConnections,
   address: string,
-  { vmId, follow, tailBytes, tailLines }: ReadLogOptions & { readonly vmId: string },
+  { vmId, follow, tailBytes, tailLines, after, earlier = [] }: ReadLogOptions & { readonly vmId: string },
   signal: AbortSignal,
 ): AsyncGenerator<LogChunk> {
-  const request = { vmId, follow, tailBytes: BigInt(tailBytes), ...(tailLines === undefined ? {} : { tailLines }) };
+  const request = {
+    vmId,
+    follow,
+    tailBytes: BigInt(tailBytes),
+    ...(tailLines === undefined ? {} : { tailLines }),
+    ...(after && { after: logPositionToMessage(after) }),
+    earlier: earlier.map((stay) => ({ ...stay, epoch: BigInt(stay.epoch) })),
+  };
   try {
     const chunks = peers.client(MachineService, address).readLog(request, { signal, timeoutMs: 0 });
-    for await (const { data, skippedBytes } of chunks) yield { data, skippedBytes: Number(skippedBytes) };
+    for await (const { data, skippedBytes, end, missingNodeId } of chunks) {
+      yield { data, skippedBytes: Number(skippedBytes), end: end && logPositionFromMessage(end), missingNodeId };
+    }
   } catch (error) {
     throw fromRpcError(error);
   }

@@ -89,7 +89,8 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     resolveImage: (name) => read((controlPlane) => controlPlane.resolveImage(name)),
     listImageDeletions: () => read((controlPlane) => controlPlane.listImageDeletions()),
     listImages: () => read((controlPlane) => controlPlane.listImages()),
-    // A server of the previous version does not know this call but works otherwise, so do not switch.
+    // A server of the previous version does not know these calls but works otherwise, so do not switch.
+    findLogDestination: (vmId) => controlPlaneOf(servers.current).findLogDestination(vmId),
     watchPortRoutes: (signal) =>
       controlPlaneOf(servers.current).watchPortRoutes(AbortSignal.any([signal, servers.whileCurrent])),
   };

@@ -12,6 +12,7 @@ import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 import { translateRpcErrors } from "#wire/rpc-error.ts";
 import { savedMachineToMessage } from "#wire/template-codec.ts";
+import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import { acceptTunnels, formatGreeting, readGreeting, type TunnelListener } from "./tunnel.ts";
 
@@ -19,6 +20,7 @@ const GUEST_TUNNEL_PROTOCOL = "blixard-guest";
 
 /** The other node may first have to download the image. */
 const PREPARATION_TIMEOUT_MS = 30 * 60_000;
+const APPEND_TIMEOUT_MS = 10_000;
 /** One for each disk that is copied here, and a few for guests that arrive. */
 const MAXIMUM_CONNECTIONS = 4_096;
 
@@ -33,6 +35,12 @@ export function createPeerNodes(peers: Pick<PeerConnections, "client" | "openTun
       };
       const { receiveGuest } = peers.client(MachineService, toAddress);
       await translateRpcErrors(() => receiveGuest(request, { signal, timeoutMs: PREPARATION_TIMEOUT_MS }));
+    },
+    async appendLog(vmId, address, piece, signal) {
+      const request = { vmId, ...(piece && { piece: logPositionToMessage(piece) }) };
+      const { appendLog } = peers.client(MachineService, address);
+      const { parts } = await translateRpcErrors(() => appendLog(request, { signal, timeoutMs: APPEND_TIMEOUT_MS }));
+      return parts.map((part) => ({ ...logPositionFromMessage(part), isComplete: part.isComplete }));
     },
     connect:
       (vmId, { toNodeId, toAddress }) =>

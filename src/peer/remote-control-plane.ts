@@ -68,6 +68,11 @@ export function createRemoteControlPlane({ client, instanceId, tracing }: Remote
         const endReason = change.kind === "ended" ? change.reason : "";
         return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), endReason })).accepted;
       }),
+    async findLogDestination(vmId) {
+      const { kind, address } = await translateRpcErrors(() => client.findLogDestination({ vmId }));
+      if (kind === "owner" || kind === "relay") return { kind, address };
+      return { kind: kind === "discard" ? kind : "later" };
+    },
     resolveImage: (name) =>
       translateRpcErrors(async () => {
         const { image } = await client.resolveImage({ name });

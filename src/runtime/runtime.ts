@@ -14,6 +14,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import type { Accelerator, KeptVm, ReadinessSource, RuntimeDriver, VmExit, VmSpec } from "#model/vm/vm.ts";
+import type { LogFiles } from "./log-files.ts";
 
 export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;
@@ -82,7 +83,7 @@ export interface Runtime {
   keptVmIds(): Promise<readonly string[]>;
   /** Description of a VM's data. Undefined: there is none. */
   describe(vmId: string): Promise<KeptVm | undefined>;
-  /** Removes all data of a VM: disks, logs and directories. The machine must have exited. Idempotent. */
+  /** Removes all data of a VM: disks, its own log files and directories. The machine must have exited. Idempotent. */
   remove(vmId: string): Promise<void>;
   /**
    * Saves a running guest for a template. The guest is halted during this time.
@@ -107,8 +108,7 @@ export interface Runtime {
    * suspended, or has a machine and should be restored
    */
   changeSnapshots(vmId: string, change: SnapshotChange): Promise<VmSnapshot>;
-  /** The stored serial log and, with `follow`, new output. */
-  readLog(vmId: string, options: ReadLogOptions, signal: AbortSignal): AsyncIterable<LogChunk>;
+  readonly logFiles: LogFiles;
   /**
    * At the deadline, ends all machines whose VMs may start on another node, and starts none of them until there is a
    * later deadline. This works without the daemon.
@@ -126,20 +126,6 @@ export interface GuestSave extends AsyncDisposable {
   readonly files: readonly { readonly role: ImageFileRole; readonly sizeBytes: number }[];
   /** Content of all files in order, in pieces of at most 1 MiB. Can be read once. */
   readonly data: AsyncIterable<Uint8Array>;
-}
-
-export interface ReadLogOptions {
-  readonly follow: boolean;
-  /** Number of bytes from the end. 0: everything. */
-  readonly tailBytes: number;
-  /** Number of lines from the end, instead of bytes. */
-  readonly tailLines?: number | undefined;
-}
-
-export interface LogChunk {
-  readonly data: Uint8Array;
-  /** Number of missing bytes before this chunk. */
-  readonly skippedBytes: number;
 }
 
 export type RecoveredMachine =

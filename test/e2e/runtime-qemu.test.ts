@@ -128,7 +128,7 @@ describe("the QEMU runtime", () => {
     const following = new AbortController();
     let log = "";
     const followed = (async () => {
-      for await (const chunk of second.runtime.readLog(vmId, { follow: true, tailBytes: 0 }, following.signal)) {
+      for await (const chunk of second.runtime.logFiles.follow(vmId, 0, following.signal)) {
         log += Buffer.from(chunk.data).toString();
       }
     })();

@@ -109,6 +109,7 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
     // The VM stays. The assignment says so later.
     endMigration: async () => true,
     changeDiskCopy: async () => true,
+    findLogDestination: async () => ({ kind: "discard" }),
     listImageDeletions: async () => [],
     listImages: async () => [image],
     async *watchPortRoutes() {},
@@ -208,5 +209,6 @@ export function aMachine(script: MachineScript): Machine {
 /** A node without others. */
 export const noPeerNodes: PeerNodes = {
   prepareMigration: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
+  appendLog: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   connect: () => () => Promise.reject(new Error("not asked for here")),
 };

@@ -11,6 +11,7 @@ import type { VmExit, VmSpec } from "#model/vm/vm.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { findCacheDir } from "#config/paths.ts";
 import { endProcess } from "#process/kill-ladder.ts";
+import { readVmLog } from "#agent/log/read-log.ts";
 import { createQemuRuntime, type QemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { LaunchRequest, Machine, MachineEvent, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -153,7 +154,13 @@ export async function exitOf(machine: Machine): Promise<VmExit> {
 }
 
 export async function logTextOf(runtime: Runtime, vmId: string): Promise<string> {
-  const chunks = await Array.fromAsync(runtime.readLog(vmId, { follow: false, tailBytes: 0 }, never));
+  const chunks = await Array.fromAsync(
+    readVmLog(
+      { logFiles: runtime.logFiles, vmId, epoch: 1, clock: createSystemClock() },
+      { follow: false, tailBytes: 0 },
+      never,
+    ),
+  );
   return Buffer.concat(chunks.map((chunk) => chunk.data)).toString();
 }
 

@@ -154,6 +154,7 @@ async function resume({ vm, environment }: StepContext, order: StepOrder): Promi
 async function remove({ vm, environment }: StepContext, { assignment, trace }: StepOrder): Promise<void> {
   const { runtime, vmTelemetry } = environment;
   const { tracing } = vmTelemetry.telemetry;
+  await unlessStopped(vm, environment.logs.leave(assignment));
   // It is removed before it is reported. After a crash in between, removing it again has no effect.
   await unlessStopped(
     vm,

@@ -5,6 +5,7 @@ import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { ControlPlane, PeerNodes } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
+import type { LogCourier } from "../log/log-courier.ts";
 import type { LaunchGate } from "../node/launch-gate.ts";
 import type { StatusReporter } from "../node/status-reporter.ts";
 import type { VmTelemetry } from "./vm-telemetry.ts";
@@ -18,6 +19,7 @@ export interface VmEnvironment {
   readonly endMigration: ControlPlane["endMigration"];
   readonly changeDiskCopy: ControlPlane["changeDiskCopy"];
   readonly peerNodes: PeerNodes;
+  readonly logs: Pick<LogCourier, "leave">;
   readonly reporter: StatusReporter;
   readonly clock: Clock;
   /** A new ID for each run of a guest. */

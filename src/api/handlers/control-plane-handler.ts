@@ -123,6 +123,7 @@ export function createControlPlaneHandler({
       const change = reason === "" ? ({ kind: "complete" } as const) : ({ kind: "ended", reason } as const);
       return { accepted: await portOf(context).changeDiskCopy(vmId, { ...change, epoch: Number(epoch) }) };
     },
+    findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),
     async resolveImage({ name }, context) {
       return { image: imageRecordToMessage(await portOf(context).resolveImage(name)) };
     },

@@ -1,12 +1,10 @@
-/**
- * Follows the log of a VM from node to node, because each node only has the output of its own guests. Ends when the VM
- * was deleted.
- */
+/** Reads the log of a VM from its node, which has the parts from earlier nodes too. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
+import { earlierStays } from "#model/vm/vm-log.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { Machines } from "#agent/machines.ts";
+import type { LogChunk, Machines, ReadLogOptions } from "#agent/machines.ts";
 
 export interface FollowVmLogOptions {
   readonly vmId: string;
@@ -21,24 +19,44 @@ export interface FollowVmLogOptions {
 const RETRY_MS = 200;
 
 /** @throws BlixardError as `Machines.readLog` */
-export async function* followVmLog(
-  { vmId, tail, machines, cache, clock }: FollowVmLogOptions,
+export function readStoredLog(source: FollowVmLogOptions, signal: AbortSignal): AsyncIterable<LogChunk> {
+  return readOnNode(source, { follow: false, ...source.tail }, signal);
+}
+
+function readOnNode(
+  { vmId, machines, cache, clock }: FollowVmLogOptions,
+  options: ReadLogOptions,
   signal: AbortSignal,
-): AsyncGenerator<{ readonly data: Uint8Array; readonly skippedBytes: number }, void> {
-  const nodeOf = (): string | undefined => cache.snapshot().placements.get(vmId)?.value.nodeId;
+) {
+  const view = cache.snapshot();
+  const earlier = earlierStays(view.placements.get(vmId)?.value, (id) => view.node(id)?.alive === true, clock.now());
+  return machines.readLog(vmId, { ...options, ...(earlier.length > 0 && { earlier }) }, signal);
+}
+
+/**
+ * Follows the VM from node to node, and continues on each where it was. Ends when the VM was deleted.
+ * @throws BlixardError as `Machines.readLog`
+ */
+export async function* followVmLog(source: FollowVmLogOptions, signal: AbortSignal): AsyncGenerator<LogChunk, void> {
+  const { vmId, cache, clock } = source;
+  const placementOf = () => cache.snapshot().placements.get(vmId)?.value;
+  const nodeOf = (): string | undefined => placementOf()?.nodeId;
   const isDeleted = (): boolean => cache.snapshot().vm(vmId) === undefined;
 
   async function waitUntil(condition: () => boolean, ended: AbortSignal): Promise<void> {
     for await (const _change of cache.subscribe(ended)) if (condition()) return;
   }
 
-  let options: { follow: boolean; tailBytes: number; tailLines?: number } = { follow: true, ...tail };
+  let options: ReadLogOptions = { follow: true, ...source.tail };
   for (let hasMoved = false; ; hasMoved = true) {
-    const nodeId = nodeOf();
+    const { nodeId, epoch } = placementOf() ?? {};
     const moved = new AbortController();
-    void waitUntil(() => nodeOf() !== nodeId, moved.signal).then(() => moved.abort());
+    void waitUntil(() => nodeOf() !== nodeId || placementOf()?.epoch !== epoch, moved.signal).then(() => moved.abort());
     try {
-      yield* machines.readLog(vmId, options, AbortSignal.any([signal, moved.signal]));
+      for await (const chunk of readOnNode(source, options, AbortSignal.any([signal, moved.signal]))) {
+        options = { follow: true, tailBytes: 0, after: chunk.end ?? options.after };
+        yield chunk;
+      }
       if (!moved.signal.aborted) return;
     } catch (error) {
       const isExpectedSoon = hasMoved && error instanceof BlixardError && error.code === "VM_NOT_ON_NODE";
@@ -49,6 +67,5 @@ export async function* followVmLog(
     }
     await waitUntil(() => isDeleted() || nodeOf() !== undefined, signal);
     if (isDeleted()) return;
-    options = { follow: true, tailBytes: 0 };
   }
 }

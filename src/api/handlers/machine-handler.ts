@@ -9,6 +9,7 @@ import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
+import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
 import type { Machines } from "#agent/machines.ts";
 import type { ChunkReader, GuestReceiver, TraceReader } from "../ports.ts";
@@ -27,9 +28,21 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
   const { machines, traces, images } = options;
   return {
     listControlLoops: () => ({ controlLoops: options.controlLoops().map(loopToMessage) }),
-    async *readLog({ vmId, follow, tailBytes, tailLines }, { signal }) {
-      const log = machines.readLog(vmId, { follow, tailBytes: Number(tailBytes), tailLines }, signal);
-      for await (const { data, skippedBytes } of log) yield { data, skippedBytes: BigInt(skippedBytes) };
+    async *readLog({ vmId, follow, tailBytes, tailLines, after, earlier }, { signal }) {
+      const request = {
+        follow,
+        tailBytes: Number(tailBytes),
+        tailLines,
+        after: after && logPositionFromMessage(after),
+        earlier: earlier.map(({ epoch, nodeId, isExpected }) => ({ epoch: Number(epoch), nodeId, isExpected })),
+      };
+      for await (const { data, skippedBytes, end, missingNodeId } of machines.readLog(vmId, request, signal)) {
+        yield { data, skippedBytes: BigInt(skippedBytes), end: end && logPositionToMessage(end), missingNodeId };
+      }
+    },
+    async appendLog({ vmId, piece }) {
+      const known = piece && { ...logPositionFromMessage(piece), data: piece.data, isLast: piece.isLast };
+      return { parts: (await machines.appendLog(vmId, known)).map(logPositionToMessage) };
     },
     openConsole: (requests, { signal }) =>
       attachConsole(requests, signal, (vmId, until) => machines.openConsole(vmId, until)),

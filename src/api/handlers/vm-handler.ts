@@ -18,7 +18,7 @@ import { callerOf } from "../call/call.ts";
 import type { Machines } from "#agent/machines.ts";
 import { attachConsole } from "./attach-console.ts";
 import { findVm } from "#store/cache/find.ts";
-import { followVmLog } from "./follow-vm-log.ts";
+import { followVmLog, readStoredLog } from "./follow-vm-log.ts";
 import { type Page, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
 import { parseVmFilter, type VmFilter } from "./vm-filter.ts";
 import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
@@ -119,10 +119,11 @@ export function createVmHandler({
       const tailBytes = Number(request.tailBytes > MAXIMUM_TAIL_BYTES ? MAXIMUM_TAIL_BYTES : request.tailBytes);
       const lines = request.tailLines;
       const tail = lines === undefined ? { tailBytes } : { tailBytes, tailLines: Math.min(lines, MAXIMUM_TAIL_LINES) };
-      const log = request.follow
-        ? followVmLog({ vmId, tail, machines, cache, clock }, signal)
-        : machines.readLog(vmId, { follow: false, ...tail }, signal);
-      for await (const { data, skippedBytes } of log) yield { data, skippedBytes: BigInt(skippedBytes) };
+      const log = (request.follow ? followVmLog : readStoredLog)({ vmId, tail, machines, cache, clock }, signal);
+      for await (const { data, skippedBytes, missingNodeId = "" } of log) {
+        const isEmpty = data.length === 0 && skippedBytes === 0 && missingNodeId === "";
+        if (!isEmpty) yield { data, skippedBytes: BigInt(skippedBytes), missingNodeId };
+      }
     },
     attachVmConsole: (requests, context) =>
       attachConsole(requests, context.signal, (reference, signal) =>

@@ -26,6 +26,7 @@ import type { NodeLease, NodeRepository } from "#store/repositories/node-reposit
 import type { StatusRepository } from "#store/repositories/status-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { planLogDestination } from "./plan-log-destination.ts";
 import type { PortRoutes } from "./port-routes.ts";
 
 export interface NodeGatewayOptions {
@@ -166,6 +167,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       if (change.kind === "complete") requireReportedDisks(cache.snapshot(), vmId, change.epoch);
       return diskCopies.change({ vmId, nodeId, change, timeMs: clock.now() });
     },
+    findLogDestination: async (vmId) => planLogDestination(cache.snapshot(), vmId, nodeId),
     async resolveImage(name) {
       const image = await images.get(name);
       if (image === undefined) throw imageNotFound(name);

@@ -172,14 +172,15 @@ function findOtherGuests(view: StoreView, nodeId: string): readonly Finding[] {
   const moving = view
     .assignmentsOf(nodeId)
     .values()
-    .flatMap(({ value: { vmId, vmName } }) => {
+    .flatMap(({ value: { vmId, vmName, desiredState } }) => {
       if (placed.has(vmId)) return [];
       if (currentMigration(view.placements.get(vmId)?.value)?.toNodeId === nodeId) {
         return [temporary("vm_leaving", `${vmName} is still moving to ${nodeId}`)];
       }
       const status = view.status(nodeId, vmId)?.value;
-      const hasMachine = status !== undefined && !status.removed && mayHaveMachine(status.state);
-      return hasMachine ? [temporary("vm_leaving", `${vmName} is leaving ${nodeId}`)] : [];
+      // The node hands the VM's log over before it reports that the VM is removed.
+      const isLeaving = status?.removed === false && (mayHaveMachine(status.state) || desiredState === "deleted");
+      return isLeaving ? [temporary("vm_leaving", `${vmName} is leaving ${nodeId}`)] : [];
     });
   const orphans = view
     .orphans()

@@ -292,6 +292,7 @@ function beginAttempt(
         history: addPlacement(previous?.value.history ?? [], {
           timeMs: startTimeMs,
           nodeId,
+          ...(nodeId !== undefined && { epoch }),
           choiceCount,
           refusals: nodeId === undefined ? refusals : passedOver,
           move: nodeId === undefined || move === undefined ? undefined : moved,

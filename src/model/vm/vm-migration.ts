@@ -58,7 +58,7 @@ export function endMigration(
   }
   const { fromNodeId, toNodeId: nodeId, reason, trace } = migration;
   const move = { fromNodeId, reason, timeMs, trace };
-  const event = { timeMs, nodeId, choiceCount: 1, refusals: [], move };
+  const event = { timeMs, nodeId, epoch, choiceCount: 1, refusals: [], move };
   return {
     ...placement,
     nodeId,

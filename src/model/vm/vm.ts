@@ -145,6 +145,8 @@ export interface PlacementEvent {
   readonly timeMs: number;
   /** Undefined: no node was suitable. */
   readonly nodeId: string | undefined;
+  /** Of the placement that it made. Undefined: it made none, or an earlier version stored it. */
+  readonly epoch?: number | undefined;
   /** Number of suitable nodes. */
   readonly choiceCount: number;
   /** Why other nodes were not suitable. */
@@ -207,6 +209,8 @@ export interface VmAssignment {
   readonly imageDiskBytes: number;
   /** Epoch of the placement. Older ones are outdated. */
   readonly epoch: number;
+  /** Of the placement that has ended on this node, if `epoch` is that of the next one. */
+  readonly endedEpoch?: number | undefined;
   /** The node sends the guest, or receives it. The desired state of the receiver is `stopped`. */
   readonly migration?: VmMigration | undefined;
   /** The node sends the writes of the guest to a second node, or keeps the copy there. */

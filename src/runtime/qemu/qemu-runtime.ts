@@ -39,11 +39,11 @@ import { openSnapshotDisks, readSnapshotRecord } from "./saved/snapshot-disks.ts
 import { stayConnected } from "./monitor/stay-connected.ts";
 import { isSuspended, suspendGuest } from "./saved/suspended-guest.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
-import { readVmLog } from "./machine/vm-log.ts";
+import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
 
 export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir"> {
-  /** Contains `vms/` and `guardian/`. The caller must have locked it. */
+  /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */
   readonly dataDir: string;
   /**
    * For sockets, so its path must be short: see `MAXIMUM_SOCKET_PATH_BYTES`. Users that run guests must have access.
@@ -129,8 +129,12 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     listSnapshots: (vmId) => inOrder(vmId, async () => (await readSnapshotRecord(directoryOf(vmId))).snapshots),
     changeSnapshots: (vmId, change) =>
       inOrder(vmId, () => changeSnapshots(snapshotDisksOf(parts(), vmId), change, clock)),
-    readLog: (vmId, readOptions, signal) =>
-      readVmLog({ ...readOptions, vmId, logDir: directoryOf(vmId).root, client: parts().link.client, clock, signal }),
+    logFiles: createDiskLogFiles({
+      vmsDir,
+      logsDir: join(dataDir, "vm-logs"),
+      client: () => parts().link.client(),
+      clock,
+    }),
     setDeadline: async (uptimeMs) => parts().link.setDeadline(uptimeMs === undefined ? undefined : uptimeMs / 1000),
     async stop() {
       if (started === undefined) return;

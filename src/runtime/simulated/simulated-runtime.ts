@@ -13,12 +13,12 @@ import { noSnapshots, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import { changeSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
+import { createMemoryLogFiles } from "../log-files.ts";
 import { createMachineEvents } from "../machine-events.ts";
 import type {
   DiskFault,
   GuestState,
   LaunchRequest,
-  LogChunk,
   Machine,
   MachineDiskCopy,
   MachineMigration,
@@ -61,6 +61,7 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
   const copies = new Set<string>();
   const snapshots = new Map<string, SnapshotRecord>();
   const suspended = new Set<string>();
+  const logFiles = createMemoryLogFiles();
   const inOrder = createVmQueues();
   const readUptimeMs = options.readUptimeMs ?? (() => clock.monotonicMs());
   let launches = 0;
@@ -114,7 +115,12 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
         spec: request.spec,
         imageDigest: request.image.digest,
       });
-      const machine = new SimulatedMachine(request, { clock, stopDelayMs, port: FIRST_PORT + (launches++ % 16_000) });
+      const machine = new SimulatedMachine(request, {
+        clock,
+        stopDelayMs,
+        port: FIRST_PORT + (launches++ % 16_000),
+        log: (text) => logFiles.write(request.vmId, text),
+      });
       // Set before the wait, so that a second launch is refused.
       machines.set(request.vmId, machine);
       void machine.exited.then(() => machines.delete(request.vmId));
@@ -140,6 +146,7 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
       if (machines.has(vmId)) throw new BlixardError("INTERNAL", "a machine that runs cannot be removed");
       kept.delete(vmId);
       copies.delete(vmId);
+      logFiles.removeOwn(vmId);
       snapshots.delete(vmId);
       suspended.delete(vmId);
     },
@@ -153,10 +160,7 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
     isSuspended: async (vmId) => suspended.has(vmId),
     listSnapshots: async (vmId) => snapshots.get(vmId)?.snapshots ?? [],
     changeSnapshots: (vmId, change) => inOrder(vmId, () => changeSnapshots(snapshotDisksOf(vmId), change, clock)),
-    async *readLog(vmId): AsyncGenerator<LogChunk> {
-      const state = machines.has(vmId) ? "runs" : "does not run";
-      yield { data: Buffer.from(`simulated: this machine ${state}, and no guest writes here\n`), skippedBytes: 0 };
-    },
+    logFiles,
     async setDeadline(uptimeMs) {
       deadlineMs = uptimeMs;
       timer.abort();
@@ -204,6 +208,7 @@ interface SimulatedMachineOptions {
   readonly clock: Clock;
   readonly stopDelayMs: number;
   readonly port: number;
+  readonly log: (text: string) => void;
 }
 
 class SimulatedMachine implements Machine {
@@ -217,6 +222,7 @@ class SimulatedMachine implements Machine {
   readonly exited: Promise<VmExit>;
   readonly #clock: Clock;
   readonly #stopDelayMs: number;
+  readonly #log: (text: string) => void;
   readonly #request: LaunchRequest;
   readonly #stream = createMachineEvents();
   readonly #ended = new AbortController();
@@ -224,12 +230,13 @@ class SimulatedMachine implements Machine {
   #paused = false;
   #diskFault: DiskFault | undefined;
 
-  constructor(request: LaunchRequest, { clock, stopDelayMs, port }: SimulatedMachineOptions) {
+  constructor(request: LaunchRequest, { clock, stopDelayMs, port, log }: SimulatedMachineOptions) {
     this.vmId = request.vmId;
     this.instanceId = request.instanceId;
     this.startTimeMs = clock.now();
     this.#clock = clock;
     this.#stopDelayMs = stopDelayMs;
+    this.#log = log;
     this.#request = request;
     const { network } = request.spec;
     this.publishedPorts =
@@ -248,6 +255,7 @@ class SimulatedMachine implements Machine {
 
   /** Reports that the guest is ready after the delay, unless it has ended. */
   boot(delayMs: number): void {
+    this.#log(`simulated: this machine runs as ${this.instanceId}, and no guest writes here\n`);
     this.#clock.delay(delayMs, this.#ended.signal).then(
       () => this.#sayReady(delayMs),
       () => undefined,

@@ -57,6 +57,7 @@ function eventFromMessage(message: PlacementEventRecord): PlacementEvent {
   const event: PlacementEvent = {
     timeMs: timeFromMessage(message.time),
     nodeId: message.nodeId === "" ? undefined : message.nodeId,
+    ...(message.epoch > 0n && { epoch: Number(message.epoch) }),
     choiceCount: message.choiceCount,
     refusals: message.refusals.map(refusalFromMessage),
     move: message.move === undefined ? undefined : moveFromMessage(message.move),
@@ -68,6 +69,7 @@ function eventToMessage(event: PlacementEvent): PlacementEventRecord {
   const message = create(PlacementEventRecordSchema, {
     time: timeToMessage(event.timeMs),
     nodeId: event.nodeId ?? "",
+    epoch: BigInt(event.epoch ?? 0),
     choiceCount: event.choiceCount,
     refusals: event.refusals.map(refusalToMessage),
     move: event.move && moveToMessage(event.move),

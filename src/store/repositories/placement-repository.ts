@@ -40,7 +40,12 @@ function toControlWrite({ vm, previous, placement, lostNodeId, assignment }: Pla
   const previousNodeId = previous?.value.nodeId;
   if (previousNodeId !== undefined && previousNodeId !== nodeId && assignment !== undefined) {
     // Without this assignment, the old node would keep its copy of the VM when it returns.
-    const recalled = { ...assignment, desiredState: "deleted", force: true } as const;
+    const recalled = {
+      ...assignment,
+      endedEpoch: previous?.value.epoch,
+      desiredState: "deleted",
+      force: true,
+    } as const;
     operations.push(putRecord(assignmentKey(previousNodeId, vmId), assignmentCodec, recalled));
   }
   if (nodeId !== undefined && assignment !== undefined) {

@@ -1,6 +1,7 @@
 /** The end of a VM's serial log, which follows new output. */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { BlixardError } from "#base/errors.ts";
+import { describeLogGap } from "#view/log-gap.ts";
 import { createTerminalFilter } from "#view/terminal-filter.ts";
 import type { NodeCalls } from "./node-calls.ts";
 import { followStream, useVisibility } from "./live-data.ts";
@@ -39,9 +40,9 @@ export function VmLog({
         setText(shown);
         setFailure(undefined);
       };
-      for await (const { data } of calls.vms.readVmLog(request, { signal: end.signal })) {
+      for await (const message of calls.vms.readVmLog(request, { signal: end.signal })) {
         onProgress();
-        shown = (shown + filter(data)).slice(-MAXIMUM_CHARACTERS);
+        shown = (shown + describeLogGap(message) + filter(message.data)).slice(-MAXIMUM_CHARACTERS);
         // A guest can write more often than the screen changes.
         frame ||= requestAnimationFrame(show);
       }

@@ -99,6 +99,12 @@ export async function createSimulatedCluster(options: {
             }
             await unlessAborted(current.settle(to.agent.receiveGuest(vmId, epoch, state)), signal);
           },
+          async appendLog(vmId, address, piece, signal) {
+            await own.delay(random.between(0, 20), signal);
+            const to = members.find((member) => address.startsWith(`${member.id}:`))?.node;
+            if (to === undefined || clock.now() < faults.outageUntilMs) throw new Error(`${address} is away`);
+            return current.settle(to.agent.appendLog(vmId, piece));
+          },
           connect:
             (vmId, { toNodeId }) =>
             async (channel) => {

@@ -7,6 +7,7 @@ import { PassThrough } from "node:stream";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { VmDescription, VmExit, VmExitCause } from "#model/vm/vm.ts";
+import { createMemoryLogFiles, type MemoryLogFiles } from "#runtime/log-files.ts";
 import type { LaunchRequest, RecoveredMachine, Runtime } from "#runtime/runtime.ts";
 import { HostGuest, type World } from "./host-guest.ts";
 import { machineOf } from "./host-machine.ts";
@@ -18,6 +19,7 @@ export interface FakeHost {
   isPaused(vmId: string): boolean;
   /** VMs with files on disk. */
   readonly keptVmIds: ReadonlySet<string>;
+  readonly logFiles: MemoryLogFiles;
   readonly launches: number;
   /** VMs with a snapshot. */
   readonly snapshotVmIds: Set<string>;
@@ -42,6 +44,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
   const snapshotVmIds = new Set<string>();
   const suspendedVmIds = new Set<string>();
   const unusableMemoryVmIds = new Set<string>();
+  const logFiles = createMemoryLogFiles();
   const violations: string[] = [];
   let launches = 0;
   let deadlineMs: number | undefined;
@@ -87,6 +90,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
 
   return {
     violations,
+    logFiles,
     snapshotVmIds,
     unusableMemoryVmIds,
     get runningVmIds() {
@@ -169,12 +173,13 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
           await clock.delay(world.random.between(0, 20));
           if (guests.has(vmId)) violations.push(`VM ${vmId} was removed while its machine ran`);
           kept.delete(vmId);
+          logFiles.removeOwn(vmId);
           contents.delete(vmId);
           ended.delete(vmId);
           suspendedVmIds.delete(vmId);
           await clock.delay(world.random.between(0, 20));
         },
-        async *readLog() {},
+        logFiles,
         async setDeadline(uptimeMs) {
           deadlineMs = uptimeMs;
           if (uptimeMs !== undefined) void world.clock.delay(uptimeMs - world.clock.monotonicMs()).then(endFenced);

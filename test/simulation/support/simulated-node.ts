@@ -87,6 +87,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     registration: aRegistration({
       id: nodeId,
       hostAddresses: [nodeId.replace("node-", "10.0.0.")],
+      apiAddress: `${nodeId}:7001`,
       driver: "simulated",
       accelerator: "none",
       hypervisorVersion: "simulated",

@@ -3,6 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { ReadVmLogRequestSchema, ReadVmLogResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand, flag, option } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
+import { describeLogGap } from "#view/log-gap.ts";
 import { createTerminalFilter } from "#view/terminal-filter.ts";
 import { sizeBytes, wholeNumber } from "../../values.ts";
 import { requireDeleted } from "../../vm/wait-for-vm.ts";
@@ -10,7 +11,7 @@ import { vmArgument } from "./vm-operation.ts";
 
 export const vmLogs = defineCommand({
   description:
-    "Prints the output of the guest's serial console. On a terminal, the guest's control sequences are removed; in a pipe, every byte is kept.",
+    "Prints the output of the guest's serial console, also from nodes that the VM has left. On a terminal, the guest's control sequences are removed; in a pipe, every byte is kept.",
   arguments: { vm: vmArgument },
   options: {
     follow: flag("Keep printing new output until Ctrl-C or until the VM is deleted.", { short: "f" }),
@@ -35,8 +36,8 @@ export const vmLogs = defineCommand({
         await printer.streamed(ReadVmLogResponseSchema, message, () => []);
         continue;
       }
-      if (message.skippedBytes > 0n)
-        await io.stderr.write(`… ${message.skippedBytes} bytes are no longer available …\n`);
+      const gap = describeLogGap(message);
+      if (gap !== "") await io.stderr.write(gap);
       await io.stdout.write(filter === undefined ? message.data : filter(message.data));
     }
     if (follow) await requireDeleted(context, vm, "log");

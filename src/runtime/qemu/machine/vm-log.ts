@@ -1,76 +1,101 @@
 /**
- * Reads the serial log of a VM: first the stored part from files, then new output from the guardian. Offsets connect
- * both without gaps or repetitions, even after restarts of the guest or the guardian.
+ * Serial logs on disk. The guardian writes a VM's own files, in the VM's directory. The others are in `<logsDir>/<id>`,
+ * because they outlive that directory.
  */
+import { appendFile, mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
-import { endOffsetOf, listSegments, readSerialLog } from "#guardian/serial-log.ts";
+import { readSerialLog } from "#guardian/serial-log.ts";
 import type { Clock } from "#base/clock.ts";
-import { pause } from "#base/waiting.ts";
-import type { LogChunk, ReadLogOptions } from "../../runtime.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { pause, succeeds } from "#base/waiting.ts";
+import { syncDirectory } from "#process/durable-file.ts";
+import type { LogFiles } from "../../log-files.ts";
+import { withStorageErrors } from "../disks/vm-disks.ts";
+import { isVmId, vmDirectoryOf } from "../host/vm-directory.ts";
 
-export interface ReadVmLogOptions extends ReadLogOptions {
-  readonly vmId: string;
-  readonly logDir: string;
+export interface DiskLogFilesOptions {
+  readonly vmsDir: string;
+  readonly logsDir: string;
   readonly client: () => Promise<GuardianClient>;
   readonly clock: Clock;
-  readonly signal: AbortSignal;
 }
 
 const RETRY_MS = 200;
 
-export async function* readVmLog(options: ReadVmLogOptions): AsyncGenerator<LogChunk> {
-  const { logDir, signal } = options;
-  let position = await startOfTail(options);
-  const source = options.follow ? followLog(options, () => position) : readSerialLog(logDir, position, Infinity);
-  for await (const { offset, data } of source) {
-    if (signal.aborted) return;
-    // A new guardian continues after the stored part.
-    yield { data, skippedBytes: Math.max(0, offset - position) };
-    position = offset + data.length;
-  }
-}
+export function createDiskLogFiles({ vmsDir, logsDir, client, clock }: DiskLogFilesOptions): LogFiles {
+  const isOwn = (name: string): boolean => name.startsWith("serial-");
+  const ownDirOf = (vmId: string): string => vmDirectoryOf(vmsDir, vmId).root;
+  const otherDirOf = (vmId: string): string => vmDirectoryOf(logsDir, vmId).root;
+  const pathOf = (vmId: string, name: string): string => join((isOwn(name) ? ownDirOf : otherDirOf)(vmId), name);
 
-async function startOfTail({ tailBytes, tailLines, logDir }: ReadVmLogOptions): Promise<number> {
-  const endOffset = endOffsetOf(await listSegments(logDir));
-  if (tailLines === undefined) return tailBytes === 0 ? 0 : Math.max(0, endOffset - tailBytes);
-  if (tailLines === 0) return endOffset;
-  // Only the last line starts are kept, in a ring: a guest can write millions of empty lines.
-  const starts: number[] = [];
-  let count = 0;
-  for await (const { offset, data } of readSerialLog(logDir, 0, endOffset)) {
-    if (count === 0) starts[count++] = offset;
-    for (let at = data.indexOf("\n"); at !== -1; at = data.indexOf("\n", at + 1)) {
-      // A line break at the very end begins no line.
-      if (offset + at + 1 < endOffset) starts[count++ % tailLines] = offset + at + 1;
-    }
-  }
-  return (count < tailLines ? starts[0] : starts[count % tailLines]) ?? 0;
-}
+  const create = (path: string, write: () => Promise<void>): Promise<void> =>
+    withStorageErrors(async () => {
+      const isNew = (await mkdir(dirname(path), { recursive: true, mode: 0o700 })) !== undefined;
+      await write();
+      await syncDirectory(dirname(path));
+      if (isNew) await syncDirectory(logsDir);
+    });
 
-interface Piece {
-  readonly offset: number;
-  readonly data: Buffer;
-}
-
-async function* followLog(options: ReadVmLogOptions, position: () => number): AsyncGenerator<Piece> {
-  const { vmId, logDir, clock, signal } = options;
-  while (!signal.aborted) {
-    try {
-      const client = await options.client();
-      const stream = await client.openSerial({ vmId, logDir });
-      const close = (): void => void stream.socket.destroy();
-      signal.addEventListener("abort", close, { once: true });
-      try {
-        if (signal.aborted) return;
-        yield* readSerialLog(logDir, position(), stream.offset);
-        yield* stream.frames;
-      } finally {
-        signal.removeEventListener("abort", close);
-        close();
+  return {
+    vmIds: async () => (await namesIn(logsDir)).filter(isVmId),
+    async list(vmId) {
+      const names = [...(await namesIn(ownDirOf(vmId))).filter(isOwn), ...(await namesIn(otherDirOf(vmId)))];
+      const found = await Promise.all(names.map((name) => unlessMissing(stat(pathOf(vmId, name)))));
+      return names.flatMap((name, index) => (found[index] === undefined ? [] : { name, sizeBytes: found[index].size }));
+    },
+    async read(vmId, name, position, length) {
+      await using file = await unlessMissing(open(pathOf(vmId, name), "r"));
+      const buffer = Buffer.alloc(length);
+      return buffer.subarray(0, (await file?.read(buffer, 0, length, position))?.bytesRead ?? 0);
+    },
+    append: (vmId, name, data) =>
+      create(pathOf(vmId, name), () => appendFile(pathOf(vmId, name), data, { mode: 0o600, flush: true })),
+    rename: (vmId, name, newName) =>
+      create(pathOf(vmId, newName), () => rename(pathOf(vmId, name), pathOf(vmId, newName))),
+    async remove(vmId, name) {
+      await rm(pathOf(vmId, name), { force: true });
+      await succeeds(rmdir(otherDirOf(vmId)));
+    },
+    // Offsets connect the files and the guardian's stream without gaps or repetitions.
+    async *follow(vmId, from, signal) {
+      for (let position = from; !signal.aborted; await pause(clock, RETRY_MS, signal)) {
+        try {
+          for await (const piece of followOnce(await client(), vmId, ownDirOf(vmId), position, signal)) {
+            position = piece.offset + piece.data.length;
+            yield piece;
+          }
+        } catch {
+          // The guardian has ended. The next one continues the same log.
+        }
       }
-    } catch {
-      // The guardian has ended. The next one continues the same log.
-    }
-    await pause(clock, RETRY_MS, signal);
+    },
+  };
+}
+
+async function* followOnce(client: GuardianClient, vmId: string, logDir: string, from: number, signal: AbortSignal) {
+  const stream = await client.openSerial({ vmId, logDir });
+  const close = (): void => void stream.socket.destroy();
+  signal.addEventListener("abort", close, { once: true });
+  try {
+    if (signal.aborted) return;
+    yield* readSerialLog(logDir, from, stream.offset);
+    yield* stream.frames;
+  } finally {
+    signal.removeEventListener("abort", close);
+    close();
+  }
+}
+
+async function namesIn(directory: string): Promise<readonly string[]> {
+  return (await unlessMissing(readdir(directory))) ?? [];
+}
+
+async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
+  try {
+    return await work;
+  } catch (error) {
+    if (systemCodeOf(error) === "ENOENT") return undefined;
+    throw error;
   }
 }

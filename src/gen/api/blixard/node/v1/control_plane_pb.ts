@@ -17,7 +17,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/control_plane.proto.
  */
 export const file_blixard_node_v1_control_plane: GenFile = /*@__PURE__*/
-  fileDesc("CiNibGl4YXJkL25vZGUvdjEvY29udHJvbF9wbGFuZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxInIKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSEwoLaW5zdGFuY2VfaWQYASABKAkSMgoMcmVnaXN0cmF0aW9uGAIgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkEhIKCmFic2VuY2VfbXMYAyABKAQiQgoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCIlChFSZW5ld0xlYXNlUmVxdWVzdBIQCghsZWFzZV9pZBgBIAEoCSJAChJSZW5ld0xlYXNlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCLOAQoKTGVhc2VHcmFudBIQCghsZWFzZV9pZBgBIAEoCRIOCgZ0dGxfbXMYAiABKAQSEgoKbXVzdF9mZW5jZRgDIAEoCBIPCgdzZXJ2ZXJzGAQgAygJEjcKC3NlcnZlcl9wYXJ0GAUgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TZXJ2ZXJQYXJ0UmVjb3JkEg8KB3dyaXR0ZW4YBiABKAgSFgoOcmVnaXN0ZXJfYWdhaW4YByABKAgSFwoPYWNjZXNzX3JldmlzaW9uGAggASgEIhkKF1dhdGNoQXNzaWdubWVudHNSZXF1ZXN0IqkBChhXYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2USNwoIc25hcHNob3QYASABKAsyIy5ibGl4YXJkLm5vZGUudjEuQXNzaWdubWVudFNuYXBzaG90SAASNgoIYXNzaWduZWQYAiABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLkFzc2lnbm1lbnRSZWNvcmRIABITCgl3aXRoZHJhd24YAyABKAlIAEIHCgVldmVudCKTAQoSQXNzaWdubWVudFNuYXBzaG90EjcKC2Fzc2lnbm1lbnRzGAEgAygLMiIuYmxpeGFyZC5zdG9yZS52MS5Bc3NpZ25tZW50UmVjb3JkEjIKCHN0YXR1c2VzGAIgAygLMiAuYmxpeGFyZC5zdG9yZS52MS5WbVN0YXR1c1JlY29yZBIQCghjb21wbGV0ZRgDIAEoCCJwChNSZXBvcnRTdGF0dXNSZXF1ZXN0EjAKBnN0YXR1cxgBIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQSJwoFdHJhY2UYAiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCJVChRSZXBvcnRTdGF0dXNSZXNwb25zZRImCgVlcnJvchgBIAEoCzIXLmJsaXhhcmQudjEuRXJyb3JEZXRhaWwSFQoNZXJyb3JfbWVzc2FnZRgCIAEoCSJzChNFbmRNaWdyYXRpb25SZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEg8KB2ZhaWx1cmUYAyABKAkSLQoJaGFsdF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCIlChRFbmRNaWdyYXRpb25SZXNwb25zZRINCgVzdGF5cxgBIAEoCCJJChVDaGFuZ2VEaXNrQ29weVJlcXVlc3QSDQoFdm1faWQYASABKAkSDQoFZXBvY2gYAiABKAQSEgoKZW5kX3JlYXNvbhgDIAEoCSIqChZDaGFuZ2VEaXNrQ29weVJlc3BvbnNlEhAKCGFjY2VwdGVkGAEgASgIIiMKE1Jlc29sdmVJbWFnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIbChlMaXN0SW1hZ2VEZWxldGlvbnNSZXF1ZXN0IksKGkxpc3RJbWFnZURlbGV0aW9uc1Jlc3BvbnNlEi0KBmltYWdlcxgBIAMoCzIdLmJsaXhhcmQubm9kZS52MS5EZWxldGVkSW1hZ2UiLAoMRGVsZXRlZEltYWdlEgwKBG5hbWUYASABKAkSDgoGZGlnZXN0GAIgASgJIhMKEUxpc3RJbWFnZXNSZXF1ZXN0IkIKEkxpc3RJbWFnZXNSZXNwb25zZRIsCgVpbWFnZRgBIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuSW1hZ2VSZWNvcmQiRAoUUmVzb2x2ZUltYWdlUmVzcG9uc2USLAoFaW1hZ2UYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlUmVjb3JkIhgKFldhdGNoUG9ydFJvdXRlc1JlcXVlc3QiRQoXV2F0Y2hQb3J0Um91dGVzUmVzcG9uc2USKgoGcm91dGVzGAEgAygLMhouYmxpeGFyZC5ub2RlLnYxLlBvcnRSb3V0ZSKKAQoJUG9ydFJvdXRlEg0KBXZtX2lkGAEgASgJEg8KB3ZtX25hbWUYAiABKAkSDQoFZXBvY2gYAyABKAQSDwoHbm9kZV9pZBgEIAEoCRIUCgxub2RlX2FkZHJlc3MYBSABKAkSFAoMaG9zdF9hZGRyZXNzGAYgASgJEhEKCWhvc3RfcG9ydBgHIAEoDTK+CAoTQ29udHJvbFBsYW5lU2VydmljZRJjCgxSZWdpc3Rlck5vZGUSJC5ibGl4YXJkLm5vZGUudjEuUmVnaXN0ZXJOb2RlUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5SZWdpc3Rlck5vZGVSZXNwb25zZSIG+soYAggFEmMKClJlbmV3TGVhc2USIi5ibGl4YXJkLm5vZGUudjEuUmVuZXdMZWFzZVJlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuUmVuZXdMZWFzZVJlc3BvbnNlIgj6yhgECAUYASgBMAEScwoQV2F0Y2hBc3NpZ25tZW50cxIoLmJsaXhhcmQubm9kZS52MS5XYXRjaEFzc2lnbm1lbnRzUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5XYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2UiCPrKGAQIBRgBMAESaQoMUmVwb3J0U3RhdHVzEiQuYmxpeGFyZC5ub2RlLnYxLlJlcG9ydFN0YXR1c1JlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVwb3J0U3RhdHVzUmVzcG9uc2UiCPrKGAQIBRgBKAEwARJjCgxFbmRNaWdyYXRpb24SJC5ibGl4YXJkLm5vZGUudjEuRW5kTWlncmF0aW9uUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5FbmRNaWdyYXRpb25SZXNwb25zZSIG+soYAggFEmkKDkNoYW5nZURpc2tDb3B5EiYuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZURpc2tDb3B5UmVxdWVzdBonLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VEaXNrQ29weVJlc3BvbnNlIgb6yhgCCAUSYwoMUmVzb2x2ZUltYWdlEiQuYmxpeGFyZC5ub2RlLnYxLlJlc29sdmVJbWFnZVJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVzb2x2ZUltYWdlUmVzcG9uc2UiBvrKGAIIBRJ1ChJMaXN0SW1hZ2VEZWxldGlvbnMSKi5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlRGVsZXRpb25zUmVxdWVzdBorLmJsaXhhcmQubm9kZS52MS5MaXN0SW1hZ2VEZWxldGlvbnNSZXNwb25zZSIG+soYAggFEl8KCkxpc3RJbWFnZXMSIi5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlc1JlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlc1Jlc3BvbnNlIgb6yhgCCAUwARJwCg9XYXRjaFBvcnRSb3V0ZXMSJy5ibGl4YXJkLm5vZGUudjEuV2F0Y2hQb3J0Um91dGVzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5XYXRjaFBvcnRSb3V0ZXNSZXNwb25zZSII+soYBAgFGAEwAWIGcHJvdG8z", [file_blixard_store_v1_records, file_blixard_v1_common, file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("CiNibGl4YXJkL25vZGUvdjEvY29udHJvbF9wbGFuZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxInIKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSEwoLaW5zdGFuY2VfaWQYASABKAkSMgoMcmVnaXN0cmF0aW9uGAIgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkEhIKCmFic2VuY2VfbXMYAyABKAQiQgoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCIlChFSZW5ld0xlYXNlUmVxdWVzdBIQCghsZWFzZV9pZBgBIAEoCSJAChJSZW5ld0xlYXNlUmVzcG9uc2USKgoFZ3JhbnQYASABKAsyGy5ibGl4YXJkLm5vZGUudjEuTGVhc2VHcmFudCLOAQoKTGVhc2VHcmFudBIQCghsZWFzZV9pZBgBIAEoCRIOCgZ0dGxfbXMYAiABKAQSEgoKbXVzdF9mZW5jZRgDIAEoCBIPCgdzZXJ2ZXJzGAQgAygJEjcKC3NlcnZlcl9wYXJ0GAUgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TZXJ2ZXJQYXJ0UmVjb3JkEg8KB3dyaXR0ZW4YBiABKAgSFgoOcmVnaXN0ZXJfYWdhaW4YByABKAgSFwoPYWNjZXNzX3JldmlzaW9uGAggASgEIhkKF1dhdGNoQXNzaWdubWVudHNSZXF1ZXN0IqkBChhXYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2USNwoIc25hcHNob3QYASABKAsyIy5ibGl4YXJkLm5vZGUudjEuQXNzaWdubWVudFNuYXBzaG90SAASNgoIYXNzaWduZWQYAiABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLkFzc2lnbm1lbnRSZWNvcmRIABITCgl3aXRoZHJhd24YAyABKAlIAEIHCgVldmVudCKTAQoSQXNzaWdubWVudFNuYXBzaG90EjcKC2Fzc2lnbm1lbnRzGAEgAygLMiIuYmxpeGFyZC5zdG9yZS52MS5Bc3NpZ25tZW50UmVjb3JkEjIKCHN0YXR1c2VzGAIgAygLMiAuYmxpeGFyZC5zdG9yZS52MS5WbVN0YXR1c1JlY29yZBIQCghjb21wbGV0ZRgDIAEoCCJwChNSZXBvcnRTdGF0dXNSZXF1ZXN0EjAKBnN0YXR1cxgBIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQSJwoFdHJhY2UYAiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCJVChRSZXBvcnRTdGF0dXNSZXNwb25zZRImCgVlcnJvchgBIAEoCzIXLmJsaXhhcmQudjEuRXJyb3JEZXRhaWwSFQoNZXJyb3JfbWVzc2FnZRgCIAEoCSJzChNFbmRNaWdyYXRpb25SZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEg8KB2ZhaWx1cmUYAyABKAkSLQoJaGFsdF90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCIlChRFbmRNaWdyYXRpb25SZXNwb25zZRINCgVzdGF5cxgBIAEoCCJJChVDaGFuZ2VEaXNrQ29weVJlcXVlc3QSDQoFdm1faWQYASABKAkSDQoFZXBvY2gYAiABKAQSEgoKZW5kX3JlYXNvbhgDIAEoCSIqChZDaGFuZ2VEaXNrQ29weVJlc3BvbnNlEhAKCGFjY2VwdGVkGAEgASgIIioKGUZpbmRMb2dEZXN0aW5hdGlvblJlcXVlc3QSDQoFdm1faWQYASABKAkiOwoaRmluZExvZ0Rlc3RpbmF0aW9uUmVzcG9uc2USDAoEa2luZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJIiMKE1Jlc29sdmVJbWFnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSIbChlMaXN0SW1hZ2VEZWxldGlvbnNSZXF1ZXN0IksKGkxpc3RJbWFnZURlbGV0aW9uc1Jlc3BvbnNlEi0KBmltYWdlcxgBIAMoCzIdLmJsaXhhcmQubm9kZS52MS5EZWxldGVkSW1hZ2UiLAoMRGVsZXRlZEltYWdlEgwKBG5hbWUYASABKAkSDgoGZGlnZXN0GAIgASgJIhMKEUxpc3RJbWFnZXNSZXF1ZXN0IkIKEkxpc3RJbWFnZXNSZXNwb25zZRIsCgVpbWFnZRgBIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuSW1hZ2VSZWNvcmQiRAoUUmVzb2x2ZUltYWdlUmVzcG9uc2USLAoFaW1hZ2UYASABKAsyHS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlUmVjb3JkIhgKFldhdGNoUG9ydFJvdXRlc1JlcXVlc3QiRQoXV2F0Y2hQb3J0Um91dGVzUmVzcG9uc2USKgoGcm91dGVzGAEgAygLMhouYmxpeGFyZC5ub2RlLnYxLlBvcnRSb3V0ZSKKAQoJUG9ydFJvdXRlEg0KBXZtX2lkGAEgASgJEg8KB3ZtX25hbWUYAiABKAkSDQoFZXBvY2gYAyABKAQSDwoHbm9kZV9pZBgEIAEoCRIUCgxub2RlX2FkZHJlc3MYBSABKAkSFAoMaG9zdF9hZGRyZXNzGAYgASgJEhEKCWhvc3RfcG9ydBgHIAEoDTK3CQoTQ29udHJvbFBsYW5lU2VydmljZRJjCgxSZWdpc3Rlck5vZGUSJC5ibGl4YXJkLm5vZGUudjEuUmVnaXN0ZXJOb2RlUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5SZWdpc3Rlck5vZGVSZXNwb25zZSIG+soYAggFEmMKClJlbmV3TGVhc2USIi5ibGl4YXJkLm5vZGUudjEuUmVuZXdMZWFzZVJlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuUmVuZXdMZWFzZVJlc3BvbnNlIgj6yhgECAUYASgBMAEScwoQV2F0Y2hBc3NpZ25tZW50cxIoLmJsaXhhcmQubm9kZS52MS5XYXRjaEFzc2lnbm1lbnRzUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5XYXRjaEFzc2lnbm1lbnRzUmVzcG9uc2UiCPrKGAQIBRgBMAESaQoMUmVwb3J0U3RhdHVzEiQuYmxpeGFyZC5ub2RlLnYxLlJlcG9ydFN0YXR1c1JlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVwb3J0U3RhdHVzUmVzcG9uc2UiCPrKGAQIBRgBKAEwARJjCgxFbmRNaWdyYXRpb24SJC5ibGl4YXJkLm5vZGUudjEuRW5kTWlncmF0aW9uUmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5FbmRNaWdyYXRpb25SZXNwb25zZSIG+soYAggFEmkKDkNoYW5nZURpc2tDb3B5EiYuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZURpc2tDb3B5UmVxdWVzdBonLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VEaXNrQ29weVJlc3BvbnNlIgb6yhgCCAUSdwoSRmluZExvZ0Rlc3RpbmF0aW9uEiouYmxpeGFyZC5ub2RlLnYxLkZpbmRMb2dEZXN0aW5hdGlvblJlcXVlc3QaKy5ibGl4YXJkLm5vZGUudjEuRmluZExvZ0Rlc3RpbmF0aW9uUmVzcG9uc2UiCPrKGAQIBRgBEmMKDFJlc29sdmVJbWFnZRIkLmJsaXhhcmQubm9kZS52MS5SZXNvbHZlSW1hZ2VSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLlJlc29sdmVJbWFnZVJlc3BvbnNlIgb6yhgCCAUSdQoSTGlzdEltYWdlRGVsZXRpb25zEiouYmxpeGFyZC5ub2RlLnYxLkxpc3RJbWFnZURlbGV0aW9uc1JlcXVlc3QaKy5ibGl4YXJkLm5vZGUudjEuTGlzdEltYWdlRGVsZXRpb25zUmVzcG9uc2UiBvrKGAIIBRJfCgpMaXN0SW1hZ2VzEiIuYmxpeGFyZC5ub2RlLnYxLkxpc3RJbWFnZXNSZXF1ZXN0GiMuYmxpeGFyZC5ub2RlLnYxLkxpc3RJbWFnZXNSZXNwb25zZSIG+soYAggFMAEScAoPV2F0Y2hQb3J0Um91dGVzEicuYmxpeGFyZC5ub2RlLnYxLldhdGNoUG9ydFJvdXRlc1JlcXVlc3QaKC5ibGl4YXJkLm5vZGUudjEuV2F0Y2hQb3J0Um91dGVzUmVzcG9uc2UiCPrKGAQIBRgBMAFiBnByb3RvMw", [file_blixard_store_v1_records, file_blixard_v1_common, file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.node.v1.RegisterNodeRequest
@@ -406,6 +406,50 @@ export const ChangeDiskCopyResponseSchema: GenMessage<ChangeDiskCopyResponse> = 
   messageDesc(file_blixard_node_v1_control_plane, 13);
 
 /**
+ * @generated from message blixard.node.v1.FindLogDestinationRequest
+ */
+export type FindLogDestinationRequest = Message<"blixard.node.v1.FindLogDestinationRequest"> & {
+  /**
+   * @generated from field: string vm_id = 1;
+   */
+  vmId: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.FindLogDestinationRequest.
+ * Use `create(FindLogDestinationRequestSchema)` to create a new message.
+ */
+export const FindLogDestinationRequestSchema: GenMessage<FindLogDestinationRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_control_plane, 14);
+
+/**
+ * @generated from message blixard.node.v1.FindLogDestinationResponse
+ */
+export type FindLogDestinationResponse = Message<"blixard.node.v1.FindLogDestinationResponse"> & {
+  /**
+   * "owner": the VM's node. "relay": a node that keeps the log until the VM has one. "later": ask again. "discard": the
+   * VM was deleted.
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * `host:port` of the API of the owner or the relay.
+   *
+   * @generated from field: string address = 2;
+   */
+  address: string;
+};
+
+/**
+ * Describes the message blixard.node.v1.FindLogDestinationResponse.
+ * Use `create(FindLogDestinationResponseSchema)` to create a new message.
+ */
+export const FindLogDestinationResponseSchema: GenMessage<FindLogDestinationResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_control_plane, 15);
+
+/**
  * @generated from message blixard.node.v1.ResolveImageRequest
  */
 export type ResolveImageRequest = Message<"blixard.node.v1.ResolveImageRequest"> & {
@@ -420,7 +464,7 @@ export type ResolveImageRequest = Message<"blixard.node.v1.ResolveImageRequest">
  * Use `create(ResolveImageRequestSchema)` to create a new message.
  */
 export const ResolveImageRequestSchema: GenMessage<ResolveImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 14);
+  messageDesc(file_blixard_node_v1_control_plane, 16);
 
 /**
  * @generated from message blixard.node.v1.ListImageDeletionsRequest
@@ -433,7 +477,7 @@ export type ListImageDeletionsRequest = Message<"blixard.node.v1.ListImageDeleti
  * Use `create(ListImageDeletionsRequestSchema)` to create a new message.
  */
 export const ListImageDeletionsRequestSchema: GenMessage<ListImageDeletionsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 15);
+  messageDesc(file_blixard_node_v1_control_plane, 17);
 
 /**
  * @generated from message blixard.node.v1.ListImageDeletionsResponse
@@ -450,7 +494,7 @@ export type ListImageDeletionsResponse = Message<"blixard.node.v1.ListImageDelet
  * Use `create(ListImageDeletionsResponseSchema)` to create a new message.
  */
 export const ListImageDeletionsResponseSchema: GenMessage<ListImageDeletionsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 16);
+  messageDesc(file_blixard_node_v1_control_plane, 18);
 
 /**
  * @generated from message blixard.node.v1.DeletedImage
@@ -472,7 +516,7 @@ export type DeletedImage = Message<"blixard.node.v1.DeletedImage"> & {
  * Use `create(DeletedImageSchema)` to create a new message.
  */
 export const DeletedImageSchema: GenMessage<DeletedImage> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 17);
+  messageDesc(file_blixard_node_v1_control_plane, 19);
 
 /**
  * @generated from message blixard.node.v1.ListImagesRequest
@@ -485,7 +529,7 @@ export type ListImagesRequest = Message<"blixard.node.v1.ListImagesRequest"> & {
  * Use `create(ListImagesRequestSchema)` to create a new message.
  */
 export const ListImagesRequestSchema: GenMessage<ListImagesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 18);
+  messageDesc(file_blixard_node_v1_control_plane, 20);
 
 /**
  * @generated from message blixard.node.v1.ListImagesResponse
@@ -502,7 +546,7 @@ export type ListImagesResponse = Message<"blixard.node.v1.ListImagesResponse"> &
  * Use `create(ListImagesResponseSchema)` to create a new message.
  */
 export const ListImagesResponseSchema: GenMessage<ListImagesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 19);
+  messageDesc(file_blixard_node_v1_control_plane, 21);
 
 /**
  * @generated from message blixard.node.v1.ResolveImageResponse
@@ -519,7 +563,7 @@ export type ResolveImageResponse = Message<"blixard.node.v1.ResolveImageResponse
  * Use `create(ResolveImageResponseSchema)` to create a new message.
  */
 export const ResolveImageResponseSchema: GenMessage<ResolveImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 20);
+  messageDesc(file_blixard_node_v1_control_plane, 22);
 
 /**
  * @generated from message blixard.node.v1.WatchPortRoutesRequest
@@ -532,7 +576,7 @@ export type WatchPortRoutesRequest = Message<"blixard.node.v1.WatchPortRoutesReq
  * Use `create(WatchPortRoutesRequestSchema)` to create a new message.
  */
 export const WatchPortRoutesRequestSchema: GenMessage<WatchPortRoutesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 21);
+  messageDesc(file_blixard_node_v1_control_plane, 23);
 
 /**
  * @generated from message blixard.node.v1.WatchPortRoutesResponse
@@ -549,7 +593,7 @@ export type WatchPortRoutesResponse = Message<"blixard.node.v1.WatchPortRoutesRe
  * Use `create(WatchPortRoutesResponseSchema)` to create a new message.
  */
 export const WatchPortRoutesResponseSchema: GenMessage<WatchPortRoutesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 22);
+  messageDesc(file_blixard_node_v1_control_plane, 24);
 
 /**
  * @generated from message blixard.node.v1.PortRoute
@@ -600,7 +644,7 @@ export type PortRoute = Message<"blixard.node.v1.PortRoute"> & {
  * Use `create(PortRouteSchema)` to create a new message.
  */
 export const PortRouteSchema: GenMessage<PortRoute> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_control_plane, 23);
+  messageDesc(file_blixard_node_v1_control_plane, 25);
 
 /**
  * What the agent of a node asks of a server. The node is the one that the client certificate names.
@@ -667,6 +711,16 @@ export const ControlPlaneService: GenService<{
     methodKind: "unary";
     input: typeof ChangeDiskCopyRequestSchema;
     output: typeof ChangeDiskCopyResponseSchema;
+  },
+  /**
+   * Where the caller sends what it has of the serial log of a VM that is not there.
+   *
+   * @generated from rpc blixard.node.v1.ControlPlaneService.FindLogDestination
+   */
+  findLogDestination: {
+    methodKind: "unary";
+    input: typeof FindLogDestinationRequestSchema;
+    output: typeof FindLogDestinationResponseSchema;
   },
   /**
    * @generated from rpc blixard.node.v1.ControlPlaneService.ResolveImage

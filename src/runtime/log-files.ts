@@ -1,0 +1,69 @@
+/** Where a runtime keeps the serial logs of VMs. `model/vm/vm-log.ts` names the files, and `agent/log/` uses them. */
+import { unlessAborted } from "#base/waiting.ts";
+import { type StoredLogFile, vmLogLimits } from "#model/vm/vm-log.ts";
+
+/** A VM's own files go with `Runtime.remove`. The others stay until they are removed here. */
+export interface LogFiles {
+  /** VMs that have other files than their own. */
+  vmIds(): Promise<readonly string[]>;
+  list(vmId: string): Promise<readonly StoredLogFile[]>;
+  /** Returns less if the file is shorter, or was removed. */
+  read(vmId: string, name: string, position: number, length: number): Promise<Uint8Array>;
+  /** Creates the file if necessary. Durable. @throws BlixardError DISK_FULL */
+  append(vmId: string, name: string, data: Uint8Array): Promise<void>;
+  rename(vmId: string, name: string, newName: string): Promise<void>;
+  remove(vmId: string, name: string): Promise<void>;
+  /** The VM's own output from this offset on, and then new output, until the signal is aborted. */
+  follow(vmId: string, offset: number, signal: AbortSignal): AsyncIterable<{ offset: number; data: Uint8Array }>;
+}
+
+export interface MemoryLogFiles extends LogFiles {
+  /** A guest writes. Output beyond the limit is dropped. */
+  write(vmId: string, text: string): void;
+  removeOwn(vmId: string): void;
+}
+
+const OWN = "serial-0.log";
+
+/** For simulated guests. */
+export function createMemoryLogFiles(): MemoryLogFiles {
+  const folders = new Map<string, Map<string, Uint8Array>>();
+  const contentOf = (vmId: string, name: string): Uint8Array => folders.get(vmId)?.get(name) ?? new Uint8Array();
+  let written = Promise.withResolvers<void>();
+
+  function append(vmId: string, name: string, data: Uint8Array): void {
+    const folder = folders.get(vmId) ?? new Map<string, Uint8Array>();
+    folders.set(vmId, folder.set(name, Buffer.concat([contentOf(vmId, name), data])));
+  }
+
+  function remove(vmId: string, name: string): void {
+    folders.get(vmId)?.delete(name);
+    if (folders.get(vmId)?.size === 0) folders.delete(vmId);
+  }
+
+  return {
+    vmIds: async () => [...folders].flatMap(([vmId, folder]) => (folder.size > Number(folder.has(OWN)) ? vmId : [])),
+    list: async (vmId) => [...(folders.get(vmId) ?? [])].map(([name, data]) => ({ name, sizeBytes: data.length })),
+    read: async (vmId, name, position, length) => contentOf(vmId, name).subarray(position, position + length),
+    append: async (vmId, name, data) => append(vmId, name, data),
+    async rename(vmId, name, newName) {
+      append(vmId, newName, contentOf(vmId, name));
+      remove(vmId, name);
+    },
+    remove: async (vmId, name) => remove(vmId, name),
+    async *follow(vmId, from, signal) {
+      for (let offset = from; !signal.aborted;) {
+        const data = contentOf(vmId, OWN).subarray(offset);
+        if (data.length > 0) yield { offset, data };
+        else await unlessAborted(written.promise, signal).catch(() => undefined);
+        offset += data.length;
+      }
+    },
+    write(vmId, text) {
+      if (contentOf(vmId, OWN).length + text.length <= vmLogLimits.bytes) append(vmId, OWN, Buffer.from(text));
+      written.resolve();
+      written = Promise.withResolvers();
+    },
+    removeOwn: (vmId) => remove(vmId, OWN),
+  };
+}

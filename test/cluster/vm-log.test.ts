@@ -1,0 +1,83 @@
+/** The serial log of a real guest follows its VM from node to node. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { importDemoImage } from "#test/support/demo-image.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
+
+const COUNT = "(i=0; while :; do echo count-$i; i=$((i+1)); sleep 0.05; done) >/dev/console 2>&1 </dev/null &";
+
+test("the log of a VM is whole after migrations, a drain and a failover", (context) =>
+  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
+    let caller = cluster.machine(1);
+    const run = async (...command: string[]) => {
+      const result = await caller.node.cli(command);
+      assert.equal(result.exitCode, 0, result.stderr);
+      return result;
+    };
+    const owner = (other?: ClusterMachine): Promise<ClusterMachine> =>
+      waitFor("the VM to run", async () => {
+        const [{ status } = {}] = await caller.vms().catch(() => []);
+        return status?.state === VmState.RUNNING && status.nodeId !== other?.id && cluster.machineOf(status.nodeId);
+      });
+    let known = "";
+    /** Nothing that the log had is lost or changed. */
+    const readLog = async (): Promise<string> => {
+      const { stdout, stderr } = await run("vm", "logs", "web");
+      assert.equal(stderr, "");
+      assert.equal(stdout.slice(0, known.length), known);
+      const counts = [...stdout.matchAll(/count-(\d+)\r?\n/g)].map(([, count]) => Number(count));
+      assert.deepEqual(counts, [...counts.keys()]);
+      return (known = stdout);
+    };
+    const bootsIn = (log: string): number => log.split("web: a Blixard demo guest").length - 1;
+
+    await importDemoImage(caller.node);
+    await run("vm", "create", "web", "--image", "demo", "--memory", "128MiB", "--wait");
+    await run("vm", "exec", "web", "--", "sh", "-c", COUNT);
+    await waitFor("the guest to count", async () => (await readLog()).includes("count-3"));
+    const following = new AbortController();
+    let followed = "";
+    const follower = (async () => {
+      const log = caller
+        .client(VmService)
+        .readVmLog({ vm: "web", follow: true }, { signal: following.signal, timeoutMs: 0 });
+      for await (const { data } of log) followed += Buffer.from(data).toString();
+    })().catch((error: unknown) => assert.ok(following.signal.aborted, String(error)));
+
+    const first = await owner();
+    for (const { id } of [...cluster.others(first), first]) {
+      // The way back is refused until the first node has removed the VM.
+      await waitFor(
+        `the move to ${id}`,
+        async () => (await caller.node.cli(["vm", "migrate", "web", "--to", id, "--wait"])).exitCode === 0,
+      );
+      await readLog();
+    }
+    await waitFor("the follower to catch up", () => followed.length >= known.length);
+    following.abort();
+    await follower;
+    assert.equal(followed.slice(0, known.length), known);
+
+    await run("vm", "stop", "web", "--wait");
+    await readLog();
+    caller = cluster.others(first)[0] ?? assert.fail();
+    await run("node", "drain", first.id, "--wait");
+    await first.crash();
+    await waitFor("the VM to start", async () => (await caller.node.cli(["vm", "start", "web"])).exitCode === 0);
+    const lost = await owner();
+    await waitFor("a second boot", async () => bootsIn(await readLog()) === 2);
+    assert.equal(bootsIn((await run("vm", "logs", "web", "--tail", "100000")).stdout), 2);
+    await first.start();
+    await run("node", "uncordon", first.id);
+    await cluster.waitForVoters(3);
+
+    caller = cluster.others(lost)[0] ?? assert.fail();
+    await lost.crash();
+    await owner(lost);
+    assert.match((await run("vm", "logs", "web")).stderr, new RegExp(`earlier part of the log is on node ${lost.id}`));
+    await lost.start();
+    await waitFor("the lost part", async () => (await caller.node.cli(["vm", "logs", "web"])).stderr === "");
+    assert.equal(bootsIn(await readLog()), 3);
+  }));
