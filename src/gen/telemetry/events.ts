@@ -1,4 +1,5 @@
 // Generated from telemetry/registry by scripts/generate.ts. Do not edit.
+import { attributes } from "./attributes.ts";
 
 /** The node is ready. */
 export const nodeReady = {
@@ -6,46 +7,13 @@ export const nodeReady = {
   severity: "info",
   brief: "The node is ready.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.node.start_duration": {
-      type: "double",
-      requirement: "recommended"
-    },
-    "blixard.runtime.driver": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "qemu",
-        "simulated"
-      ]
-    },
-    "blixard.runtime.accelerator": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "kvm",
-        "tcg",
-        "none"
-      ]
-    },
-    "blixard.runtime.accelerator_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.store.kind": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "embedded",
-        "external",
-        "remote",
-        "memory"
-      ]
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "required" },
+    "blixard.node.start_duration": { type: "double", requirement: "recommended" },
+    "blixard.runtime.driver": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.driver"].values },
+    "blixard.runtime.accelerator": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.accelerator"].values },
+    "blixard.runtime.accelerator_reason": { type: "string", requirement: "recommended" },
+    "blixard.store.kind": { type: "string", requirement: "recommended", values: attributes["blixard.store.kind"].values },
+  },
 } as const;
 
 /** The guardian ended and its guests with it. */
@@ -54,15 +22,9 @@ export const guardianExited = {
   severity: "error",
   brief: "The guardian ended and its guests with it.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+  },
 } as const;
 
 /** The consensus has a new leader, or has lost its leader. */
@@ -71,19 +33,10 @@ export const storeLeaderChanged = {
   severity: "info",
   brief: "The consensus has a new leader, or has lost its leader.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.store.leader_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.store.member_id": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.store.leader_id": { type: "string", requirement: "recommended" },
+    "blixard.store.member_id": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** The supervised consensus member ended. */
@@ -92,19 +45,10 @@ export const storeMemberExited = {
   severity: "error",
   brief: "The supervised consensus member ended.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "process.exit.code": {
-      type: "int",
-      requirement: "recommended"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+    "process.exit.code": { type: "int", requirement: "recommended" },
+  },
 } as const;
 
 /** A call that changes something was accepted, or was denied because of the caller's role, token or certificate. This event is logged at every log level. */
@@ -113,47 +57,15 @@ export const audit = {
   severity: "info",
   brief: "A call that changes something was accepted, or was denied because of the caller's role, token or certificate. This event is logged at every log level.",
   attributes: {
-    "blixard.audit.action": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.audit.caller": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.audit.outcome": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "accepted",
-        "denied"
-      ]
-    },
-    "blixard.audit.subject": {
-      type: "string",
-      requirement: "conditionally_required"
-    },
-    "blixard.audit.detail": {
-      type: "string",
-      requirement: "conditionally_required"
-    },
-    "blixard.grpc.listener": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "unix",
-        "tcp"
-      ]
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "conditionally_required"
-    },
-    "network.peer.address": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "blixard.audit.action": { type: "string", requirement: "required" },
+    "blixard.audit.caller": { type: "string", requirement: "required" },
+    "blixard.audit.outcome": { type: "string", requirement: "required", values: attributes["blixard.audit.outcome"].values },
+    "blixard.audit.subject": { type: "string", requirement: "conditionally_required" },
+    "blixard.audit.detail": { type: "string", requirement: "conditionally_required" },
+    "blixard.grpc.listener": { type: "string", requirement: "required", values: attributes["blixard.grpc.listener"].values },
+    "blixard.operation.id": { type: "string", requirement: "conditionally_required" },
+    "network.peer.address": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** A destination that was failing works again. */
@@ -162,32 +74,12 @@ export const telemetryGap = {
   severity: "warn",
   brief: "A destination that was failing works again.",
   attributes: {
-    "blixard.telemetry.destination": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.signal": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "traces",
-        "metrics",
-        "logs"
-      ]
-    },
-    "blixard.telemetry.gap.from": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.gap.to": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.gap.lost": {
-      type: "int",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+    "blixard.telemetry.gap.from": { type: "string", requirement: "required" },
+    "blixard.telemetry.gap.to": { type: "string", requirement: "required" },
+    "blixard.telemetry.gap.lost": { type: "int", requirement: "required" },
+  },
 } as const;
 
 /** Test record that `telemetry doctor` sends to check whether logs arrive. */
@@ -196,11 +88,8 @@ export const telemetryCanary = {
   severity: "info",
   brief: "Test record that `telemetry doctor` sends to check whether logs arrive.",
   attributes: {
-    "blixard.telemetry.canary_id": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.canary_id": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** The state of a telemetry destination has changed for one signal. */
@@ -209,34 +98,11 @@ export const telemetryDestinationState = {
   severity: "info",
   brief: "The state of a telemetry destination has changed for one signal.",
   attributes: {
-    "blixard.telemetry.destination": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.signal": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "traces",
-        "metrics",
-        "logs"
-      ]
-    },
-    "blixard.telemetry.destination_state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "starting",
-        "ok",
-        "failing",
-        "unsupported"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+    "blixard.telemetry.destination_state": { type: "string", requirement: "required", values: attributes["blixard.telemetry.destination_state"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** A VM changed its state. */
@@ -245,69 +111,16 @@ export const vmStateChanged = {
   severity: "info",
   brief: "A VM changed its state.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.previous_state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.previous_state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.previous_state"].values },
+    "blixard.vm.state": { type: "string", requirement: "required", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "required" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** The node restarted a VM whose guest had ended. */
@@ -316,58 +129,14 @@ export const vmRestarted = {
   severity: "warn",
   brief: "The node restarted a VM whose guest had ended.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.exit_cause": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "shutdown",
-        "completed",
-        "program_failed",
-        "out_of_memory",
-        "reboot",
-        "reboot_loop",
-        "panic",
-        "boot_panic",
-        "no_bootable_device",
-        "crash",
-        "killed",
-        "boot_timeout",
-        "guardian_lost",
-        "host_rebooted",
-        "fenced",
-        "start_failed"
-      ]
-    },
-    "blixard.vm.restart_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.restart_policy": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "never",
-        "on-failure",
-        "always"
-      ]
-    },
-    "blixard.vm.restart_delay": {
-      type: "double",
-      requirement: "recommended"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.exit_cause": { type: "string", requirement: "required", values: attributes["blixard.vm.exit_cause"].values },
+    "blixard.vm.restart_count": { type: "int", requirement: "recommended" },
+    "blixard.vm.restart_policy": { type: "string", requirement: "recommended", values: attributes["blixard.vm.restart_policy"].values },
+    "blixard.vm.restart_delay": { type: "double", requirement: "recommended" },
+  },
 } as const;
 
 /** A guest ended. */
@@ -376,53 +145,14 @@ export const vmExited = {
   severity: "info",
   brief: "A guest ended.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.instance_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.exit_cause": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "shutdown",
-        "completed",
-        "program_failed",
-        "out_of_memory",
-        "reboot",
-        "reboot_loop",
-        "panic",
-        "boot_panic",
-        "no_bootable_device",
-        "crash",
-        "killed",
-        "boot_timeout",
-        "guardian_lost",
-        "host_rebooted",
-        "fenced",
-        "start_failed"
-      ]
-    },
-    "blixard.vm.exit_code": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.exit_signal": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
+    "blixard.vm.exit_cause": { type: "string", requirement: "required", values: attributes["blixard.vm.exit_cause"].values },
+    "blixard.vm.exit_code": { type: "int", requirement: "recommended" },
+    "blixard.vm.exit_signal": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** The host could not write to a disk of the guest. The guest is paused until it can. */
@@ -431,31 +161,12 @@ export const vmDiskFault = {
   severity: "error",
   brief: "The host could not write to a disk of the guest. The guest is paused until it can.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.disk_name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.disk_fault": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "disk_full",
-        "disk_error"
-      ]
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.disk_name": { type: "string", requirement: "recommended" },
+    "blixard.vm.disk_fault": { type: "string", requirement: "required", values: attributes["blixard.vm.disk_fault"].values },
+  },
 } as const;
 
 /** A second node has all data of the VM's disks, and gets every write. */
@@ -464,23 +175,11 @@ export const vmDiskCopyComplete = {
   severity: "info",
   brief: "A second node has all data of the VM's disks, and gets every write.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.target_node": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.target_node": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** The second node no longer gets the writes of the guest. Until another copy is complete, the VM cannot start elsewhere. */
@@ -489,23 +188,11 @@ export const vmDiskCopyEnded = {
   severity: "warn",
   brief: "The second node no longer gets the writes of the guest. Until another copy is complete, the VM cannot start elsewhere.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.target_node": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.target_node": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** The node found a running guest that an earlier daemon had started, and kept it. */
@@ -514,27 +201,12 @@ export const vmAdopted = {
   severity: "info",
   brief: "The node found a running guest that an earlier daemon had started, and kept it.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.instance_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+  },
 } as const;
 
 /** A call to the store failed with an exception. */
@@ -543,23 +215,11 @@ export const dbClientOperationException = {
   severity: "warn",
   brief: "A call to the store failed with an exception.",
   attributes: {
-    "exception.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "exception.message": {
-      type: "string",
-      requirement: "required"
-    },
-    "exception.stacktrace": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.hint": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "exception.type": { type: "string", requirement: "required" },
+    "exception.message": { type: "string", requirement: "required" },
+    "exception.stacktrace": { type: "string", requirement: "recommended" },
+    "blixard.error.hint": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** An exception ended an operation, and no inner span has reported it. */
@@ -568,23 +228,11 @@ export const exception = {
   severity: "error",
   brief: "An exception ended an operation, and no inner span has reported it.",
   attributes: {
-    "exception.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "exception.message": {
-      type: "string",
-      requirement: "required"
-    },
-    "exception.stacktrace": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.hint": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "exception.type": { type: "string", requirement: "required" },
+    "exception.message": { type: "string", requirement: "required" },
+    "exception.stacktrace": { type: "string", requirement: "recommended" },
+    "blixard.error.hint": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** An exception ended an incoming call, and no inner span has reported it. */
@@ -593,21 +241,9 @@ export const rpcServerCallException = {
   severity: "error",
   brief: "An exception ended an incoming call, and no inner span has reported it.",
   attributes: {
-    "exception.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "exception.message": {
-      type: "string",
-      requirement: "required"
-    },
-    "exception.stacktrace": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.hint": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "exception.type": { type: "string", requirement: "required" },
+    "exception.message": { type: "string", requirement: "required" },
+    "exception.stacktrace": { type: "string", requirement: "recommended" },
+    "blixard.error.hint": { type: "string", requirement: "recommended" },
+  },
 } as const;

@@ -1,4 +1,5 @@
 // Generated from telemetry/registry by scripts/generate.ts. Do not edit.
+import { attributes } from "./attributes.ts";
 
 /** Duration of a call, from its headers to its end. */
 export const grpcServerCallDuration = {
@@ -9,43 +10,12 @@ export const grpcServerCallDuration = {
   valueType: "double",
   brief: "Duration of a call, from its headers to its end.",
   attributes: {
-    "rpc.system.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "grpc",
-        "connectrpc"
-      ]
-    },
-    "rpc.method": {
-      type: "string",
-      requirement: "required"
-    },
-    "rpc.status_code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
+    "rpc.status_code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.075,
-    0.1,
-    0.25,
-    0.5,
-    0.75,
-    1,
-    2.5,
-    5,
-    7.5,
-    10
-  ]
+  buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
 } as const;
 
 /** Calls being served. */
@@ -57,19 +27,9 @@ export const grpcServerCallActive = {
   valueType: "int",
   brief: "Calls being served.",
   attributes: {
-    "rpc.system.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "grpc",
-        "connectrpc"
-      ]
-    },
-    "rpc.method": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Streaming calls being served. */
@@ -81,19 +41,9 @@ export const grpcServerStreamActive = {
   valueType: "int",
   brief: "Streaming calls being served.",
   attributes: {
-    "rpc.system.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "grpc",
-        "connectrpc"
-      ]
-    },
-    "rpc.method": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Size of each message received. */
@@ -105,30 +55,10 @@ export const grpcServerRequestSize = {
   valueType: "int",
   brief: "Size of each message received.",
   attributes: {
-    "rpc.system.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "grpc",
-        "connectrpc"
-      ]
-    },
-    "rpc.method": {
-      type: "string",
-      requirement: "required"
-    }
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
   },
-  buckets: [
-    128,
-    1024,
-    4096,
-    16384,
-    65536,
-    262144,
-    1048576,
-    4194304,
-    16777216
-  ]
+  buckets: [128,1024,4096,16384,65536,262144,1048576,4194304,16777216],
 } as const;
 
 /** Size of each message sent. */
@@ -140,30 +70,10 @@ export const grpcServerResponseSize = {
   valueType: "int",
   brief: "Size of each message sent.",
   attributes: {
-    "rpc.system.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "grpc",
-        "connectrpc"
-      ]
-    },
-    "rpc.method": {
-      type: "string",
-      requirement: "required"
-    }
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
   },
-  buckets: [
-    128,
-    1024,
-    4096,
-    16384,
-    65536,
-    262144,
-    1048576,
-    4194304,
-    16777216
-  ]
+  buckets: [128,1024,4096,16384,65536,262144,1048576,4194304,16777216],
 } as const;
 
 /** Calls refused before their handler ran. */
@@ -175,18 +85,8 @@ export const grpcServerRejected = {
   valueType: "int",
   brief: "Calls refused before their handler ran.",
   attributes: {
-    "blixard.grpc.rejection_reason": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "auth",
-        "rate_limit",
-        "overload",
-        "invalid",
-        "shutting_down"
-      ]
-    }
-  }
+    "blixard.grpc.rejection_reason": { type: "string", requirement: "required", values: attributes["blixard.grpc.rejection_reason"].values },
+  },
 } as const;
 
 /** Images in the cluster. */
@@ -197,7 +97,7 @@ export const imageCount = {
   unit: "{image}",
   valueType: "int",
   brief: "Images in the cluster.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Time to receive, verify and store an image. */
@@ -209,24 +109,9 @@ export const imageImportDuration = {
   valueType: "double",
   brief: "Time to receive, verify and store an image.",
   attributes: {
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10,
-    30,
-    60,
-    300
-  ]
+  buckets: [0.05,0.1,0.25,0.5,1,2.5,5,10,30,60,300],
 } as const;
 
 /** Bytes of images that this node got from other nodes. */
@@ -237,7 +122,7 @@ export const imageFetchIo = {
   unit: "By",
   valueType: "int",
   brief: "Bytes of images that this node got from other nodes.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Failed requests to other nodes for a part of an image. The next node is then asked. */
@@ -249,11 +134,8 @@ export const imageFetchFailures = {
   valueType: "int",
   brief: "Failed requests to other nodes for a part of an image. The next node is then asked.",
   attributes: {
-    "error.type": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "error.type": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Bytes of imported images. */
@@ -264,7 +146,7 @@ export const imageImportIo = {
   unit: "By",
   valueType: "int",
   brief: "Bytes of imported images.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Time to assemble the files of an image from its chunks. */
@@ -276,33 +158,10 @@ export const imageMaterializationDuration = {
   valueType: "double",
   brief: "Time to assemble the files of an image from its chunks.",
   attributes: {
-    "blixard.image.cache_result": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "hit",
-        "miss"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "blixard.image.cache_result": { type: "string", requirement: "required", values: attributes["blixard.image.cache_result"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.001,
-    0.005,
-    0.01,
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10,
-    30
-  ]
+  buckets: [0.001,0.005,0.01,0.05,0.1,0.25,0.5,1,2.5,5,10,30],
 } as const;
 
 /** Disk space that images take on this node. */
@@ -314,15 +173,8 @@ export const imageStorageUsage = {
   valueType: "int",
   brief: "Disk space that images take on this node.",
   attributes: {
-    "blixard.image.storage_kind": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "chunks",
-        "files"
-      ]
-    }
-  }
+    "blixard.image.storage_kind": { type: "string", requirement: "required", values: attributes["blixard.image.storage_kind"].values },
+  },
 } as const;
 
 /** Virtual CPUs available to VMs in total. */
@@ -333,7 +185,7 @@ export const nodeCpuLimit = {
   unit: "{vcpu}",
   valueType: "int",
   brief: "Virtual CPUs available to VMs in total.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Virtual CPUs allocated to VMs. */
@@ -344,7 +196,7 @@ export const nodeCpuAllocated = {
   unit: "{vcpu}",
   valueType: "int",
   brief: "Virtual CPUs allocated to VMs.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** CPUs that are reserved for the node itself. */
@@ -355,7 +207,7 @@ export const nodeCpuReserved = {
   unit: "{cpu}",
   valueType: "int",
   brief: "CPUs that are reserved for the node itself.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Memory available to VMs in total. */
@@ -366,7 +218,7 @@ export const nodeMemoryLimit = {
   unit: "By",
   valueType: "int",
   brief: "Memory available to VMs in total.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Memory allocated to VMs. */
@@ -377,7 +229,7 @@ export const nodeMemoryAllocated = {
   unit: "By",
   valueType: "int",
   brief: "Memory allocated to VMs.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Memory that is reserved for the node itself. */
@@ -388,7 +240,7 @@ export const nodeMemoryReserved = {
   unit: "By",
   valueType: "int",
   brief: "Memory that is reserved for the node itself.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Disk space available to VMs in total. */
@@ -399,7 +251,7 @@ export const nodeDiskLimit = {
   unit: "By",
   valueType: "int",
   brief: "Disk space available to VMs in total.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Disk space allocated to VMs. */
@@ -410,7 +262,7 @@ export const nodeDiskAllocated = {
   unit: "By",
   valueType: "int",
   brief: "Disk space allocated to VMs.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Disk space that is reserved for the node itself. */
@@ -421,7 +273,7 @@ export const nodeDiskReserved = {
   unit: "By",
   valueType: "int",
   brief: "Disk space that is reserved for the node itself.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Share of a resource that is allocated to VMs. */
@@ -433,17 +285,8 @@ export const nodeAllocationUtilization = {
   valueType: "double",
   brief: "Share of a resource that is allocated to VMs.",
   attributes: {
-    "blixard.node.resource": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "cpu",
-        "memory",
-        "disk",
-        "io"
-      ]
-    }
-  }
+    "blixard.node.resource": { type: "string", requirement: "required", values: attributes["blixard.node.resource"].values },
+  },
 } as const;
 
 /** Size of the largest VM that still fits, as a share of the free resources. */
@@ -454,7 +297,7 @@ export const nodeFragmentation = {
   unit: "1",
   valueType: "double",
   brief: "Size of the largest VM that still fits, as a share of the free resources.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Current state of the node. */
@@ -466,16 +309,8 @@ export const nodeState = {
   valueType: "int",
   brief: "Current state of the node.",
   attributes: {
-    "blixard.node.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "starting",
-        "ready",
-        "stopping"
-      ]
-    }
-  }
+    "blixard.node.state": { type: "string", requirement: "required", values: attributes["blixard.node.state"].values },
+  },
 } as const;
 
 /** Name of this node, and the software that it runs. */
@@ -487,23 +322,11 @@ export const nodeBuildInfo = {
   valueType: "int",
   brief: "Name of this node, and the software that it runs.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "service.version": {
-      type: "string",
-      requirement: "required"
-    },
-    "process.runtime.version": {
-      type: "string",
-      requirement: "required"
-    },
-    "process.runtime.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "required" },
+    "service.version": { type: "string", requirement: "required" },
+    "process.runtime.version": { type: "string", requirement: "required" },
+    "process.runtime.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Whether new VMs may be placed here (1) or not (0). */
@@ -514,7 +337,7 @@ export const nodeSchedulable = {
   unit: "{state}",
   valueType: "int",
   brief: "Whether new VMs may be placed here (1) or not (0).",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Time since the last confirmed heartbeat was sent. */
@@ -525,7 +348,7 @@ export const nodeHeartbeatAge = {
   unit: "s",
   valueType: "double",
   brief: "Time since the last confirmed heartbeat was sent.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Heartbeats that were not confirmed. */
@@ -537,11 +360,8 @@ export const nodeHeartbeatMissed = {
   valueType: "int",
   brief: "Heartbeats that were not confirmed.",
   attributes: {
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** Whether the test guest ran under KVM at the start of the node (1) or not (0). Absent if KVM is disabled. */
@@ -552,7 +372,7 @@ export const nodeKvmUsable = {
   unit: "{state}",
   valueType: "int",
   brief: "Whether the test guest ran under KVM at the start of the node (1) or not (0). Absent if KVM is disabled.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Share of time lost waiting for a resource. */
@@ -564,34 +384,10 @@ export const nodePressure = {
   valueType: "double",
   brief: "Share of time lost waiting for a resource.",
   attributes: {
-    "blixard.node.resource": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "cpu",
-        "memory",
-        "disk",
-        "io"
-      ]
-    },
-    "blixard.node.pressure_kind": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "some",
-        "full"
-      ]
-    },
-    "blixard.node.pressure_window": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "10s",
-        "60s",
-        "300s"
-      ]
-    }
-  }
+    "blixard.node.resource": { type: "string", requirement: "required", values: attributes["blixard.node.resource"].values },
+    "blixard.node.pressure_kind": { type: "string", requirement: "required", values: attributes["blixard.node.pressure_kind"].values },
+    "blixard.node.pressure_window": { type: "string", requirement: "required", values: attributes["blixard.node.pressure_window"].values },
+  },
 } as const;
 
 /** Expiry time of a certificate in use, in seconds since 1970. */
@@ -603,21 +399,8 @@ export const nodeCertificateExpirationTimestamp = {
   valueType: "double",
   brief: "Expiry time of a certificate in use, in seconds since 1970.",
   attributes: {
-    "blixard.certificate.role": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "metrics_server",
-        "metrics_client_ca",
-        "otlp_client",
-        "otlp_ca",
-        "store_client",
-        "node",
-        "peer",
-        "store_ca"
-      ]
-    }
-  }
+    "blixard.certificate.role": { type: "string", requirement: "required", values: attributes["blixard.certificate.role"].values },
+  },
 } as const;
 
 /** Whether the node's guardian answers (1) or not (0). */
@@ -628,7 +411,7 @@ export const nodeGuardianConnected = {
   unit: "{state}",
   valueType: "int",
   brief: "Whether the node's guardian answers (1) or not (0).",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Guardians that ended while the node ran. */
@@ -639,7 +422,7 @@ export const nodeGuardianExits = {
   unit: "{exit}",
   valueType: "int",
   brief: "Guardians that ended while the node ran.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Number of other nodes by the state of the connection to them. Always 0 on a single node. */
@@ -651,17 +434,8 @@ export const peerCount = {
   valueType: "int",
   brief: "Number of other nodes by the state of the connection to them. Always 0 on a single node.",
   attributes: {
-    "blixard.peer.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "connected",
-        "connecting",
-        "suspect",
-        "down"
-      ]
-    }
-  }
+    "blixard.peer.state": { type: "string", requirement: "required", values: attributes["blixard.peer.state"].values },
+  },
 } as const;
 
 /** Response time of another node for the last request. */
@@ -673,11 +447,8 @@ export const peerLatency = {
   valueType: "double",
   brief: "Response time of another node for the last request.",
   attributes: {
-    "blixard.peer.node_id": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.peer.node_id": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** How far the clock of another node is at least ahead of this node's; negative when it is behind. Half of the round trip is uncertain, and does not count. */
@@ -689,11 +460,8 @@ export const peerClockOffset = {
   valueType: "double",
   brief: "How far the clock of another node is at least ahead of this node's; negative when it is behind. Half of the round trip is uncertain, and does not count.",
   attributes: {
-    "blixard.peer.node_id": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.peer.node_id": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Published ports of VMs on other nodes that this node forwards. */
@@ -705,15 +473,8 @@ export const peerPortCount = {
   valueType: "int",
   brief: "Published ports of VMs on other nodes that this node forwards.",
   attributes: {
-    "blixard.peer.port.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "listening",
-        "unavailable"
-      ]
-    }
-  }
+    "blixard.peer.port.state": { type: "string", requirement: "required", values: attributes["blixard.peer.port.state"].values },
+  },
 } as const;
 
 /** Connections to published ports that this node forwards now. */
@@ -724,7 +485,7 @@ export const peerPortConnectionActive = {
   unit: "{connection}",
   valueType: "int",
   brief: "Connections to published ports that this node forwards now.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Forwarded connections that were refused or could not be established. `TOO_MANY_REQUESTS` is a limit on connections. */
@@ -736,11 +497,8 @@ export const peerPortConnectionFailures = {
   valueType: "int",
   brief: "Forwarded connections that were refused or could not be established. `TOO_MANY_REQUESTS` is a limit on connections.",
   attributes: {
-    "error.type": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "error.type": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Bytes that this node has forwarded for published ports, in both directions. */
@@ -751,7 +509,7 @@ export const peerPortIo = {
   unit: "By",
   valueType: "int",
   brief: "Bytes that this node has forwarded for published ports, in both directions.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Whether this node's member is the leader (1) or not (0). Absent on nodes without a member. */
@@ -762,7 +520,7 @@ export const raftIsLeader = {
   unit: "{state}",
   valueType: "int",
   brief: "Whether this node's member is the leader (1) or not (0). Absent on nodes without a member.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Whether this node's member knows a leader (1) or not (0). */
@@ -773,7 +531,7 @@ export const raftHasLeader = {
   unit: "{state}",
   valueType: "int",
   brief: "Whether this node's member knows a leader (1) or not (0).",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Current term of this node's member. */
@@ -784,7 +542,7 @@ export const raftTerm = {
   unit: "{term}",
   valueType: "int",
   brief: "Current term of this node's member.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Changes of leader that this node's member has seen. */
@@ -795,7 +553,7 @@ export const raftLeaderChanges = {
   unit: "{change}",
   valueType: "int",
   brief: "Changes of leader that this node's member has seen.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Proposals that this node's member has committed. Failed proposals have `error.type`. */
@@ -807,11 +565,8 @@ export const raftProposals = {
   valueType: "int",
   brief: "Proposals that this node's member has committed. Failed proposals have `error.type`.",
   attributes: {
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** Proposals that wait to be committed. */
@@ -822,7 +577,7 @@ export const raftProposalActive = {
   unit: "{proposal}",
   valueType: "int",
   brief: "Proposals that wait to be committed.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Position of this node's member in the consensus log. */
@@ -834,15 +589,8 @@ export const raftLogIndex = {
   valueType: "int",
   brief: "Position of this node's member in the consensus log.",
   attributes: {
-    "blixard.raft.index_type": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "committed",
-        "applied"
-      ]
-    }
-  }
+    "blixard.raft.index_type": { type: "string", requirement: "required", values: attributes["blixard.raft.index_type"].values },
+  },
 } as const;
 
 /** Time to write the log to disk (fsync). */
@@ -854,22 +602,7 @@ export const raftWalFsyncDuration = {
   valueType: "double",
   brief: "Time to write the log to disk (fsync).",
   attributes: {},
-  buckets: [
-    0.001,
-    0.002,
-    0.004,
-    0.008,
-    0.016,
-    0.032,
-    0.064,
-    0.128,
-    0.256,
-    0.512,
-    1.024,
-    2.048,
-    4.096,
-    8.192
-  ]
+  buckets: [0.001,0.002,0.004,0.008,0.016,0.032,0.064,0.128,0.256,0.512,1.024,2.048,4.096,8.192],
 } as const;
 
 /** Time to commit the member's database. */
@@ -881,22 +614,7 @@ export const raftBackendCommitDuration = {
   valueType: "double",
   brief: "Time to commit the member's database.",
   attributes: {},
-  buckets: [
-    0.001,
-    0.002,
-    0.004,
-    0.008,
-    0.016,
-    0.032,
-    0.064,
-    0.128,
-    0.256,
-    0.512,
-    1.024,
-    2.048,
-    4.096,
-    8.192
-  ]
+  buckets: [0.001,0.002,0.004,0.008,0.016,0.032,0.064,0.128,0.256,0.512,1.024,2.048,4.096,8.192],
 } as const;
 
 /** Time to apply an entry to the member's state. */
@@ -908,25 +626,7 @@ export const raftApplyDuration = {
   valueType: "double",
   brief: "Time to apply an entry to the member's state.",
   attributes: {},
-  buckets: [
-    0.0001,
-    0.0002,
-    0.0004,
-    0.0008,
-    0.0016,
-    0.0032,
-    0.0064,
-    0.0128,
-    0.0256,
-    0.0512,
-    0.1024,
-    0.2048,
-    0.4096,
-    0.8192,
-    1.6384,
-    3.2768,
-    6.5536
-  ]
+  buckets: [0.0001,0.0002,0.0004,0.0008,0.0016,0.0032,0.0064,0.0128,0.0256,0.0512,0.1024,0.2048,0.4096,0.8192,1.6384,3.2768,6.5536],
 } as const;
 
 /** Time to save a snapshot. */
@@ -938,22 +638,7 @@ export const raftSnapshotDuration = {
   valueType: "double",
   brief: "Time to save a snapshot.",
   attributes: {},
-  buckets: [
-    0.001,
-    0.002,
-    0.004,
-    0.008,
-    0.016,
-    0.032,
-    0.064,
-    0.128,
-    0.256,
-    0.512,
-    1.024,
-    2.048,
-    4.096,
-    8.192
-  ]
+  buckets: [0.001,0.002,0.004,0.008,0.016,0.032,0.064,0.128,0.256,0.512,1.024,2.048,4.096,8.192],
 } as const;
 
 /** Heartbeats that the leader could not send in time. */
@@ -964,7 +649,7 @@ export const raftHeartbeatFailures = {
   unit: "{failure}",
   valueType: "int",
   brief: "Heartbeats that the leader could not send in time.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Whether this node's member exchanges messages with another member (1) or not (0). Absent if there is only one member. */
@@ -976,11 +661,8 @@ export const raftPeerUp = {
   valueType: "int",
   brief: "Whether this node's member exchanges messages with another member (1) or not (0). Absent if there is only one member.",
   attributes: {
-    "blixard.raft.peer.node_id": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.raft.peer.node_id": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Round trip from this node's member to another one. */
@@ -992,29 +674,9 @@ export const raftPeerRoundTripDuration = {
   valueType: "double",
   brief: "Round trip from this node's member to another one.",
   attributes: {
-    "blixard.raft.peer.node_id": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.raft.peer.node_id": { type: "string", requirement: "required" },
   },
-  buckets: [
-    0.0001,
-    0.0002,
-    0.0004,
-    0.0008,
-    0.0016,
-    0.0032,
-    0.0064,
-    0.0128,
-    0.0256,
-    0.0512,
-    0.1024,
-    0.2048,
-    0.4096,
-    0.8192,
-    1.6384,
-    3.2768
-  ]
+  buckets: [0.0001,0.0002,0.0004,0.0008,0.0016,0.0032,0.0064,0.0128,0.0256,0.0512,0.1024,0.2048,0.4096,0.8192,1.6384,3.2768],
 } as const;
 
 /** Lost connections from this node's member to another member. */
@@ -1026,11 +688,8 @@ export const raftPeerDisconnects = {
   valueType: "int",
   brief: "Lost connections from this node's member to another member.",
   attributes: {
-    "blixard.raft.peer.node_id": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.raft.peer.node_id": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Members of the cluster. */
@@ -1042,23 +701,9 @@ export const raftMemberCount = {
   valueType: "int",
   brief: "Members of the cluster.",
   attributes: {
-    "blixard.raft.member_role": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "voter",
-        "learner"
-      ]
-    },
-    "blixard.raft.member_health": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "healthy",
-        "unhealthy"
-      ]
-    }
-  }
+    "blixard.raft.member_role": { type: "string", requirement: "required", values: attributes["blixard.raft.member_role"].values },
+    "blixard.raft.member_health": { type: "string", requirement: "required", values: attributes["blixard.raft.member_health"].values },
+  },
 } as const;
 
 /** Number of healthy voters that can fail before the cluster loses its quorum. */
@@ -1069,7 +714,7 @@ export const raftQuorumMargin = {
   unit: "{member}",
   valueType: "int",
   brief: "Number of healthy voters that can fail before the cluster loses its quorum.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Size of the member's database. */
@@ -1081,15 +726,8 @@ export const raftStorageUsage = {
   valueType: "int",
   brief: "Size of the member's database.",
   attributes: {
-    "blixard.raft.storage_state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "in_use",
-        "free"
-      ]
-    }
-  }
+    "blixard.raft.storage_state": { type: "string", requirement: "required", values: attributes["blixard.raft.storage_state"].values },
+  },
 } as const;
 
 /** Size at which the member's database refuses writes. */
@@ -1100,7 +738,7 @@ export const raftStorageLimit = {
   unit: "By",
   valueType: "int",
   brief: "Size at which the member's database refuses writes.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** VMs that wait for a node. */
@@ -1111,7 +749,7 @@ export const schedulerQueueSize = {
   unit: "{vm}",
   valueType: "int",
   brief: "VMs that wait for a node.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Waiting time of the VM that has waited longest for a node. */
@@ -1122,7 +760,7 @@ export const schedulerQueueAge = {
   unit: "s",
   valueType: "double",
   brief: "Waiting time of the VM that has waited longest for a node.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Duration of one pass of a control loop. */
@@ -1134,30 +772,10 @@ export const schedulerReconcileDuration = {
   valueType: "double",
   brief: "Duration of one pass of a control loop.",
   attributes: {
-    "blixard.scheduler.reconciler": {
-      type: "string",
-      requirement: "required"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "blixard.scheduler.reconciler": { type: "string", requirement: "required" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.001,
-    0.0025,
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10
-  ]
+  buckets: [0.001,0.0025,0.005,0.01,0.025,0.05,0.1,0.25,0.5,1,2.5,5,10],
 } as const;
 
 /** Whether the store responded to the last request (1) or not (0). */
@@ -1168,7 +786,7 @@ export const storeReachable = {
   unit: "{state}",
   valueType: "int",
   brief: "Whether the store responded to the last request (1) or not (0).",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Number of open watches. */
@@ -1180,11 +798,8 @@ export const storeWatchActive = {
   valueType: "int",
   brief: "Number of open watches.",
   attributes: {
-    "db.collection.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "db.collection.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Watches that were resumed after a broken connection. */
@@ -1196,11 +811,8 @@ export const storeWatchResumes = {
   valueType: "int",
   brief: "Watches that were resumed after a broken connection.",
   attributes: {
-    "db.collection.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "db.collection.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Changes that watches have delivered. */
@@ -1212,11 +824,8 @@ export const storeWatchEvents = {
   valueType: "int",
   brief: "Changes that watches have delivered.",
   attributes: {
-    "db.collection.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "db.collection.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Transactions that failed because their conditions were not met. */
@@ -1228,11 +837,8 @@ export const storeTransactionConflicts = {
   valueType: "int",
   brief: "Transactions that failed because their conditions were not met.",
   attributes: {
-    "db.collection.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "db.collection.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Renewals of this node's lease. */
@@ -1244,11 +850,8 @@ export const storeLeaseRenewals = {
   valueType: "int",
   brief: "Renewals of this node's lease.",
   attributes: {
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** Restarts of the supervised consensus member. */
@@ -1259,7 +862,7 @@ export const storeMemberRestarts = {
   unit: "{restart}",
   valueType: "int",
   brief: "Restarts of the supervised consensus member.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Baggage entries from callers that were not passed on. */
@@ -1271,17 +874,8 @@ export const telemetryBaggageDropped = {
   valueType: "int",
   brief: "Baggage entries from callers that were not passed on.",
   attributes: {
-    "blixard.telemetry.baggage_drop_reason": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "untrusted",
-        "malformed",
-        "not_allowed",
-        "limit"
-      ]
-    }
-  }
+    "blixard.telemetry.baggage_drop_reason": { type: "string", requirement: "required", values: attributes["blixard.telemetry.baggage_drop_reason"].values },
+  },
 } as const;
 
 /** Log record attributes that were dropped because they are not in the registry or there were too many. */
@@ -1292,7 +886,7 @@ export const telemetryLogAttributesDropped = {
   unit: "{attribute}",
   valueType: "int",
   brief: "Log record attributes that were dropped because they are not in the registry or there were too many.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Log records that were dropped because the same message was repeated too often. */
@@ -1303,7 +897,7 @@ export const telemetryLogSuppressed = {
   unit: "{record}",
   valueType: "int",
   brief: "Log records that were dropped because the same message was repeated too often.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Size of the telemetry on disk that waits for a destination. */
@@ -1315,20 +909,9 @@ export const telemetrySpoolUsage = {
   valueType: "int",
   brief: "Size of the telemetry on disk that waits for a destination.",
   attributes: {
-    "blixard.telemetry.destination": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.signal": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "traces",
-        "metrics",
-        "logs"
-      ]
-    }
-  }
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+  },
 } as const;
 
 /** Maximum size of the telemetry on disk that may wait for a destination. */
@@ -1340,20 +923,9 @@ export const telemetrySpoolLimit = {
   valueType: "int",
   brief: "Maximum size of the telemetry on disk that may wait for a destination.",
   attributes: {
-    "blixard.telemetry.destination": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.signal": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "traces",
-        "metrics",
-        "logs"
-      ]
-    }
-  }
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+  },
 } as const;
 
 /** Spans, metric points or log records on disk that wait for a destination to come back. */
@@ -1365,20 +937,9 @@ export const telemetrySpoolItemCount = {
   valueType: "int",
   brief: "Spans, metric points or log records on disk that wait for a destination to come back.",
   attributes: {
-    "blixard.telemetry.destination": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.signal": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "traces",
-        "metrics",
-        "logs"
-      ]
-    }
-  }
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+  },
 } as const;
 
 /** Items from disk that were sent after the destination worked again. */
@@ -1390,20 +951,9 @@ export const telemetrySpoolReplayed = {
   valueType: "int",
   brief: "Items from disk that were sent after the destination worked again.",
   attributes: {
-    "blixard.telemetry.destination": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.signal": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "traces",
-        "metrics",
-        "logs"
-      ]
-    }
-  }
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+  },
 } as const;
 
 /** Items on disk that were lost. They also count as failed exports. */
@@ -1415,24 +965,10 @@ export const telemetrySpoolDropped = {
   valueType: "int",
   brief: "Items on disk that were lost. They also count as failed exports.",
   attributes: {
-    "blixard.telemetry.destination": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.signal": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "traces",
-        "metrics",
-        "logs"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+    "error.type": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Test metric that `telemetry doctor` sends to check whether metrics arrive. It is 1 while the check runs, and is removed afterwards. */
@@ -1444,11 +980,8 @@ export const telemetryCanary = {
   valueType: "int",
   brief: "Test metric that `telemetry doctor` sends to check whether metrics arrive. It is 1 while the check runs, and is removed afterwards.",
   attributes: {
-    "blixard.telemetry.canary_id": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.canary_id": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Time from a scrape's request to the end of its page. */
@@ -1460,30 +993,9 @@ export const telemetryScrapeDuration = {
   valueType: "double",
   brief: "Time from a scrape's request to the end of its page.",
   attributes: {
-    "blixard.telemetry.format": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "openmetrics",
-        "prometheus_text",
-        "prometheus_protobuf"
-      ]
-    }
+    "blixard.telemetry.format": { type: "string", requirement: "required", values: attributes["blixard.telemetry.format"].values },
   },
-  buckets: [
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10,
-    30
-  ]
+  buckets: [0.005,0.01,0.025,0.05,0.1,0.25,0.5,1,2.5,5,10,30],
 } as const;
 
 /** Size of a metrics page before compression. */
@@ -1495,26 +1007,9 @@ export const telemetryScrapeSize = {
   valueType: "int",
   brief: "Size of a metrics page before compression.",
   attributes: {
-    "blixard.telemetry.format": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "openmetrics",
-        "prometheus_text",
-        "prometheus_protobuf"
-      ]
-    }
+    "blixard.telemetry.format": { type: "string", requirement: "required", values: attributes["blixard.telemetry.format"].values },
   },
-  buckets: [
-    4096,
-    16384,
-    65536,
-    262144,
-    1048576,
-    4194304,
-    16777216,
-    67108864
-  ]
+  buckets: [4096,16384,65536,262144,1048576,4194304,16777216,67108864],
 } as const;
 
 /** Scrapes that were refused or interrupted. */
@@ -1526,18 +1021,8 @@ export const telemetryScrapeRejected = {
   valueType: "int",
   brief: "Scrapes that were refused or interrupted.",
   attributes: {
-    "blixard.telemetry.rejection_reason": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "busy",
-        "timeout",
-        "aborted",
-        "stalled",
-        "auth"
-      ]
-    }
-  }
+    "blixard.telemetry.rejection_reason": { type: "string", requirement: "required", values: attributes["blixard.telemetry.rejection_reason"].values },
+  },
 } as const;
 
 /** Current number of series of each metric. */
@@ -1549,11 +1034,8 @@ export const telemetrySeriesCount = {
   valueType: "int",
   brief: "Current number of series of each metric.",
   attributes: {
-    "blixard.telemetry.metric": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.metric": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Maximum number of series of a metric. Further series are merged into one. */
@@ -1565,11 +1047,8 @@ export const telemetrySeriesLimit = {
   valueType: "int",
   brief: "Maximum number of series of a metric. Further series are merged into one.",
   attributes: {
-    "blixard.telemetry.metric": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.metric": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Series that were merged into the overflow series because a metric had reached its limit. */
@@ -1581,11 +1060,8 @@ export const telemetrySeriesOverflows = {
   valueType: "int",
   brief: "Series that were merged into the overflow series because a metric had reached its limit.",
   attributes: {
-    "blixard.telemetry.metric": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.metric": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Series whose end could not be reported to a destination, because it was unreachable for too long. */
@@ -1596,7 +1072,7 @@ export const telemetryTombstonesDropped = {
   unit: "{series}",
   valueType: "int",
   brief: "Series whose end could not be reported to a destination, because it was unreachable for too long.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Measurements that were rejected. */
@@ -1608,16 +1084,8 @@ export const telemetryMeasurementsDropped = {
   valueType: "int",
   brief: "Measurements that were rejected.",
   attributes: {
-    "blixard.telemetry.drop_reason": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "negative",
-        "not_finite",
-        "type"
-      ]
-    }
-  }
+    "blixard.telemetry.drop_reason": { type: "string", requirement: "required", values: attributes["blixard.telemetry.drop_reason"].values },
+  },
 } as const;
 
 /** Measurements that were kept as exemplars, with a link to their span. */
@@ -1628,7 +1096,7 @@ export const telemetryExemplars = {
   unit: "{exemplar}",
   valueType: "int",
   brief: "Measurements that were kept as exemplars, with a link to their span.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Time to collect a group of metrics. */
@@ -1640,30 +1108,10 @@ export const telemetryCollectionDuration = {
   valueType: "double",
   brief: "Time to collect a group of metrics.",
   attributes: {
-    "blixard.telemetry.group": {
-      type: "string",
-      requirement: "required"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "blixard.telemetry.group": { type: "string", requirement: "required" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.001,
-    0.0025,
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10
-  ]
+  buckets: [0.001,0.0025,0.005,0.01,0.025,0.05,0.1,0.25,0.5,1,2.5,5,10],
 } as const;
 
 /** Time since a group of metrics was last collected, or since it was created. */
@@ -1675,11 +1123,8 @@ export const telemetryCollectionAge = {
   valueType: "double",
   brief: "Time since a group of metrics was last collected, or since it was created.",
   attributes: {
-    "blixard.telemetry.group": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.group": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** 1 for the state a destination is in for a signal, 0 for the others. */
@@ -1691,30 +1136,10 @@ export const telemetryDestinationState = {
   valueType: "int",
   brief: "1 for the state a destination is in for a signal, 0 for the others.",
   attributes: {
-    "blixard.telemetry.destination": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.telemetry.signal": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "traces",
-        "metrics",
-        "logs"
-      ]
-    },
-    "blixard.telemetry.destination_state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "starting",
-        "ok",
-        "failing",
-        "unsupported"
-      ]
-    }
-  }
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+    "blixard.telemetry.destination_state": { type: "string", requirement: "required", values: attributes["blixard.telemetry.destination_state"].values },
+  },
 } as const;
 
 /** Finished spans kept on this node. */
@@ -1725,7 +1150,7 @@ export const telemetryRecorderSpanCount = {
   unit: "{span}",
   valueType: "int",
   brief: "Finished spans kept on this node.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Maximum number of finished spans to keep on this node. */
@@ -1736,7 +1161,7 @@ export const telemetryRecorderSpanLimit = {
   unit: "{span}",
   valueType: "int",
   brief: "Maximum number of finished spans to keep on this node.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Finished spans that were removed to make room for newer ones. */
@@ -1747,7 +1172,7 @@ export const telemetryRecorderSpanDropped = {
   unit: "{span}",
   valueType: "int",
   brief: "Finished spans that were removed to make room for newer ones.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** VMs on this node by state, and those without a node. */
@@ -1759,24 +1184,8 @@ export const vmCount = {
   valueType: "int",
   brief: "VMs on this node by state, and those without a node.",
   attributes: {
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    }
-  }
+    "blixard.vm.state": { type: "string", requirement: "required", values: attributes["blixard.vm.state"].values },
+  },
 } as const;
 
 /** Time from the request for an operation to its outcome. */
@@ -1788,54 +1197,11 @@ export const vmOperationDuration = {
   valueType: "double",
   brief: "Time from the request for an operation to its outcome.",
   attributes: {
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "blixard.vm.readiness": {
-      type: "string",
-      requirement: "conditionally_required",
-      values: [
-        "guest",
-        "ssh",
-        "qemu_agent",
-        "port",
-        "hypervisor"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "blixard.vm.operation": { type: "string", requirement: "required", values: attributes["blixard.vm.operation"].values },
+    "blixard.vm.readiness": { type: "string", requirement: "conditionally_required", values: attributes["blixard.vm.readiness"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10,
-    30,
-    60,
-    120
-  ]
+  buckets: [0.05,0.1,0.25,0.5,1,2.5,5,10,30,60,120],
 } as const;
 
 /** Operations in progress. */
@@ -1847,26 +1213,8 @@ export const vmOperationActive = {
   valueType: "int",
   brief: "Operations in progress.",
   attributes: {
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    }
-  }
+    "blixard.vm.operation": { type: "string", requirement: "required", values: attributes["blixard.vm.operation"].values },
+  },
 } as const;
 
 /** Time for which a guest stood still while it moved to this node. */
@@ -1878,18 +1226,7 @@ export const vmMigrationPause = {
   valueType: "double",
   brief: "Time for which a guest stood still while it moved to this node.",
   attributes: {},
-  buckets: [
-    0.01,
-    0.025,
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10
-  ]
+  buckets: [0.01,0.025,0.05,0.1,0.25,0.5,1,2.5,5,10],
 } as const;
 
 /** Duration of each phase of starting a VM. */
@@ -1901,40 +1238,10 @@ export const vmPhaseDuration = {
   valueType: "double",
   brief: "Duration of each phase of starting a VM.",
   attributes: {
-    "blixard.vm.phase": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "placement",
-        "image",
-        "disks",
-        "network",
-        "vmm_spawn",
-        "kernel_boot",
-        "guest_init",
-        "guest_ready"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "blixard.vm.phase": { type: "string", requirement: "required", values: attributes["blixard.vm.phase"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10,
-    30,
-    60
-  ]
+  buckets: [0.005,0.01,0.025,0.05,0.1,0.25,0.5,1,2.5,5,10,30,60],
 } as const;
 
 /** Number of state changes. */
@@ -1946,45 +1253,10 @@ export const vmStateTransitions = {
   valueType: "int",
   brief: "Number of state changes.",
   attributes: {
-    "blixard.vm.previous_state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.vm.previous_state": { type: "string", requirement: "required", values: attributes["blixard.vm.previous_state"].values },
+    "blixard.vm.state": { type: "string", requirement: "required", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Time from the stored intent to the assignment to a node. */
@@ -1996,21 +1268,7 @@ export const vmPlacementDuration = {
   valueType: "double",
   brief: "Time from the stored intent to the assignment to a node.",
   attributes: {},
-  buckets: [
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10,
-    60,
-    300
-  ]
+  buckets: [0.005,0.01,0.025,0.05,0.1,0.25,0.5,1,2.5,5,10,60,300],
 } as const;
 
 /** Attempts to place a VM. `error.type` is the reason of a failed attempt. */
@@ -2022,11 +1280,8 @@ export const vmPlacementAttempts = {
   valueType: "int",
   brief: "Attempts to place a VM. `error.type` is the reason of a failed attempt.",
   attributes: {
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** Time from the unexpected end of a guest until it runs again. `blixard.vm.readiness` is the source that reported this. */
@@ -2038,54 +1293,10 @@ export const vmRecoveryDuration = {
   valueType: "double",
   brief: "Time from the unexpected end of a guest until it runs again. `blixard.vm.readiness` is the source that reported this.",
   attributes: {
-    "blixard.vm.exit_cause": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "shutdown",
-        "completed",
-        "program_failed",
-        "out_of_memory",
-        "reboot",
-        "reboot_loop",
-        "panic",
-        "boot_panic",
-        "no_bootable_device",
-        "crash",
-        "killed",
-        "boot_timeout",
-        "guardian_lost",
-        "host_rebooted",
-        "fenced",
-        "start_failed"
-      ]
-    },
-    "blixard.vm.readiness": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "guest",
-        "ssh",
-        "qemu_agent",
-        "port",
-        "hypervisor"
-      ]
-    }
+    "blixard.vm.exit_cause": { type: "string", requirement: "required", values: attributes["blixard.vm.exit_cause"].values },
+    "blixard.vm.readiness": { type: "string", requirement: "required", values: attributes["blixard.vm.readiness"].values },
   },
-  buckets: [
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10,
-    20,
-    30,
-    60,
-    120,
-    300
-  ]
+  buckets: [0.1,0.25,0.5,1,2.5,5,10,20,30,60,120,300],
 } as const;
 
 /** Total time during which VMs were down although they should run. `blixard.vm.readiness` is the source that reported the end of the downtime. */
@@ -2097,40 +1308,9 @@ export const vmDowntime = {
   valueType: "double",
   brief: "Total time during which VMs were down although they should run. `blixard.vm.readiness` is the source that reported the end of the downtime.",
   attributes: {
-    "blixard.vm.exit_cause": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "shutdown",
-        "completed",
-        "program_failed",
-        "out_of_memory",
-        "reboot",
-        "reboot_loop",
-        "panic",
-        "boot_panic",
-        "no_bootable_device",
-        "crash",
-        "killed",
-        "boot_timeout",
-        "guardian_lost",
-        "host_rebooted",
-        "fenced",
-        "start_failed"
-      ]
-    },
-    "blixard.vm.readiness": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "guest",
-        "ssh",
-        "qemu_agent",
-        "port",
-        "hypervisor"
-      ]
-    }
-  }
+    "blixard.vm.exit_cause": { type: "string", requirement: "required", values: attributes["blixard.vm.exit_cause"].values },
+    "blixard.vm.readiness": { type: "string", requirement: "required", values: attributes["blixard.vm.readiness"].values },
+  },
 } as const;
 
 /** Automatic restarts by the node. */
@@ -2142,29 +1322,8 @@ export const vmRestarts = {
   valueType: "int",
   brief: "Automatic restarts by the node.",
   attributes: {
-    "blixard.vm.exit_cause": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "shutdown",
-        "completed",
-        "program_failed",
-        "out_of_memory",
-        "reboot",
-        "reboot_loop",
-        "panic",
-        "boot_panic",
-        "no_bootable_device",
-        "crash",
-        "killed",
-        "boot_timeout",
-        "guardian_lost",
-        "host_rebooted",
-        "fenced",
-        "start_failed"
-      ]
-    }
-  }
+    "blixard.vm.exit_cause": { type: "string", requirement: "required", values: attributes["blixard.vm.exit_cause"].values },
+  },
 } as const;
 
 /** Guests that ended. For container images, with the exit code or the signal of the program. */
@@ -2176,37 +1335,10 @@ export const vmExits = {
   valueType: "int",
   brief: "Guests that ended. For container images, with the exit code or the signal of the program.",
   attributes: {
-    "blixard.vm.exit_cause": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "shutdown",
-        "completed",
-        "program_failed",
-        "out_of_memory",
-        "reboot",
-        "reboot_loop",
-        "panic",
-        "boot_panic",
-        "no_bootable_device",
-        "crash",
-        "killed",
-        "boot_timeout",
-        "guardian_lost",
-        "host_rebooted",
-        "fenced",
-        "start_failed"
-      ]
-    },
-    "blixard.vm.exit_code": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.exit_signal": {
-      type: "string",
-      requirement: "recommended"
-    }
-  }
+    "blixard.vm.exit_cause": { type: "string", requirement: "required", values: attributes["blixard.vm.exit_cause"].values },
+    "blixard.vm.exit_code": { type: "int", requirement: "recommended" },
+    "blixard.vm.exit_signal": { type: "string", requirement: "recommended" },
+  },
 } as const;
 
 /** Guests whose kernel panicked. */
@@ -2217,7 +1349,7 @@ export const vmPanics = {
   unit: "{panic}",
   valueType: "int",
   brief: "Guests whose kernel panicked.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Time since the running guest was started. */
@@ -2229,16 +1361,10 @@ export const vmUptime = {
   valueType: "double",
   brief: "Time since the running guest was started.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Whether the VM is down although it should run (1) or not (0). Its state is then `failed`. */
@@ -2250,16 +1376,10 @@ export const vmFailed = {
   valueType: "int",
   brief: "Whether the VM is down although it should run (1) or not (0). Its state is then `failed`.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Restarts of the VM after its guest had ended. The count continues when the node restarts. */
@@ -2271,16 +1391,10 @@ export const vmRecoveries = {
   valueType: "int",
   brief: "Restarts of the VM after its guest had ended. The count continues when the node restarts.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Reboots of the guest. The count continues when the node restarts. */
@@ -2292,16 +1406,10 @@ export const vmReboots = {
   valueType: "int",
   brief: "Reboots of the guest. The count continues when the node restarts.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** 1 if the guest is paused because the host cannot write to its disks. Otherwise there is no series. */
@@ -2313,24 +1421,11 @@ export const vmDiskFaults = {
   valueType: "int",
   brief: "1 if the guest is paused because the host cannot write to its disks. Otherwise there is no series.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.disk_fault": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "disk_full",
-        "disk_error"
-      ]
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.vm.disk_fault": { type: "string", requirement: "required", values: attributes["blixard.vm.disk_fault"].values },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** 1 if a VM with two disk copies has no complete copy on a second node. Otherwise there is no series. Only the leader reports it. */
@@ -2342,16 +1437,10 @@ export const vmDiskCopyMissing = {
   valueType: "int",
   brief: "1 if a VM with two disk copies has no complete copy on a second node. Otherwise there is no series. Only the leader reports it.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** CPU time of the VM's hypervisor. */
@@ -2363,29 +1452,11 @@ export const vmCpuTime = {
   valueType: "double",
   brief: "CPU time of the VM's hypervisor.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "cpu.mode": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "user",
-        "system",
-        "nice",
-        "idle",
-        "iowait",
-        "interrupt",
-        "steal"
-      ]
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "cpu.mode": { type: "string", requirement: "required", values: attributes["cpu.mode"].values },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Virtual CPUs the VM may use. */
@@ -2397,16 +1468,10 @@ export const vmVcpuLimit = {
   valueType: "int",
   brief: "Virtual CPUs the VM may use.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Memory of the guest. */
@@ -2418,16 +1483,10 @@ export const vmMemoryLimit = {
   valueType: "int",
   brief: "Memory of the guest.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Memory in use, as reported by the host and by the guest. The guest reports it only if it has an agent. */
@@ -2439,25 +1498,11 @@ export const vmMemoryUsage = {
   valueType: "int",
   brief: "Memory in use, as reported by the host and by the guest. The guest reports it only if it has an agent.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.memory_state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "resident",
-        "guest_used",
-        "guest_available"
-      ]
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.vm.memory_state": { type: "string", requirement: "required", values: attributes["blixard.vm.memory_state"].values },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Bytes the guest read from and wrote to its disks. */
@@ -2469,28 +1514,12 @@ export const vmDiskIo = {
   valueType: "int",
   brief: "Bytes the guest read from and wrote to its disks.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.disk_name": {
-      type: "string",
-      requirement: "required"
-    },
-    "disk.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "read",
-        "write"
-      ]
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.vm.disk_name": { type: "string", requirement: "required" },
+    "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Reads and writes of the guest on its disks. */
@@ -2502,28 +1531,12 @@ export const vmDiskOperations = {
   valueType: "int",
   brief: "Reads and writes of the guest on its disks.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.disk_name": {
-      type: "string",
-      requirement: "required"
-    },
-    "disk.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "read",
-        "write"
-      ]
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.vm.disk_name": { type: "string", requirement: "required" },
+    "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Time since the VM last reported its usage. For a hung VM, this value grows and its other metrics keep their last values. */
@@ -2535,16 +1548,10 @@ export const vmUsageAge = {
   valueType: "double",
   brief: "Time since the VM last reported its usage. For a hung VM, this value grows and its other metrics keep their last values.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "required"
-    }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
   },
-  seriesLimit: 50000
+  seriesLimit: 50000,
 } as const;
 
 /** Duration of database client operations. */
@@ -2556,62 +1563,15 @@ export const dbClientOperationDuration = {
   valueType: "double",
   brief: "Duration of database client operations.",
   attributes: {
-    "db.system.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "db.operation.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "range",
-        "put",
-        "delete_range",
-        "txn",
-        "compact",
-        "watch",
-        "lease_grant",
-        "lease_revoke",
-        "lease_keep_alive",
-        "lease_time_to_live",
-        "status",
-        "member_list",
-        "defragment",
-        "alarm"
-      ]
-    },
-    "db.collection.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "db.response.status_code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "db.system.name": { type: "string", requirement: "required" },
+    "db.operation.name": { type: "string", requirement: "required", values: attributes["db.operation.name"].values },
+    "db.collection.name": { type: "string", requirement: "recommended" },
+    "db.response.status_code": { type: "string", requirement: "recommended" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.001,
-    0.005,
-    0.01,
-    0.05,
-    0.1,
-    0.5,
-    1,
-    5,
-    10
-  ]
+  buckets: [0.001,0.005,0.01,0.05,0.1,0.5,1,5,10],
 } as const;
 
 /** Duration of HTTP server requests. */
@@ -2623,59 +1583,14 @@ export const httpServerRequestDuration = {
   valueType: "double",
   brief: "Duration of HTTP server requests.",
   attributes: {
-    "http.request.method": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "GET",
-        "HEAD",
-        "POST",
-        "PUT",
-        "DELETE",
-        "CONNECT",
-        "OPTIONS",
-        "TRACE",
-        "PATCH",
-        "_OTHER"
-      ]
-    },
-    "url.scheme": {
-      type: "string",
-      requirement: "required"
-    },
-    "http.route": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "http.response.status_code": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "network.protocol.version": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "http.request.method": { type: "string", requirement: "required", values: attributes["http.request.method"].values },
+    "url.scheme": { type: "string", requirement: "required" },
+    "http.route": { type: "string", requirement: "recommended" },
+    "http.response.status_code": { type: "int", requirement: "recommended" },
+    "network.protocol.version": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.075,
-    0.1,
-    0.25,
-    0.5,
-    0.75,
-    1,
-    2.5,
-    5,
-    7.5,
-    10
-  ]
+  buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
 } as const;
 
 /** Event loop minimum delay. */
@@ -2686,7 +1601,7 @@ export const nodejsEventloopDelayMin = {
   unit: "s",
   valueType: "double",
   brief: "Event loop minimum delay.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Event loop maximum delay. */
@@ -2697,7 +1612,7 @@ export const nodejsEventloopDelayMax = {
   unit: "s",
   valueType: "double",
   brief: "Event loop maximum delay.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Event loop mean delay. */
@@ -2708,7 +1623,7 @@ export const nodejsEventloopDelayMean = {
   unit: "s",
   valueType: "double",
   brief: "Event loop mean delay.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Event loop standard deviation delay. */
@@ -2719,7 +1634,7 @@ export const nodejsEventloopDelayStddev = {
   unit: "s",
   valueType: "double",
   brief: "Event loop standard deviation delay.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Event loop 50 percentile delay. */
@@ -2730,7 +1645,7 @@ export const nodejsEventloopDelayP50 = {
   unit: "s",
   valueType: "double",
   brief: "Event loop 50 percentile delay.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Event loop 90 percentile delay. */
@@ -2741,7 +1656,7 @@ export const nodejsEventloopDelayP90 = {
   unit: "s",
   valueType: "double",
   brief: "Event loop 90 percentile delay.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Event loop 99 percentile delay. */
@@ -2752,7 +1667,7 @@ export const nodejsEventloopDelayP99 = {
   unit: "s",
   valueType: "double",
   brief: "Event loop 99 percentile delay.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Event loop utilization. */
@@ -2763,7 +1678,7 @@ export const nodejsEventloopUtilization = {
   unit: "1",
   valueType: "double",
   brief: "Event loop utilization.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Cumulative duration of time the event loop has been in each state. */
@@ -2775,15 +1690,8 @@ export const nodejsEventloopTime = {
   valueType: "double",
   brief: "Cumulative duration of time the event loop has been in each state.",
   attributes: {
-    "nodejs.eventloop.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "active",
-        "idle"
-      ]
-    }
-  }
+    "nodejs.eventloop.state": { type: "string", requirement: "required", values: attributes["nodejs.eventloop.state"].values },
+  },
 } as const;
 
 /** Garbage collection duration. */
@@ -2795,23 +1703,9 @@ export const v8jsGcDuration = {
   valueType: "double",
   brief: "Garbage collection duration.",
   attributes: {
-    "v8js.gc.type": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "major",
-        "minor",
-        "incremental",
-        "weakcb"
-      ]
-    }
+    "v8js.gc.type": { type: "string", requirement: "required", values: attributes["v8js.gc.type"].values },
   },
-  buckets: [
-    0.01,
-    0.1,
-    1,
-    10
-  ]
+  buckets: [0.01,0.1,1,10],
 } as const;
 
 /** Heap Memory size allocated. */
@@ -2823,11 +1717,8 @@ export const v8jsMemoryHeapUsed = {
   valueType: "int",
   brief: "Heap Memory size allocated.",
   attributes: {
-    "v8js.heap.space.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "v8js.heap.space.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Total heap memory size pre-allocated for a heap space. */
@@ -2839,11 +1730,8 @@ export const v8jsMemoryHeapSpaceSize = {
   valueType: "int",
   brief: "Total heap memory size pre-allocated for a heap space.",
   attributes: {
-    "v8js.heap.space.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "v8js.heap.space.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Heap space available size. */
@@ -2855,11 +1743,8 @@ export const v8jsMemoryHeapSpaceAvailableSize = {
   valueType: "int",
   brief: "Heap space available size.",
   attributes: {
-    "v8js.heap.space.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "v8js.heap.space.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Committed size of a heap space. */
@@ -2871,11 +1756,8 @@ export const v8jsMemoryHeapSpacePhysicalSize = {
   valueType: "int",
   brief: "Committed size of a heap space.",
   attributes: {
-    "v8js.heap.space.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "v8js.heap.space.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** The number of created spans. */
@@ -2887,25 +1769,9 @@ export const otelSdkSpanStarted = {
   valueType: "int",
   brief: "The number of created spans.",
   attributes: {
-    "otel.span.sampling_result": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "DROP",
-        "RECORD_ONLY",
-        "RECORD_AND_SAMPLE"
-      ]
-    },
-    "otel.span.parent.origin": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "none",
-        "local",
-        "remote"
-      ]
-    }
-  }
+    "otel.span.sampling_result": { type: "string", requirement: "required", values: attributes["otel.span.sampling_result"].values },
+    "otel.span.parent.origin": { type: "string", requirement: "required", values: attributes["otel.span.parent.origin"].values },
+  },
 } as const;
 
 /** The number of created spans with `recording=true` for which the end operation has not been called yet. */
@@ -2917,16 +1783,8 @@ export const otelSdkSpanLive = {
   valueType: "int",
   brief: "The number of created spans with `recording=true` for which the end operation has not been called yet.",
   attributes: {
-    "otel.span.sampling_result": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "DROP",
-        "RECORD_ONLY",
-        "RECORD_AND_SAMPLE"
-      ]
-    }
-  }
+    "otel.span.sampling_result": { type: "string", requirement: "required", values: attributes["otel.span.sampling_result"].values },
+  },
 } as const;
 
 /** The number of spans for which the processing has finished, either successful or failed. */
@@ -2938,19 +1796,10 @@ export const otelSdkProcessorSpanProcessed = {
   valueType: "int",
   brief: "The number of spans for which the processing has finished, either successful or failed.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The number of spans in the queue of a given instance of an SDK span processor. */
@@ -2962,15 +1811,9 @@ export const otelSdkProcessorSpanQueueSize = {
   valueType: "int",
   brief: "The number of spans in the queue of a given instance of an SDK span processor.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** The maximum number of spans the queue of a given instance of an SDK span processor can hold. */
@@ -2982,15 +1825,9 @@ export const otelSdkProcessorSpanQueueCapacity = {
   valueType: "int",
   brief: "The maximum number of spans the queue of a given instance of an SDK span processor can hold.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** The number of spans which were passed to the exporter, but that have not been exported yet (neither successful, nor failed). */
@@ -3002,23 +1839,11 @@ export const otelSdkExporterSpanInflight = {
   valueType: "int",
   brief: "The number of spans which were passed to the exporter, but that have not been exported yet (neither successful, nor failed).",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+  },
 } as const;
 
 /** The number of spans for which the export has finished, either successful or failed. */
@@ -3030,27 +1855,12 @@ export const otelSdkExporterSpanExported = {
   valueType: "int",
   brief: "The number of spans for which the export has finished, either successful or failed.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The number of metric data points which were passed to the exporter, but that have not been exported yet (neither successful, nor failed). */
@@ -3062,23 +1872,11 @@ export const otelSdkExporterMetricDataPointInflight = {
   valueType: "int",
   brief: "The number of metric data points which were passed to the exporter, but that have not been exported yet (neither successful, nor failed).",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+  },
 } as const;
 
 /** The number of metric data points for which the export has finished, either successful or failed. */
@@ -3090,27 +1888,12 @@ export const otelSdkExporterMetricDataPointExported = {
   valueType: "int",
   brief: "The number of metric data points for which the export has finished, either successful or failed.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The duration of exporting a batch of telemetry records. */
@@ -3122,51 +1905,15 @@ export const otelSdkExporterOperationDuration = {
   valueType: "double",
   brief: "The duration of exporting a batch of telemetry records.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    },
-    "http.response.status_code": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "rpc.status_code": {
-      type: "string",
-      requirement: "recommended"
-    }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+    "http.response.status_code": { type: "int", requirement: "recommended" },
+    "rpc.status_code": { type: "string", requirement: "recommended" },
   },
-  buckets: [
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.075,
-    0.1,
-    0.25,
-    0.5,
-    0.75,
-    1,
-    2.5,
-    5,
-    7.5,
-    10
-  ]
+  buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
 } as const;
 
 /** The duration of the collect operation of the metric reader. */
@@ -3178,34 +1925,11 @@ export const otelSdkMetricReaderCollectionDuration = {
   valueType: "double",
   brief: "The duration of the collect operation of the metric reader.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
   },
-  buckets: [
-    0.001,
-    0.0025,
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.1,
-    0.25,
-    0.5,
-    1,
-    2.5,
-    5,
-    10
-  ]
+  buckets: [0.001,0.0025,0.005,0.01,0.025,0.05,0.1,0.25,0.5,1,2.5,5,10],
 } as const;
 
 /** The number of log records submitted to an enabled `Logger`. */
@@ -3216,7 +1940,7 @@ export const otelSdkLogCreated = {
   unit: "{log_record}",
   valueType: "int",
   brief: "The number of log records submitted to an enabled `Logger`.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** The number of log records for which the processing has finished, either successful or failed. */
@@ -3228,19 +1952,10 @@ export const otelSdkProcessorLogProcessed = {
   valueType: "int",
   brief: "The number of log records for which the processing has finished, either successful or failed.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The number of log records in the queue of a given instance of an SDK log processor. */
@@ -3252,15 +1967,9 @@ export const otelSdkProcessorLogQueueSize = {
   valueType: "int",
   brief: "The number of log records in the queue of a given instance of an SDK log processor.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** The maximum number of log records the queue of a given instance of an SDK Log Record processor can hold. */
@@ -3272,15 +1981,9 @@ export const otelSdkProcessorLogQueueCapacity = {
   valueType: "int",
   brief: "The maximum number of log records the queue of a given instance of an SDK Log Record processor can hold.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** The number of log records which were passed to the exporter, but that have not been exported yet (neither successful, nor failed). */
@@ -3292,23 +1995,11 @@ export const otelSdkExporterLogInflight = {
   valueType: "int",
   brief: "The number of log records which were passed to the exporter, but that have not been exported yet (neither successful, nor failed).",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+  },
 } as const;
 
 /** The number of log records for which the export has finished, either successful or failed. */
@@ -3320,27 +2011,12 @@ export const otelSdkExporterLogExported = {
   valueType: "int",
   brief: "The number of log records for which the export has finished, either successful or failed.",
   attributes: {
-    "otel.component.type": {
-      type: "string",
-      requirement: "required"
-    },
-    "otel.component.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "otel.component.type": { type: "string", requirement: "required" },
+    "otel.component.name": { type: "string", requirement: "required" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** Total CPU seconds broken down by different CPU modes. */
@@ -3352,20 +2028,8 @@ export const processCpuTime = {
   valueType: "double",
   brief: "Total CPU seconds broken down by different CPU modes.",
   attributes: {
-    "cpu.mode": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "user",
-        "system",
-        "nice",
-        "idle",
-        "iowait",
-        "interrupt",
-        "steal"
-      ]
-    }
-  }
+    "cpu.mode": { type: "string", requirement: "required", values: attributes["cpu.mode"].values },
+  },
 } as const;
 
 /** Share of the available processors' time that the process used since the last measurement. */
@@ -3377,20 +2041,8 @@ export const processCpuUtilization = {
   valueType: "double",
   brief: "Share of the available processors' time that the process used since the last measurement.",
   attributes: {
-    "cpu.mode": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "user",
-        "system",
-        "nice",
-        "idle",
-        "iowait",
-        "interrupt",
-        "steal"
-      ]
-    }
-  }
+    "cpu.mode": { type: "string", requirement: "required", values: attributes["cpu.mode"].values },
+  },
 } as const;
 
 /** The amount of physical memory in use. */
@@ -3401,7 +2053,7 @@ export const processMemoryUsage = {
   unit: "By",
   valueType: "int",
   brief: "The amount of physical memory in use.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** The amount of committed virtual memory. */
@@ -3412,7 +2064,7 @@ export const processMemoryVirtual = {
   unit: "By",
   valueType: "int",
   brief: "The amount of committed virtual memory.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Disk bytes transferred. */
@@ -3424,15 +2076,8 @@ export const processDiskIo = {
   valueType: "int",
   brief: "Disk bytes transferred.",
   attributes: {
-    "disk.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "read",
-        "write"
-      ]
-    }
-  }
+    "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
+  },
 } as const;
 
 /** Process threads count. */
@@ -3443,7 +2088,7 @@ export const processThreadCount = {
   unit: "{thread}",
   valueType: "int",
   brief: "Process threads count.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Number of UNIX file descriptors in use by the process. */
@@ -3454,7 +2099,7 @@ export const processUnixFileDescriptorCount = {
   unit: "{file_descriptor}",
   valueType: "int",
   brief: "Number of UNIX file descriptors in use by the process.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Number of times the process has been context switched. */
@@ -3466,15 +2111,8 @@ export const processContextSwitches = {
   valueType: "int",
   brief: "Number of times the process has been context switched.",
   attributes: {
-    "process.context_switch.type": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "voluntary",
-        "involuntary"
-      ]
-    }
-  }
+    "process.context_switch.type": { type: "string", requirement: "required", values: attributes["process.context_switch.type"].values },
+  },
 } as const;
 
 /** Number of page faults the process has made. */
@@ -3486,15 +2124,8 @@ export const processPagingFaults = {
   valueType: "int",
   brief: "Number of page faults the process has made.",
   attributes: {
-    "system.paging.fault.type": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "major",
-        "minor"
-      ]
-    }
-  }
+    "system.paging.fault.type": { type: "string", requirement: "required", values: attributes["system.paging.fault.type"].values },
+  },
 } as const;
 
 /** The time the process has been running. */
@@ -3505,7 +2136,7 @@ export const processUptime = {
   unit: "s",
   valueType: "double",
   brief: "The time the process has been running.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Measures the duration of an incoming Remote Procedure Call (RPC). */
@@ -3517,51 +2148,14 @@ export const rpcServerCallDuration = {
   valueType: "double",
   brief: "Measures the duration of an incoming Remote Procedure Call (RPC).",
   attributes: {
-    "rpc.system.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "grpc",
-        "connectrpc"
-      ]
-    },
-    "rpc.method": {
-      type: "string",
-      requirement: "required"
-    },
-    "rpc.status_code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "opt_in"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "opt_in"
-    }
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
+    "rpc.status_code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+    "server.address": { type: "string", requirement: "opt_in" },
+    "server.port": { type: "int", requirement: "opt_in" },
   },
-  buckets: [
-    0.005,
-    0.01,
-    0.025,
-    0.05,
-    0.075,
-    0.1,
-    0.25,
-    0.5,
-    0.75,
-    1,
-    2.5,
-    5,
-    7.5,
-    10
-  ]
+  buckets: [0.005,0.01,0.025,0.05,0.075,0.1,0.25,0.5,0.75,1,2.5,5,7.5,10],
 } as const;
 
 /** The time the system has been running. */
@@ -3572,7 +2166,7 @@ export const systemUptime = {
   unit: "s",
   valueType: "double",
   brief: "The time the system has been running.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Reports the number of logical (virtual) processor cores created by the operating system to manage multitasking. */
@@ -3583,7 +2177,7 @@ export const systemCpuLogicalCount = {
   unit: "{cpu}",
   valueType: "int",
   brief: "Reports the number of logical (virtual) processor cores created by the operating system to manage multitasking.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Seconds the logical CPUs spent on each mode. */
@@ -3595,20 +2189,8 @@ export const systemCpuTime = {
   valueType: "double",
   brief: "Seconds the logical CPUs spent on each mode.",
   attributes: {
-    "cpu.mode": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "user",
-        "system",
-        "nice",
-        "idle",
-        "iowait",
-        "interrupt",
-        "steal"
-      ]
-    }
-  }
+    "cpu.mode": { type: "string", requirement: "required", values: attributes["cpu.mode"].values },
+  },
 } as const;
 
 /** Share of the logical CPUs' time spent on each mode since the last measurement. */
@@ -3620,20 +2202,8 @@ export const systemCpuUtilization = {
   valueType: "double",
   brief: "Share of the logical CPUs' time spent on each mode since the last measurement.",
   attributes: {
-    "cpu.mode": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "user",
-        "system",
-        "nice",
-        "idle",
-        "iowait",
-        "interrupt",
-        "steal"
-      ]
-    }
-  }
+    "cpu.mode": { type: "string", requirement: "required", values: attributes["cpu.mode"].values },
+  },
 } as const;
 
 /** Reports memory in use by state. */
@@ -3645,17 +2215,8 @@ export const systemMemoryUsage = {
   valueType: "int",
   brief: "Reports memory in use by state.",
   attributes: {
-    "system.memory.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "used",
-        "free",
-        "buffers",
-        "cached"
-      ]
-    }
-  }
+    "system.memory.state": { type: "string", requirement: "required", values: attributes["system.memory.state"].values },
+  },
 } as const;
 
 /** Total virtual memory available in the system. */
@@ -3666,7 +2227,7 @@ export const systemMemoryLimit = {
   unit: "By",
   valueType: "int",
   brief: "Total virtual memory available in the system.",
-  attributes: {}
+  attributes: {},
 } as const;
 
 /** Share of memory in use by state. */
@@ -3678,17 +2239,8 @@ export const systemMemoryUtilization = {
   valueType: "double",
   brief: "Share of memory in use by state.",
   attributes: {
-    "system.memory.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "used",
-        "free",
-        "buffers",
-        "cached"
-      ]
-    }
-  }
+    "system.memory.state": { type: "string", requirement: "required", values: attributes["system.memory.state"].values },
+  },
 } as const;
 
 /** Unix swap usage. */
@@ -3700,15 +2252,8 @@ export const systemPagingUsage = {
   valueType: "int",
   brief: "Unix swap usage.",
   attributes: {
-    "system.paging.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "used",
-        "free"
-      ]
-    }
-  }
+    "system.paging.state": { type: "string", requirement: "required", values: attributes["system.paging.state"].values },
+  },
 } as const;
 
 /** The number of page faults. */
@@ -3720,15 +2265,8 @@ export const systemPagingFaults = {
   valueType: "int",
   brief: "The number of page faults.",
   attributes: {
-    "system.paging.fault.type": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "major",
-        "minor"
-      ]
-    }
-  }
+    "system.paging.fault.type": { type: "string", requirement: "required", values: attributes["system.paging.fault.type"].values },
+  },
 } as const;
 
 /** The number of paging operations. */
@@ -3740,23 +2278,9 @@ export const systemPagingOperations = {
   valueType: "int",
   brief: "The number of paging operations.",
   attributes: {
-    "system.paging.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "in",
-        "out"
-      ]
-    },
-    "system.paging.fault.type": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "major",
-        "minor"
-      ]
-    }
-  }
+    "system.paging.direction": { type: "string", requirement: "required", values: attributes["system.paging.direction"].values },
+    "system.paging.fault.type": { type: "string", requirement: "required", values: attributes["system.paging.fault.type"].values },
+  },
 } as const;
 
 /** Disk bytes transferred. */
@@ -3768,19 +2292,9 @@ export const systemDiskIo = {
   valueType: "int",
   brief: "Disk bytes transferred.",
   attributes: {
-    "system.device.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "disk.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "read",
-        "write"
-      ]
-    }
-  }
+    "system.device.name": { type: "string", requirement: "required" },
+    "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
+  },
 } as const;
 
 /** Disk operations count. */
@@ -3792,19 +2306,9 @@ export const systemDiskOperations = {
   valueType: "int",
   brief: "Disk operations count.",
   attributes: {
-    "system.device.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "disk.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "read",
-        "write"
-      ]
-    }
-  }
+    "system.device.name": { type: "string", requirement: "required" },
+    "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
+  },
 } as const;
 
 /** Time disk spent activated. */
@@ -3816,11 +2320,8 @@ export const systemDiskIoTime = {
   valueType: "double",
   brief: "Time disk spent activated.",
   attributes: {
-    "system.device.name": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "system.device.name": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Sum of the time each operation took to complete. */
@@ -3832,19 +2333,9 @@ export const systemDiskOperationTime = {
   valueType: "double",
   brief: "Sum of the time each operation took to complete.",
   attributes: {
-    "system.device.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "disk.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "read",
-        "write"
-      ]
-    }
-  }
+    "system.device.name": { type: "string", requirement: "required" },
+    "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
+  },
 } as const;
 
 /** Reports a filesystem's space usage across different states. */
@@ -3856,32 +2347,12 @@ export const systemFilesystemUsage = {
   valueType: "int",
   brief: "Reports a filesystem's space usage across different states.",
   attributes: {
-    "system.device.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "system.filesystem.state": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "used",
-        "free",
-        "reserved"
-      ]
-    },
-    "system.filesystem.type": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "system.filesystem.mode": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "system.filesystem.mountpoint": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "system.device.name": { type: "string", requirement: "required" },
+    "system.filesystem.state": { type: "string", requirement: "required", values: attributes["system.filesystem.state"].values },
+    "system.filesystem.type": { type: "string", requirement: "recommended" },
+    "system.filesystem.mode": { type: "string", requirement: "recommended" },
+    "system.filesystem.mountpoint": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** Fraction of filesystem bytes used. */
@@ -3893,23 +2364,11 @@ export const systemFilesystemUtilization = {
   valueType: "double",
   brief: "Fraction of filesystem bytes used.",
   attributes: {
-    "system.device.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "system.filesystem.type": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "system.filesystem.mode": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "system.filesystem.mountpoint": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "system.device.name": { type: "string", requirement: "required" },
+    "system.filesystem.type": { type: "string", requirement: "recommended" },
+    "system.filesystem.mode": { type: "string", requirement: "recommended" },
+    "system.filesystem.mountpoint": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** The number of bytes transmitted and received. */
@@ -3921,19 +2380,9 @@ export const systemNetworkIo = {
   valueType: "int",
   brief: "The number of bytes transmitted and received.",
   attributes: {
-    "network.interface.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "network.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "transmit",
-        "receive"
-      ]
-    }
-  }
+    "network.interface.name": { type: "string", requirement: "required" },
+    "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
+  },
 } as const;
 
 /** The number of packets transferred. */
@@ -3945,19 +2394,9 @@ export const systemNetworkPacketCount = {
   valueType: "int",
   brief: "The number of packets transferred.",
   attributes: {
-    "system.device.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "network.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "transmit",
-        "receive"
-      ]
-    }
-  }
+    "system.device.name": { type: "string", requirement: "required" },
+    "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
+  },
 } as const;
 
 /** Count of packets that are dropped or discarded even though there was no error. */
@@ -3969,19 +2408,9 @@ export const systemNetworkPacketDropped = {
   valueType: "int",
   brief: "Count of packets that are dropped or discarded even though there was no error.",
   attributes: {
-    "network.interface.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "network.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "transmit",
-        "receive"
-      ]
-    }
-  }
+    "network.interface.name": { type: "string", requirement: "required" },
+    "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
+  },
 } as const;
 
 /** Count of network errors detected. */
@@ -3993,19 +2422,9 @@ export const systemNetworkErrors = {
   valueType: "int",
   brief: "Count of network errors detected.",
   attributes: {
-    "network.interface.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "network.io.direction": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "transmit",
-        "receive"
-      ]
-    }
-  }
+    "network.interface.name": { type: "string", requirement: "required" },
+    "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
+  },
 } as const;
 
 /** Total number of processes created over uptime of the host. */
@@ -4016,5 +2435,5 @@ export const systemProcessCreated = {
   unit: "{process}",
   valueType: "int",
   brief: "Total number of processes created over uptime of the host.",
-  attributes: {}
+  attributes: {},
 } as const;

@@ -1,4 +1,5 @@
 // Generated from telemetry/registry by scripts/generate.ts. Do not edit.
+import { attributes } from "./attributes.ts";
 
 /** A CLI command, from start to end. It is the root span of its trace. */
 export const cliCommand = {
@@ -6,39 +7,15 @@ export const cliCommand = {
   kind: "client",
   brief: "A CLI command, from start to end. It is the root span of its trace.",
   attributes: {
-    "blixard.cli.command": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.cli.exit_code": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.cli.command": { type: "string", requirement: "required" },
+    "blixard.cli.exit_code": { type: "int", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.image.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The files of an image are received, verified and stored in chunks. */
@@ -47,35 +24,14 @@ export const imageImport = {
   kind: "internal",
   brief: "The files of an image are received, verified and stored in chunks.",
   attributes: {
-    "blixard.image.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.image.digest": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.size": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.image.chunk_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.image.name": { type: "string", requirement: "required" },
+    "blixard.image.digest": { type: "string", requirement: "recommended" },
+    "blixard.image.size": { type: "int", requirement: "recommended" },
+    "blixard.image.chunk_count": { type: "int", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** An image is deleted. */
@@ -84,27 +40,12 @@ export const imageDelete = {
   kind: "internal",
   brief: "An image is deleted.",
   attributes: {
-    "blixard.image.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.image.digest": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.image.name": { type: "string", requirement: "required" },
+    "blixard.image.digest": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The chunks of an image are assembled into files and verified. */
@@ -113,35 +54,13 @@ export const imageMaterialize = {
   kind: "internal",
   brief: "The chunks of an image are assembled into files and verified.",
   attributes: {
-    "blixard.image.digest": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.image.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.size": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.image.cache_result": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "hit",
-        "miss"
-      ]
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.image.digest": { type: "string", requirement: "required" },
+    "blixard.image.name": { type: "string", requirement: "recommended" },
+    "blixard.image.size": { type: "int", requirement: "recommended" },
+    "blixard.image.cache_result": { type: "string", requirement: "recommended", values: attributes["blixard.image.cache_result"].values },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** A node is lost, and its VMs start on other nodes. The traces of these moves link to this span. */
@@ -150,15 +69,9 @@ export const nodeLost = {
   kind: "internal",
   brief: "A node is lost, and its VMs start on other nodes. The traces of these moves link to this span.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.node.moved_vm_count": {
-      type: "int",
-      requirement: "recommended"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "required" },
+    "blixard.node.moved_vm_count": { type: "int", requirement: "recommended" },
+  },
 } as const;
 
 /** Start of a node, until it is ready. */
@@ -167,58 +80,16 @@ export const nodeStart = {
   kind: "internal",
   brief: "Start of a node, until it is ready.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.runtime.driver": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "qemu",
-        "simulated"
-      ]
-    },
-    "blixard.runtime.accelerator": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "kvm",
-        "tcg",
-        "none"
-      ]
-    },
-    "blixard.runtime.accelerator_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.store.kind": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "embedded",
-        "external",
-        "remote",
-        "memory"
-      ]
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "service.version": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "required" },
+    "blixard.runtime.driver": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.driver"].values },
+    "blixard.runtime.accelerator": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.accelerator"].values },
+    "blixard.runtime.accelerator_reason": { type: "string", requirement: "recommended" },
+    "blixard.store.kind": { type: "string", requirement: "recommended", values: attributes["blixard.store.kind"].values },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+    "service.version": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The guardian is found or started. */
@@ -227,23 +98,11 @@ export const nodeStartGuardian = {
   kind: "internal",
   brief: "The guardian is found or started.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guardian.adopted": {
-      type: "boolean",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.guardian.adopted": { type: "boolean", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The consensus member is started or found, and answers. */
@@ -252,29 +111,11 @@ export const nodeStartStore = {
   kind: "internal",
   brief: "The consensus member is started or found, and answers.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.store.kind": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "embedded",
-        "external",
-        "remote",
-        "memory"
-      ]
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.store.kind": { type: "string", requirement: "recommended", values: attributes["blixard.store.kind"].values },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node starts a small test guest to find out what the host can run. */
@@ -283,48 +124,15 @@ export const nodeStartProbe = {
   kind: "internal",
   brief: "The node starts a small test guest to find out what the host can run.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.runtime.driver": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "qemu",
-        "simulated"
-      ]
-    },
-    "blixard.runtime.accelerator": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "kvm",
-        "tcg",
-        "none"
-      ]
-    },
-    "blixard.runtime.accelerator_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.runtime.machine_type": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.runtime.hypervisor_version": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.runtime.driver": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.driver"].values },
+    "blixard.runtime.accelerator": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.accelerator"].values },
+    "blixard.runtime.accelerator_reason": { type: "string", requirement: "recommended" },
+    "blixard.runtime.machine_type": { type: "string", requirement: "recommended" },
+    "blixard.runtime.hypervisor_version": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The listeners are opened. */
@@ -333,27 +141,12 @@ export const nodeStartListen = {
   kind: "internal",
   brief: "The listeners are opened.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node adopts machines that an earlier daemon started, and records which ones have ended. */
@@ -362,27 +155,12 @@ export const nodeStartRecover = {
   kind: "internal",
   brief: "The node adopts machines that an earlier daemon started, and records which ones have ended.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.adopted_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.node.exited_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.node.adopted_count": { type: "int", requirement: "recommended" },
+    "blixard.node.exited_count": { type: "int", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node finds its guardian or starts one. */
@@ -391,27 +169,12 @@ export const guardianSpawn = {
   kind: "internal",
   brief: "The node finds its guardian or starts one.",
   attributes: {
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guardian.adopted": {
-      type: "boolean",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.guardian.adopted": { type: "boolean", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** Time from the start of the hypervisor until its control socket answers. */
@@ -420,72 +183,21 @@ export const qemuSpawn = {
   kind: "internal",
   brief: "Time from the start of the hypervisor until its control socket answers.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.runtime.driver": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "qemu",
-        "simulated"
-      ]
-    },
-    "blixard.runtime.accelerator": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "kvm",
-        "tcg",
-        "none"
-      ]
-    },
-    "blixard.runtime.machine_type": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.instance_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.vcpu_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.memory_size": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.runtime.hypervisor_version": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.runtime.driver": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.driver"].values },
+    "blixard.runtime.accelerator": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.accelerator"].values },
+    "blixard.runtime.machine_type": { type: "string", requirement: "recommended" },
+    "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
+    "blixard.vm.vcpu_count": { type: "int", requirement: "recommended" },
+    "blixard.vm.memory_size": { type: "int", requirement: "recommended" },
+    "blixard.runtime.hypervisor_version": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** Time from the first virtual CPU cycle until the guest is ready. A guest from a template does not boot, but gets its identity. */
@@ -494,83 +206,22 @@ export const guestBoot = {
   kind: "internal",
   brief: "Time from the first virtual CPU cycle until the guest is ready. A guest from a template does not boot, but gets its identity.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.runtime.driver": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "qemu",
-        "simulated"
-      ]
-    },
-    "blixard.runtime.accelerator": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "kvm",
-        "tcg",
-        "none"
-      ]
-    },
-    "blixard.runtime.machine_type": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.instance_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.readiness": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "guest",
-        "ssh",
-        "qemu_agent",
-        "port",
-        "hypervisor"
-      ]
-    },
-    "blixard.guest.boot_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guest.uptime": {
-      type: "double",
-      requirement: "recommended"
-    },
-    "blixard.guest.clock_offset": {
-      type: "double",
-      requirement: "recommended"
-    },
-    "blixard.guest.replaced_boot": {
-      type: "double",
-      requirement: "conditionally_required"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.runtime.driver": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.driver"].values },
+    "blixard.runtime.accelerator": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.accelerator"].values },
+    "blixard.runtime.machine_type": { type: "string", requirement: "recommended" },
+    "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
+    "blixard.vm.readiness": { type: "string", requirement: "recommended", values: attributes["blixard.vm.readiness"].values },
+    "blixard.guest.boot_id": { type: "string", requirement: "recommended" },
+    "blixard.guest.uptime": { type: "double", requirement: "recommended" },
+    "blixard.guest.clock_offset": { type: "double", requirement: "recommended" },
+    "blixard.guest.replaced_boot": { type: "double", requirement: "conditionally_required" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The guest's kernel, from the first virtual CPU cycle to its init. */
@@ -579,27 +230,12 @@ export const guestKernel = {
   kind: "internal",
   brief: "The guest's kernel, from the first virtual CPU cycle to its init.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guest.boot_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guest.mark": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.guest.boot_id": { type: "string", requirement: "recommended" },
+    "blixard.guest.mark": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The guest's init, until its agent runs. */
@@ -608,27 +244,12 @@ export const guestInit = {
   kind: "internal",
   brief: "The guest's init, until its agent runs.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guest.boot_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guest.mark": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.guest.boot_id": { type: "string", requirement: "recommended" },
+    "blixard.guest.mark": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The guest's agent, until it reports that the guest is ready. */
@@ -637,27 +258,12 @@ export const guestReady = {
   kind: "internal",
   brief: "The guest's agent, until it reports that the guest is ready.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guest.boot_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.guest.mark": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.guest.boot_id": { type: "string", requirement: "recommended" },
+    "blixard.guest.mark": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** Test span that `telemetry doctor` sends to check whether traces arrive. Its duration has no meaning. */
@@ -666,11 +272,8 @@ export const telemetryCanary = {
   kind: "internal",
   brief: "Test span that `telemetry doctor` sends to check whether traces arrive. Its duration has no meaning.",
   attributes: {
-    "blixard.telemetry.canary_id": {
-      type: "string",
-      requirement: "required"
-    }
-  }
+    "blixard.telemetry.canary_id": { type: "string", requirement: "required" },
+  },
 } as const;
 
 /** The API validates a request for a VM and stores the intent. */
@@ -679,74 +282,20 @@ export const vmAdmit = {
   kind: "internal",
   brief: "The API validates a request for a VM and stores the intent.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.vcpu_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.memory_size": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.image.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.digest": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.store.revision": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.vm.operation": { type: "string", requirement: "required", values: attributes["blixard.vm.operation"].values },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.vcpu_count": { type: "int", requirement: "recommended" },
+    "blixard.vm.memory_size": { type: "int", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.image.name": { type: "string", requirement: "recommended" },
+    "blixard.image.digest": { type: "string", requirement: "recommended" },
+    "blixard.store.revision": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The scheduler chooses a node for a VM, or records why no node is suitable. */
@@ -755,75 +304,19 @@ export const vmPlace = {
   kind: "internal",
   brief: "The scheduler chooses a node for a VM, or records why no node is suitable.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.scheduler.outcome": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "placed",
-        "pending",
-        "conflict"
-      ]
-    },
-    "blixard.scheduler.refusal": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "no_nodes",
-        "not_alive",
-        "cordoned",
-        "insufficient_vcpus",
-        "insufficient_memory",
-        "insufficient_disk",
-        "too_many_vms",
-        "leaving",
-        "constraint",
-        "affinity",
-        "anti_affinity",
-        "port_taken",
-        "missing_address"
-      ]
-    },
-    "blixard.scheduler.candidate_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.scheduler.attempt": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.vcpu_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.memory_size": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.scheduler.outcome": { type: "string", requirement: "recommended", values: attributes["blixard.scheduler.outcome"].values },
+    "blixard.scheduler.refusal": { type: "string", requirement: "recommended", values: attributes["blixard.scheduler.refusal"].values },
+    "blixard.scheduler.candidate_count": { type: "int", requirement: "recommended" },
+    "blixard.scheduler.attempt": { type: "int", requirement: "recommended" },
+    "blixard.vm.vcpu_count": { type: "int", requirement: "recommended" },
+    "blixard.vm.memory_size": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The agent starts a VM, from its assignment until its guest is ready. */
@@ -832,123 +325,25 @@ export const vmStart = {
   kind: "internal",
   brief: "The agent starts a VM, from its assignment until its guest is ready.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.runtime.driver": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "qemu",
-        "simulated"
-      ]
-    },
-    "blixard.runtime.accelerator": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "kvm",
-        "tcg",
-        "none"
-      ]
-    },
-    "blixard.runtime.machine_type": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.instance_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "blixard.vm.readiness": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "guest",
-        "ssh",
-        "qemu_agent",
-        "port",
-        "hypervisor"
-      ]
-    },
-    "blixard.image.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.digest": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "recommended" },
+    "blixard.runtime.driver": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.driver"].values },
+    "blixard.runtime.accelerator": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.accelerator"].values },
+    "blixard.runtime.machine_type": { type: "string", requirement: "recommended" },
+    "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
+    "blixard.vm.operation": { type: "string", requirement: "recommended", values: attributes["blixard.vm.operation"].values },
+    "blixard.vm.readiness": { type: "string", requirement: "recommended", values: attributes["blixard.vm.readiness"].values },
+    "blixard.image.name": { type: "string", requirement: "recommended" },
+    "blixard.image.digest": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The agent stops a VM. */
@@ -957,105 +352,20 @@ export const vmStop = {
   kind: "internal",
   brief: "The agent stops a VM.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.instance_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "blixard.vm.stop_forced": {
-      type: "boolean",
-      requirement: "recommended"
-    },
-    "blixard.vm.exit_cause": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "shutdown",
-        "completed",
-        "program_failed",
-        "out_of_memory",
-        "reboot",
-        "reboot_loop",
-        "panic",
-        "boot_panic",
-        "no_bootable_device",
-        "crash",
-        "killed",
-        "boot_timeout",
-        "guardian_lost",
-        "host_rebooted",
-        "fenced",
-        "start_failed"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "recommended" },
+    "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
+    "blixard.vm.operation": { type: "string", requirement: "recommended", values: attributes["blixard.vm.operation"].values },
+    "blixard.vm.stop_forced": { type: "boolean", requirement: "recommended" },
+    "blixard.vm.exit_cause": { type: "string", requirement: "recommended", values: attributes["blixard.vm.exit_cause"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The agent restarts a VM at a user's request. */
@@ -1064,79 +374,18 @@ export const vmRestart = {
   kind: "internal",
   brief: "The agent restarts a VM at a user's request.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "blixard.vm.stop_forced": {
-      type: "boolean",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "recommended" },
+    "blixard.vm.operation": { type: "string", requirement: "recommended", values: attributes["blixard.vm.operation"].values },
+    "blixard.vm.stop_forced": { type: "boolean", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The agent pauses a VM. */
@@ -1145,75 +394,17 @@ export const vmPause = {
   kind: "internal",
   brief: "The agent pauses a VM.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "recommended" },
+    "blixard.vm.operation": { type: "string", requirement: "recommended", values: attributes["blixard.vm.operation"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The agent resumes a VM. */
@@ -1222,75 +413,17 @@ export const vmResume = {
   kind: "internal",
   brief: "The agent resumes a VM.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "recommended" },
+    "blixard.vm.operation": { type: "string", requirement: "recommended", values: attributes["blixard.vm.operation"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The agent saves a guest's memory and stops the VM. */
@@ -1299,75 +432,17 @@ export const vmSuspend = {
   kind: "internal",
   brief: "The agent saves a guest's memory and stops the VM.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "recommended" },
+    "blixard.vm.operation": { type: "string", requirement: "recommended", values: attributes["blixard.vm.operation"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node creates, restores or deletes a snapshot of a VM's disks. */
@@ -1376,44 +451,15 @@ export const vmSnapshot = {
   kind: "internal",
   brief: "The node creates, restores or deletes a snapshot of a VM's disks.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.snapshot.operation": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "create",
-        "restore",
-        "delete"
-      ]
-    },
-    "blixard.snapshot.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.snapshot.operation": { type: "string", requirement: "required", values: attributes["blixard.snapshot.operation"].values },
+    "blixard.snapshot.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node sends a running guest to another node. */
@@ -1422,39 +468,15 @@ export const vmMigrate = {
   kind: "internal",
   brief: "The node sends a running guest to another node.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.target_node": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.target_node": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node copies the disks of a running VM to a second node, which gets all later writes, too. */
@@ -1463,31 +485,13 @@ export const vmCopy = {
   kind: "internal",
   brief: "The node copies the disks of a running VM to a second node, which gets all later writes, too.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.target_node": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.target_node": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node prepares a machine for a guest that another node sends. */
@@ -1496,35 +500,14 @@ export const vmReceive = {
   kind: "internal",
   brief: "The node prepares a machine for a guest that another node sends.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The guest is halted on its old node until it continues on this one. */
@@ -1533,35 +516,14 @@ export const vmMigratePause = {
   kind: "internal",
   brief: "The guest is halted on its old node until it continues on this one.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node boots and saves a guest, from which later VMs continue instead of booting. */
@@ -1570,31 +532,13 @@ export const vmPrepare = {
   kind: "internal",
   brief: "The node boots and saves a guest, from which later VMs continue instead of booting.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.image.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.digest": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.image.name": { type: "string", requirement: "recommended" },
+    "blixard.image.digest": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The agent deletes a VM and its disks. */
@@ -1603,79 +547,18 @@ export const vmDelete = {
   kind: "internal",
   brief: "The agent deletes a VM and its disks.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.operation": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "create",
-        "adopt",
-        "start",
-        "stop",
-        "restart",
-        "pause",
-        "resume",
-        "suspend",
-        "update",
-        "migrate",
-        "delete",
-        "recover",
-        "reboot"
-      ]
-    },
-    "blixard.vm.stop_forced": {
-      type: "boolean",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "recommended" },
+    "blixard.vm.operation": { type: "string", requirement: "recommended", values: attributes["blixard.vm.operation"].values },
+    "blixard.vm.stop_forced": { type: "boolean", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The agent restarts a VM whose guest has ended by itself. */
@@ -1684,128 +567,26 @@ export const vmRecover = {
   kind: "internal",
   brief: "The agent restarts a VM whose guest has ended by itself.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.generation": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.state": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "pending",
-        "scheduled",
-        "preparing",
-        "starting",
-        "running",
-        "stopping",
-        "stopped",
-        "paused",
-        "migrating",
-        "failed",
-        "lost"
-      ]
-    },
-    "blixard.vm.state_reason": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.runtime.driver": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "qemu",
-        "simulated"
-      ]
-    },
-    "blixard.runtime.accelerator": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "kvm",
-        "tcg",
-        "none"
-      ]
-    },
-    "blixard.runtime.machine_type": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.instance_id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.exit_cause": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "shutdown",
-        "completed",
-        "program_failed",
-        "out_of_memory",
-        "reboot",
-        "reboot_loop",
-        "panic",
-        "boot_panic",
-        "no_bootable_device",
-        "crash",
-        "killed",
-        "boot_timeout",
-        "guardian_lost",
-        "host_rebooted",
-        "fenced",
-        "start_failed"
-      ]
-    },
-    "blixard.vm.restart_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.vm.restart_policy": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "never",
-        "on-failure",
-        "always"
-      ]
-    },
-    "blixard.vm.restart_delay": {
-      type: "double",
-      requirement: "recommended"
-    },
-    "blixard.image.digest": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "process.pid": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.generation": { type: "int", requirement: "recommended" },
+    "blixard.vm.state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.state"].values },
+    "blixard.vm.state_reason": { type: "string", requirement: "recommended" },
+    "blixard.runtime.driver": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.driver"].values },
+    "blixard.runtime.accelerator": { type: "string", requirement: "recommended", values: attributes["blixard.runtime.accelerator"].values },
+    "blixard.runtime.machine_type": { type: "string", requirement: "recommended" },
+    "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
+    "blixard.vm.exit_cause": { type: "string", requirement: "recommended", values: attributes["blixard.vm.exit_cause"].values },
+    "blixard.vm.restart_count": { type: "int", requirement: "recommended" },
+    "blixard.vm.restart_policy": { type: "string", requirement: "recommended", values: attributes["blixard.vm.restart_policy"].values },
+    "blixard.vm.restart_delay": { type: "double", requirement: "recommended" },
+    "blixard.image.digest": { type: "string", requirement: "recommended" },
+    "process.pid": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node prepares the files of the VM's image. */
@@ -1814,51 +595,17 @@ export const vmImage = {
   kind: "internal",
   brief: "The node prepares the files of the VM's image.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.digest": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.size": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.image.cache_result": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "hit",
-        "miss"
-      ]
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.image.name": { type: "string", requirement: "recommended" },
+    "blixard.image.digest": { type: "string", requirement: "recommended" },
+    "blixard.image.size": { type: "int", requirement: "recommended" },
+    "blixard.image.cache_result": { type: "string", requirement: "recommended", values: attributes["blixard.image.cache_result"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node creates the VM's disks. */
@@ -1867,35 +614,14 @@ export const vmDisks = {
   kind: "internal",
   brief: "The node creates the VM's disks.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.disk_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.disk_count": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** The node creates the VM's ports and network interfaces. */
@@ -1904,44 +630,15 @@ export const vmNetwork = {
   kind: "internal",
   brief: "The node creates the VM's ports and network interfaces.",
   attributes: {
-    "blixard.vm.id": {
-      type: "string",
-      requirement: "required"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.node.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.network_kind": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "none",
-        "user",
-        "bridge"
-      ]
-    },
-    "blixard.vm.published_ports": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.network_kind": { type: "string", requirement: "recommended", values: attributes["blixard.vm.network_kind"].values },
+    "blixard.vm.published_ports": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** A call to the store. */
@@ -1950,75 +647,20 @@ export const dbClient = {
   kind: "client",
   brief: "A call to the store.",
   attributes: {
-    "db.system.name": {
-      type: "string",
-      requirement: "required"
-    },
-    "db.operation.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "range",
-        "put",
-        "delete_range",
-        "txn",
-        "compact",
-        "watch",
-        "lease_grant",
-        "lease_revoke",
-        "lease_keep_alive",
-        "lease_time_to_live",
-        "status",
-        "member_list",
-        "defragment",
-        "alarm"
-      ]
-    },
-    "db.collection.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "db.response.status_code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "db.operation.batch.size": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.store.revision": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.store.succeeded": {
-      type: "boolean",
-      requirement: "recommended"
-    },
-    "blixard.store.operation_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.store.entry_count": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "db.system.name": { type: "string", requirement: "required" },
+    "db.operation.name": { type: "string", requirement: "required", values: attributes["db.operation.name"].values },
+    "db.collection.name": { type: "string", requirement: "recommended" },
+    "db.response.status_code": { type: "string", requirement: "recommended" },
+    "db.operation.batch.size": { type: "int", requirement: "recommended" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "blixard.store.revision": { type: "int", requirement: "recommended" },
+    "blixard.store.succeeded": { type: "boolean", requirement: "recommended" },
+    "blixard.store.operation_count": { type: "int", requirement: "recommended" },
+    "blixard.store.entry_count": { type: "int", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** An incoming remote procedure call. */
@@ -2027,87 +669,24 @@ export const rpcServer = {
   kind: "server",
   brief: "An incoming remote procedure call.",
   attributes: {
-    "rpc.system.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "grpc",
-        "connectrpc"
-      ]
-    },
-    "rpc.method": {
-      type: "string",
-      requirement: "required"
-    },
-    "rpc.status_code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "rpc.method_original": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "client.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "client.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "network.peer.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "network.peer.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "network.transport": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "tcp",
-        "unix"
-      ]
-    },
-    "blixard.grpc.listener": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "unix",
-        "tcp"
-      ]
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.vm.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.image.name": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
+    "rpc.status_code": { type: "string", requirement: "recommended" },
+    "rpc.method_original": { type: "string", requirement: "recommended" },
+    "server.address": { type: "string", requirement: "recommended" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "client.address": { type: "string", requirement: "recommended" },
+    "client.port": { type: "int", requirement: "recommended" },
+    "network.peer.address": { type: "string", requirement: "recommended" },
+    "network.peer.port": { type: "int", requirement: "recommended" },
+    "network.transport": { type: "string", requirement: "recommended", values: attributes["network.transport"].values },
+    "blixard.grpc.listener": { type: "string", requirement: "recommended", values: attributes["blixard.grpc.listener"].values },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.image.name": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
 
 /** An outgoing remote procedure call. */
@@ -2116,57 +695,16 @@ export const rpcClient = {
   kind: "client",
   brief: "An outgoing remote procedure call.",
   attributes: {
-    "rpc.system.name": {
-      type: "string",
-      requirement: "required",
-      values: [
-        "grpc",
-        "connectrpc"
-      ]
-    },
-    "rpc.method": {
-      type: "string",
-      requirement: "required"
-    },
-    "rpc.status_code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "server.address": {
-      type: "string",
-      requirement: "required"
-    },
-    "server.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "network.peer.address": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "network.peer.port": {
-      type: "int",
-      requirement: "recommended"
-    },
-    "network.transport": {
-      type: "string",
-      requirement: "recommended",
-      values: [
-        "tcp",
-        "unix"
-      ]
-    },
-    "blixard.operation.id": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "blixard.error.code": {
-      type: "string",
-      requirement: "recommended"
-    },
-    "error.type": {
-      type: "string",
-      requirement: "conditionally_required"
-    }
-  }
+    "rpc.system.name": { type: "string", requirement: "required", values: attributes["rpc.system.name"].values },
+    "rpc.method": { type: "string", requirement: "required" },
+    "rpc.status_code": { type: "string", requirement: "recommended" },
+    "server.address": { type: "string", requirement: "required" },
+    "server.port": { type: "int", requirement: "recommended" },
+    "network.peer.address": { type: "string", requirement: "recommended" },
+    "network.peer.port": { type: "int", requirement: "recommended" },
+    "network.transport": { type: "string", requirement: "recommended", values: attributes["network.transport"].values },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
 } as const;
