@@ -6,8 +6,7 @@ import { createServer, type Server, type Socket } from "node:net";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { encodeEnvelope } from "@connectrpc/connect/protocol";
 import { GetVmRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { demoImage } from "#test/support/demo-image.ts";
-import { TestNode } from "#test/support/test-node.ts";
+import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { connectToNode } from "./connect-to-node.ts";
 
 const CONCURRENCY = 8;
@@ -18,15 +17,10 @@ export interface ApiNode extends AsyncDisposable {
   call(count: number): Promise<number[]>;
 }
 
-export const SIMULATED_NODE =
-  `[node]\nid = "bench"\nbind = "127.0.0.1:0"\n[runtime]\ndriver = "simulated"\n` +
-  `[observability.metrics.http_server]\nenabled = true\nbind = "127.0.0.1:0"\n`;
-
 export async function startApiNode(toml: string): Promise<ApiNode> {
   const node = await TestNode.start({ toml: SIMULATED_NODE + toml });
   const options = await connectToNode(node);
-  const image = await demoImage();
-  await node.json(["image", "import", "tiny", "--kernel", image.kernelPath, "--initrd", image.initrdPath]);
+  await node.importDisk("tiny");
   await node.json(["vm", "create", "probe", "--image", "tiny"]);
   const session = connect(options.baseUrl);
   const getVm = createCall(session, options.authorization);

@@ -1,7 +1,6 @@
 /** `vm list` with its launcher, in alternation with a Node.js process that does nothing. */
 import { spawnSync } from "node:child_process";
-import { TestNode } from "#test/support/test-node.ts";
-import { SIMULATED_NODE } from "./api-node.ts";
+import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, median } from "./statistics.ts";
 

@@ -76,10 +76,7 @@ function attributesModule(attributes: readonly RegistryAttribute[]): string {
   );
 }
 
-function describe(
-  references: readonly AttributeReference[],
-  attributes: ReadonlyMap<string, RegistryAttribute>,
-): Code {
+function describe(references: readonly AttributeReference[], attributes: ReadonlyMap<string, RegistryAttribute>): Code {
   const rows = references.map(({ name, requirement }) => {
     const attribute = attributes.get(name);
     if (attribute === undefined) throw new Error(`attribute ${name} is not declared`);

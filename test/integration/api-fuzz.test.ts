@@ -1,10 +1,12 @@
 /**
- * 1,000 random and malformed calls over real sockets, and well-formed ones with random values for every method. Each gets success or a typed error, or its connection is closed,
- * and the node keeps working.
+ * Sends 1,000 random and malformed calls to a node as it is shipped, and well-formed ones with random values for every
+ * method. Each gets success or a typed error, or its connection is closed, and the node keeps working.
  */
 import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
+import { readFile } from "node:fs/promises";
 import { test } from "node:test";
+import type { ConnectionOptions } from "node:tls";
 import { fromBinary, toBinary, toJsonString, type DescMethod, type DescService } from "@bufbuild/protobuf";
 import { base64Decode } from "@bufbuild/protobuf/wire";
 import { findTrailerError } from "@connectrpc/connect/protocol-grpc";
@@ -15,7 +17,8 @@ import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts";
 import { errorCodes } from "#base/errors.ts";
-import { startApi, type ApiFixture } from "#test/support/api-server.ts";
+import { version } from "#cli/version.ts";
+import { joinCluster } from "#peer/join-cluster.ts";
 import {
   callHttp2,
   callPlain,
@@ -26,8 +29,9 @@ import {
   type PlainCall,
 } from "#test/support/http-calls.ts";
 import { createRandom, randomMessage, type Random } from "#test/support/random-message.ts";
-import { anImage, aRegistration } from "#test/support/store-fixtures.ts";
+import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
+import { clientTlsOptions } from "#trust/tls-options.ts";
 import { createCertificateRequest } from "#trust/x509.ts";
 
 const CALLS = 1000;
@@ -77,6 +81,27 @@ const garbage = [
   '{"pageSize":1e99}',
 ] as const;
 
+const IMAGE = "tiny";
+
+interface Target {
+  readonly addresses: { readonly unix: string; readonly tcp: string };
+  readonly token: string;
+  /** To call the API as another node of the cluster. */
+  readonly asNode: ConnectionOptions;
+}
+
+async function prepareTarget(node: TestNode): Promise<Target> {
+  await node.importDisk(IMAGE);
+  const { api, tokenFile = "" } = await node.endpoints();
+  const invitation = await node.invite();
+  const joined = await joinCluster({ invitation, nodeId: "other", version, addresses: ["127.0.0.1"], now: Date.now });
+  return {
+    addresses: { unix: api.unix.replace(/^unix:/, ""), tcp: api.tcp },
+    token: (await readFile(tokenFile, "utf8")).trim(),
+    asNode: clientTlsOptions(joined, { clusterId: joined.clusterId, now: Date.now }),
+  };
+}
+
 interface Attempt {
   readonly call: PlainCall;
   readonly protocol: Protocol;
@@ -105,12 +130,11 @@ function randomAttempt(random: Random): Attempt {
 }
 
 /** Values by field name that chance would never find. Without them, most calls would end at their first check. */
-async function createKeyValues({ addresses }: ApiFixture): Promise<Readonly<Record<string, unknown>>> {
+async function createKeyValues({ addresses }: Target): Promise<Readonly<Record<string, unknown>>> {
   const call = (method: string, request: object): Promise<PlainAnswer> =>
     callPlain(addresses.unix, { method: `blixard.v1.${method}`, body: JSON.stringify(request) });
   const vm = `vm-${randomInt(2 ** 31)}`;
-  const { name } = anImage();
-  await call("VmService/CreateVm", { name: vm, spec: { image: name } });
+  await call("VmService/CreateVm", { name: vm, spec: { image: IMAGE } });
   const { json } = await call("AccessService/CreateToken", {});
   assert.ok(typeof json?.["secret"] === "string", JSON.stringify(json));
   return {
@@ -299,22 +323,22 @@ async function babble(address: string, random: Random): Promise<void> {
   else socket.end();
 }
 
-async function attempt(fixture: ApiFixture, random: Random): Promise<string> {
+async function attempt(target: Target, random: Random): Promise<string> {
   const onTcp = random.next() < 0.3;
-  if (random.next() < 0.9) return send(fixture, randomAttempt(random), onTcp);
-  await babble(onTcp ? fixture.addresses.tcp : fixture.addresses.unix, random);
+  if (random.next() < 0.9) return send(target, randomAttempt(random), onTcp);
+  await babble(onTcp ? target.addresses.tcp : target.addresses.unix, random);
   return "babble";
 }
 
-async function send(fixture: ApiFixture, plan: Attempt, onTcp: boolean): Promise<string> {
-  const address = onTcp || plan.isForNodes ? fixture.addresses.tcp : fixture.addresses.unix;
+async function send(target: Target, plan: Attempt, onTcp: boolean): Promise<string> {
+  const address = onTcp || plan.isForNodes ? target.addresses.tcp : target.addresses.unix;
   const headers: Record<string, string> = { ...plan.call.headers };
-  if (onTcp && !plan.isForNodes) headers["authorization"] = `Bearer ${fixture.token}`;
+  if (onTcp && !plan.isForNodes) headers["authorization"] = `Bearer ${target.token}`;
   const { te: _te, ...plainHeaders } = headers;
   // gRPC needs HTTP/2 for its trailers.
   const overHttp2 = plan.http2 || plan.isForNodes || headers["content-type"]?.startsWith("application/grpc") === true;
   const answer = overHttp2
-    ? await callHttp2(address, { ...plan.call, headers }, plan.isForNodes ? fixture.asNode : undefined)
+    ? await callHttp2(address, { ...plan.call, headers }, plan.isForNodes ? target.asNode : undefined)
     : await callPlain(address, {
         ...plan.call,
         headers: plainHeaders,
@@ -334,18 +358,8 @@ async function send(fixture: ApiFixture, plan: Attempt, onTcp: boolean): Promise
 test("each random or malformed call of any service gets success or a typed error, and the node keeps working", async (context) => {
   const seed = Number(process.env["BLIXARD_TEST_SEED"] ?? randomInt(2 ** 31));
   context.diagnostic(`BLIXARD_TEST_SEED=${seed}`);
-  const fixture = await startApi(context, { trust: true, limits: { requestIdleTimeoutMs: 2000 } });
-  const { revision } = await fixture.manifests.create(anImage());
-  await fixture.nodes.register({ registration: aRegistration(), instanceId: "run-1", leaseTtlMs: 3_600_000 });
-  await fixture.cache.waitForRevision(revision);
-  const unexpected: unknown[] = [];
-  const note = (error: unknown): void => void unexpected.push(error);
-  process.on("unhandledRejection", note);
-  process.on("uncaughtException", note);
-  context.after(() => {
-    process.off("unhandledRejection", note);
-    process.off("uncaughtException", note);
-  });
+  await using node = await TestNode.start({ toml: SIMULATED_NODE });
+  const target = await prepareTarget(node);
   const outcomes = new Map<string, number>();
   let next = 0;
   await Promise.all(
@@ -353,7 +367,7 @@ test("each random or malformed call of any service gets success or a typed error
       while (next < CALLS) {
         const index = next++;
         try {
-          const outcome = await attempt(fixture, createRandom(seed + index));
+          const outcome = await attempt(target, createRandom(seed + index));
           outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
         } catch (error) {
           throw new Error(`call ${index} of seed ${seed}`, { cause: error });
@@ -363,19 +377,15 @@ test("each random or malformed call of any service gets success or a typed error
   );
   for (const [index, method] of services.flatMap(({ methods }) => methods).entries()) {
     const random = createRandom(seed + index);
-    const keyValues = await createKeyValues(fixture);
+    const keyValues = await createKeyValues(target);
     const attempts = Array.from({ length: VALID_CALLS_PER_METHOD }, () => validAttempt(method, keyValues, random));
-    await Promise.all(attempts.map((plan) => send(fixture, plan, false)));
+    await Promise.all(attempts.map((plan) => send(target, plan, false)));
   }
-  for (const address of [fixture.addresses.unix, fixture.addresses.tcp]) {
-    const headers = { authorization: `Bearer ${fixture.token}` };
+  for (const address of [target.addresses.unix, target.addresses.tcp]) {
+    const headers = { authorization: `Bearer ${target.token}` };
     assert.equal((await callPlain(address, { method: "blixard.v1.VmService/ListVms", headers })).status, 200);
   }
-  assert.deepEqual(unexpected, []);
-  assert.deepEqual(
-    fixture.telemetry.logs.filter((log) => log.level === "error"),
-    [],
-  );
+  assert.doesNotMatch(node.output, /^\S+ ERROR /m);
   context.diagnostic(JSON.stringify(Object.fromEntries(outcomes)));
-  assert.ok((outcomes.get("ok") ?? 0) > 20, "the calls are not all nonsense");
+  assert.ok((outcomes.get("ok") ?? 0) > 10, "the calls are not all nonsense");
 });

@@ -4,7 +4,6 @@ import { randomUUID } from "node:crypto";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import type { ConnectionOptions } from "node:tls";
 import {
   createApiServer,
   type ApiAddresses,
@@ -58,7 +57,6 @@ import { createVmRepository, type VmRepository } from "#store/repositories/vm-re
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { LogLevel } from "#telemetry/port.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
-import { clientTlsOptions } from "#trust/tls-options.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
@@ -68,8 +66,6 @@ export interface ApiFixture {
   readonly server: ApiServer;
   readonly addresses: ApiAddresses & { readonly tcp: string };
   readonly token: string;
-  /** With `trust`: to call the API as node-1. */
-  readonly asNode: ConnectionOptions | undefined;
   readonly telemetry: MemoryTelemetry;
   readonly store: MemoryKeyValueStore;
   readonly cache: WatchCache;
@@ -243,11 +239,10 @@ export async function startApi(
     server,
     addresses: { unix: addresses.unix, tcp: ownAddress() },
     token: (await readFile(join(directory, "token"), "utf8")).trim(),
-    asNode: tls && clientTlsOptions(tls.material(), { clusterId: CLUSTER_ID, now: () => clock.now() }),
   };
 }
 
-interface ServiceParts extends Omit<ApiFixture, "server" | "addresses" | "token" | "asNode"> {
+interface ServiceParts extends Omit<ApiFixture, "server" | "addresses" | "token"> {
   readonly access: Access;
   readonly membership: Membership;
   readonly clock: Clock;

@@ -46,6 +46,9 @@ enabled = true
 bind = "127.0.0.1:0"
 `;
 
+/** A node without QEMU. */
+export const SIMULATED_NODE = `runtime.driver = "simulated"\n${DEFAULT_TOML}`;
+
 export class TestNode implements AsyncDisposable {
   readonly directory: string;
   readonly dataDirectory: string;
