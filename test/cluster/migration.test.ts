@@ -36,6 +36,42 @@ test("a running guest moves to another node with its memory and its disk, and le
     assert.equal(await bootId(), boot, "it is the same run of the same guest, with its persistent disk");
   }));
 
+test("a migration that fails says what has happened: to the hypervisor, the new node or the old one", (context) =>
+  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
+    await importDemoImage(cluster.machine(1).node);
+    await cluster.machine(1).node.json(["vm", "create", "web", "--image", "demo", "--memory", "128MiB", "--wait"]);
+
+    /** Returns the error of the command, which runs on the third machine. */
+    async function migrate(fault: (from: ClusterMachine, to: ClusterMachine) => Promise<void>): Promise<string> {
+      const from = cluster.machineOf((await whereabouts(cluster.machine(1))).nodeId);
+      const [to = from, third = from] = cluster.others(from);
+      await cluster.network.slowDown(from.number);
+      const logLength = to.node.output.length;
+      const command = third.node.cli(["vm", "migrate", "web", "--to", to.id, "--wait"]);
+      await waitFor("the transfer to begin", () => to.node.output.includes("guest_arriving", logLength));
+      await fault(from, to);
+      const { exitCode, stderr } = await command;
+      assert.equal(exitCode, 1, stderr);
+      await cluster.network.heal();
+      context.diagnostic(/error: .*/.exec(stderr)?.[0] ?? stderr);
+      return stderr;
+    }
+
+    const killed = await migrate(async (from) => {
+      for (const pid of await from.hypervisorPids()) process.kill(pid, "SIGKILL");
+    });
+    assert.match(killed, /has not moved to node-\d: the hypervisor was killed during the transfer/);
+
+    let lost = cluster.machine(1);
+    const crash = async (machine: ClusterMachine): Promise<void> => (lost = machine).crash();
+    assert.match(await migrate((_from, to) => crash(to)), /has not moved to (node-\d): (\1 |.*the other node)/);
+    await lost.start();
+    await cluster.waitForReturn(lost);
+    await waitFor("the old files to be gone", async () => (await lost.vmDirectories()).length === 0);
+
+    assert.match(await migrate(crash), new RegExp(`has not moved to node-\\d: ${lost.id} was lost`));
+  }));
+
 async function whereabouts(machine: ClusterMachine): Promise<{ readonly id: string; readonly nodeId: string }> {
   return waitFor("the VM to run", async () => {
     const vm = (await machine.vms()).find(({ name }) => name === "web");
