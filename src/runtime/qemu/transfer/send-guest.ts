@@ -105,7 +105,7 @@ async function openRelay({ connect, clock, diskCount, ...place }: SendGuestOptio
     try {
       far = await connect(channel);
       open.add(far);
-      far.once("end", () => blameFar("the other node ended the transfer; its log may say why"));
+      far.once("end", () => blameFar("the other node closed the connection: it has failed, or refused the guest"));
       for (const end of [near, far]) end.on("data", () => (lastDataMs = clock.monotonicMs()));
       // Two pipelines would add more listeners to each socket than Node.js accepts without a warning.
       near.pipe(far).pipe(near);
