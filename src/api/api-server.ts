@@ -14,8 +14,9 @@ import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { createCallTelemetry } from "./call/call-telemetry.ts";
-import { createDispatcher, type CallLimits, type ListenerView } from "./call/dispatcher.ts";
+import { createDispatcher, type CallLimits, type DispatcherRoutes, type ListenerView } from "./call/dispatcher.ts";
 import { atMost } from "#base/waiting.ts";
+import { createHealthHandler } from "./handlers/health-handler.ts";
 import { createRoutes, type ServedService } from "./routes.ts";
 import { ensureTokenFile } from "./transport/bearer-token.ts";
 import { createHttpFront, type HttpFront, type HttpFrontLimits } from "./transport/http-front.ts";
@@ -89,6 +90,11 @@ export interface ApiServer {
   start(): Promise<ApiAddresses>;
   /** Result of health checks. Initially false. */
   setServing(serving: boolean): void;
+  /**
+   * New calls go to these services, and calls in progress stay with the earlier ones. Resolves when those have ended.
+   * Streams that other nodes keep open to their server never end by themselves, so a former server ends them.
+   */
+  replaceServices(services: readonly ServedService[]): Promise<void>;
   /** Ends calls and tunnels of callers who have lost access since. */
   recheckCallers(): void;
   /** Refuses new calls, ends streams with UNAVAILABLE, and waits at most `timeoutMs` for other calls. */
@@ -113,14 +119,12 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const { telemetry, clock, socketPath } = options;
   const limits: ApiLimits = { ...defaultApiLimits, ...options.limits };
   const { maximumMessageBytes } = limits;
-  const routes = createRoutes({
-    services: options.services,
-    maximumMessageBytes,
-    logger: telemetry.logger,
-    outdatedSinceMs: options.outdatedSinceMs ?? (() => undefined),
-  });
+  const health = createHealthHandler(options.services.map(({ descriptor }) => descriptor.typeName));
+  const outdatedSinceMs = options.outdatedSinceMs ?? (() => undefined);
+  const routesOf = (services: readonly ServedService[]): DispatcherRoutes =>
+    createRoutes({ services, health, maximumMessageBytes, logger: telemetry.logger, outdatedSinceMs });
   const callTelemetry = createCallTelemetry(telemetry, () => clock.monotonicMs());
-  const dispatcher = createDispatcher({ ...routes, telemetry, callTelemetry, limits, clock });
+  const dispatcher = createDispatcher({ routes: routesOf(options.services), telemetry, callTelemetry, limits, clock });
   const gate = createTunnelGate();
   const listeners: Listener[] = [];
   const fronts: HttpFront[] = [];
@@ -208,13 +212,14 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
         throw error;
       }
     },
-    setServing: (serving) => routes.health.setServing(serving),
+    setServing: (serving) => health.setServing(serving),
+    replaceServices: (services) => dispatcher.replaceRoutes(routesOf(services)),
     recheckCallers() {
       dispatcher.recheckCallers();
       gate.recheck();
     },
     async stop({ timeoutMs }) {
-      routes.health.setServing(false);
+      health.setServing(false);
       gate.stop();
       await stopListening();
       dispatcher.drain();

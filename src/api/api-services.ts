@@ -71,8 +71,8 @@ export interface AgentServicesOptions
 interface ApiService<S extends DescService = DescService> {
   readonly descriptor: S;
   readonly onServer: (options: ApiServicesOptions) => ServiceImpl<S>;
-  /** The methods that an agent answers itself. `absent`: it neither answers nor forwards any. */
-  readonly onAgent: ((options: AgentServicesOptions) => Partial<ServiceImpl<S>>) | "absent";
+  /** The methods that an agent answers itself. */
+  readonly onAgent: (options: AgentServicesOptions) => Partial<ServiceImpl<S>>;
 }
 
 function service<S extends DescService>(
@@ -93,8 +93,8 @@ export const apiServices: readonly ApiService[] = [
   service(ClusterService, createClusterHandler),
   service(AccessService, createAccessHandler),
   service(MembershipService, createMembershipHandler),
-  // Nodes call a server directly, so that they notice when it is no longer one.
-  service(ControlPlaneService, createControlPlaneHandler, "absent"),
+  // Forwarded too: a node that was away may know only former servers. The first answer names the present ones.
+  service(ControlPlaneService, createControlPlaneHandler),
   service(
     MachineService,
     (options) => createMachineHandler({ ...options, machines: options.localMachines }),
@@ -109,8 +109,7 @@ export function createApiServices(options: ApiServicesOptions): readonly ServedS
 }
 
 export function createAgentServices(options: AgentServicesOptions): readonly ServedService[] {
-  return apiServices.flatMap(({ descriptor, onAgent }) => {
-    if (onAgent === "absent") return [];
+  return apiServices.map(({ descriptor, onAgent }) => {
     const own = onAgent(options);
     const implementation = { ...forwardCalls(descriptor, { ...options, headersOf: nameCaller }), ...own };
     const forwarded = new Set(Object.keys(implementation).filter((name) => !(name in own)));

@@ -2,14 +2,14 @@
 import type { DescService } from "@bufbuild/protobuf";
 import { createConnectRouter, type ConnectRouterOptions, type ServiceImpl } from "@connectrpc/connect";
 import { compressionGzip } from "@connectrpc/connect-node";
-import type { UniversalHandler } from "@connectrpc/connect/protocol";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts";
 import { ServerReflection as OldServerReflection } from "#gen/grpc/grpc/reflection/v1alpha/reflection_pb.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { gateCall } from "./call/call-gate.ts";
 import { createCallInterceptor } from "./call/call-interceptor.ts";
-import { createHealthHandler, type HealthHandler } from "./handlers/health-handler.ts";
+import type { DispatcherRoutes } from "./call/dispatcher.ts";
+import type { HealthHandler } from "./handlers/health-handler.ts";
 import { createReflectionHandler } from "./handlers/reflection-handler.ts";
 
 export interface ServedService<S extends DescService = DescService> {
@@ -19,16 +19,9 @@ export interface ServedService<S extends DescService = DescService> {
   readonly forwarded?: ReadonlySet<string>;
 }
 
-export interface Routes {
-  readonly handlers: readonly UniversalHandler[];
-  readonly unknown: { readonly unary: UniversalHandler; readonly stream: UniversalHandler };
-  readonly health: HealthHandler;
-  /** Request paths of methods that another node serves. */
-  readonly forwardedPaths: ReadonlySet<string>;
-}
-
 export interface RoutesOptions {
   readonly services: readonly ServedService[];
+  readonly health: HealthHandler;
   readonly maximumMessageBytes: number;
   readonly logger: Logger;
   readonly outdatedSinceMs: () => number | undefined;
@@ -37,7 +30,13 @@ export interface RoutesOptions {
 /** Local callers gain nothing from compressing small responses. */
 const COMPRESS_FROM_BYTES = 64 * 1024;
 
-export function createRoutes({ services, maximumMessageBytes, logger, outdatedSinceMs }: RoutesOptions): Routes {
+export function createRoutes({
+  services,
+  health,
+  maximumMessageBytes,
+  logger,
+  outdatedSinceMs,
+}: RoutesOptions): DispatcherRoutes {
   const options: ConnectRouterOptions = {
     requestGate: gateCall,
     interceptors: [createCallInterceptor(logger, outdatedSinceMs)],
@@ -48,7 +47,6 @@ export function createRoutes({ services, maximumMessageBytes, logger, outdatedSi
     jsonOptions: { ignoreUnknownFields: false },
   };
   const descriptors = services.map((service) => service.descriptor);
-  const health = createHealthHandler(descriptors.map((descriptor) => descriptor.typeName));
   const reflection = createReflectionHandler([...descriptors, Health, ServerReflection, OldServerReflection]);
   const router = createConnectRouter(options);
   for (const { descriptor, implementation } of services) router.service(descriptor, implementation);
@@ -62,11 +60,11 @@ export function createRoutes({ services, maximumMessageBytes, logger, outdatedSi
       )
       .map(({ requestPath }) => requestPath),
   );
-  return { handlers: router.handlers, unknown: createUnknown(options), health, forwardedPaths };
+  return { handlers: router.handlers, unknown: createUnknown(options), forwardedPaths };
 }
 
 /** Calls of unknown methods are refused before decoding. Any method's handler can do this in the caller's protocol. */
-function createUnknown(options: ConnectRouterOptions): Routes["unknown"] {
+function createUnknown(options: ConnectRouterOptions): DispatcherRoutes["unknown"] {
   const { handlers } = createConnectRouter(options).service(Health, {});
   const [unary, stream] = ["check", "watch"].map((name) =>
     handlers.find((handler) => handler.method.localName === name),

@@ -21,7 +21,7 @@ import { readIntactTrustMaterial, trustFilesIn } from "#trust/trust-material.ts"
 import { readServers } from "./files/cluster-place.ts";
 import { ensureDataDirectory, ensureNodeIdentity } from "./files/data-directory.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
-import { isNodeAt } from "./refuse-copy.ts";
+import { isNodeAt } from "./cluster/refuse-copy.ts";
 
 export interface RecoverClusterOptions {
   readonly config: Config;

@@ -2,8 +2,9 @@
  * `blixard node run`: starts a node, prints one line when it is ready, waits for a signal, and stops it. The process
  * ends in limited time, whatever hangs. A second signal ends it at once.
  */
+import { once } from "node:events";
 import type { Config } from "#config/config.ts";
-import { succeeds, unlessAborted } from "#base/waiting.ts";
+import { succeeds } from "#base/waiting.ts";
 import { notifyServiceManager, type ServiceState } from "#process/service-manager.ts";
 import { loadLibrary } from "#trust/x509.ts";
 import { startNode } from "./start-node.ts";
@@ -34,21 +35,14 @@ export async function runNode(config: Config, { invitation, endAtOnce, ...rest }
   const onSignal = (): void => void setTimeout(endAtOnce, config.api.drainTimeoutMs + STOP_LIMIT_MS).unref();
   signal.addEventListener("abort", onSignal);
   try {
-    for (;;) {
-      if (signal.aborted) return 0;
-      const node = await startNode({ ...rest, invitation, config });
-      if (node === undefined) return 0;
-      process.stdout.write(`${node.readyLine}\n`);
-      await notify("ready", node.readyLine);
-      await succeeds(loadLibrary());
-      await unlessAborted(node.startAgain, signal).catch(() => undefined);
-      if (signal.aborted) {
-        const [failures] = await Promise.all([node.stop(), notify("stopping")]);
-        return failures.length === 0 ? 0 : 3;
-      }
-      // Its role in the cluster has changed. The same process continues in the new role, and guests are not affected.
-      await node.stop(true);
-    }
+    const node = signal.aborted ? undefined : await startNode({ ...rest, invitation, config });
+    if (node === undefined) return 0;
+    process.stdout.write(`${node.readyLine}\n`);
+    await notify("ready", node.readyLine);
+    await succeeds(loadLibrary());
+    if (!signal.aborted) await once(signal, "abort");
+    const [failures] = await Promise.all([node.stop(), notify("stopping")]);
+    return failures.length === 0 ? 0 : 3;
   } finally {
     signal.removeEventListener("abort", onSignal);
   }

@@ -2,23 +2,19 @@
  * The composition root: starts all parts of a node in order. Each started part is registered with the lifecycle at
  * once. They stop in reverse order:
  *
- *   data directory, lock ─► telemetry, metrics listener ─┬─► the cluster's side ─┐
- *                                                        └─► runtime ────────────┤
- *                      ready ◄─ endpoints.json ◄─ API ◄─ agent ◄─ images ◄───────┘
+ *   data directory, lock ─► telemetry ─► link to the cluster ─► images ─┬─► role ─────┐
+ *                                                                       └─► runtime ──┤
+ *                                         ready ◄─ endpoints.json ◄─ API ◄─ agent ◄───┘
  *
- * The connection to the cluster depends on the role: server (`start-server.ts`: etcd, cache, control loops) or agent
- * (`start-joined.ts`: calls to servers). Everything else is the same on every node.
+ * These parts are the same on every node, and run until it stops. `role/keep-role.ts` starts and stops the parts of a
+ * server beside them.
  *
  * Starting is one trace. If it fails or is cancelled, the started parts are stopped. Guests are never stopped here,
  * because they belong to the guardian.
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import { createApiServer } from "#api/api-server.ts";
-import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
-import type { ServedService } from "#api/routes.ts";
 import { listenOnTcp } from "#api/transport/listen.ts";
-import type { Agent } from "#agent/agent.ts";
 import type { Config } from "#config/config.ts";
 import { nodeReady } from "#gen/telemetry/events.ts";
 import { nodeState } from "#gen/telemetry/metrics.ts";
@@ -26,28 +22,28 @@ import { nodeStart, nodeStartListen, nodeStartProbe, nodeStartStore } from "#gen
 import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { findCacheDir } from "#config/paths.ts";
-import { createGuestTarget } from "#peer/guest-tunnel.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { readIdentity } from "#process/identity.ts";
 import { acquireLock } from "#process/lock-file.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { planApiAddress, readMachineAddresses } from "./telemetry/advertised-address.ts";
-import type { ClusterSide } from "./cluster-side.ts";
+import { readMachineAddresses } from "./addresses/advertised-address.ts";
 import { ensureDataDirectory, ensureNodeIdentity } from "./files/data-directory.ts";
 import { learnServer } from "./files/cluster-place.ts";
 import { type EndpointsFile, writeEndpointsFile } from "./files/endpoints-file.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
 import { createKnownNodesBoard, type KnownNodesBoard } from "./telemetry/known-nodes.ts";
-import { joinAgain, joinByInvitation } from "./join-by-invitation.ts";
+import { joinAgain, joinByInvitation } from "./cluster/join-by-invitation.ts";
 import { Lifecycle, type StopFailure } from "./lifecycle.ts";
 import type { NodeEnvironment } from "./node-environment.ts";
-import { planPeerListener } from "./peer-listener.ts";
-import { bindWhereClusterReaches } from "./reachable-bind.ts";
-import { startAgent } from "./start-agent.ts";
-import { startClusterSide } from "./start-cluster-side.ts";
+import { planPeerListener } from "./addresses/peer-listener.ts";
+import { bindWhereClusterReaches } from "./addresses/reachable-bind.ts";
+import { startAgent } from "./agent/start-agent.ts";
 import { createReadinessBoard, startObservability, type Observability } from "./telemetry/start-observability.ts";
-import { acceptForwardedPorts } from "./start-port-forwarding.ts";
-import { startRuntime } from "./start-runtime.ts";
-import { learnClusterId } from "./start-store.ts";
+import { startImages } from "./agent/start-images.ts";
+import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
+import { keepRole } from "./role/keep-role.ts";
+import { startApi, tokenFileOf } from "./start-api.ts";
+import { startRuntime } from "./agent/start-runtime.ts";
 
 export interface StartNodeOptions {
   readonly config: Config;
@@ -67,24 +63,17 @@ export interface StartNodeOptions {
 export interface RunningNode {
   /** The line that the node prints when it is ready. */
   readonly readyLine: string;
-  /** Resolves when the node must be stopped and started again, because its role in the cluster has changed. */
-  readonly startAgain: Promise<void>;
-  /** @param startsAgain the same process will call `startNode` again */
-  stop(startsAgain?: boolean): Promise<readonly StopFailure[]>;
+  stop(): Promise<readonly StopFailure[]>;
 }
-
-const API_STOP_MARGIN_MS = 3_000;
 
 /** Undefined if the start was cancelled. @throws BlixardError if it failed; then only guests are left running */
 export async function startNode(options: StartNodeOptions): Promise<RunningNode | undefined> {
   const clock = createSystemClock();
   const lifecycle = new Lifecycle({ clock });
-  const startAgain = Promise.withResolvers<void>();
   try {
     const { choosesBind, invitation } = options;
     const config = choosesBind ? await bindWhereClusterReaches(options.config, invitation) : options.config;
-    const host = await prepareHost({ ...options, config }, lifecycle, clock);
-    const environment = { ...host, startAgain: () => startAgain.resolve() };
+    const environment = await prepareHost({ ...options, config }, lifecycle, clock);
     const board = createReadinessBoard();
     board.waitingFor("node", "the node is starting");
     const known = createKnownNodesBoard();
@@ -113,15 +102,15 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
         ...facts,
       }),
     );
-    const stop = async (startsAgain = false): Promise<readonly StopFailure[]> => {
+    const stop = async (): Promise<readonly StopFailure[]> => {
       board.waitingFor("node", "the node is stopping");
       state.set("stopping");
-      await (startsAgain ? endpointsFile.leave() : endpointsFile.remove());
+      await endpointsFile.remove();
       const failures = await lifecycle.stop();
       for (const { part, error } of failures) process.stderr.write(`stopping ${part}: ${String(error)}\n`);
       return failures;
     };
-    return { readyLine: describeReady(environment, addresses, durationMs), startAgain: startAgain.promise, stop };
+    return { readyLine: describeReady(environment, addresses, durationMs), stop };
   } catch (error) {
     await lifecycle.stop();
     if (options.signal.aborted) return undefined;
@@ -133,7 +122,7 @@ async function prepareHost(
   { config, version, invitation, signal }: StartNodeOptions,
   lifecycle: Lifecycle,
   clock: NodeEnvironment["clock"],
-): Promise<Omit<NodeEnvironment, "startAgain">> {
+): Promise<NodeEnvironment> {
   const { dataDir } = config.node;
   await ensureDataDirectory(dataDir);
   const own = readIdentity(process.pid);
@@ -153,7 +142,7 @@ async function prepareHost(
       ? joinByInvitation(config, { invitation, nodeId, version }, clock)
       : config.store.endpoints === undefined
         ? Promise.resolve(randomUUID())
-        : learnClusterId(config, randomUUID(), clock, random);
+        : import("./server/start-store.ts").then((store) => store.learnClusterId(config, randomUUID(), clock, random));
   const identity = await unlessAborted(ensureNodeIdentity(dataDir, config.node.id, newClusterId), signal);
   if (invitation !== undefined) {
     await learnServer(dataDir, invitation);
@@ -180,7 +169,7 @@ interface Addresses {
 
 interface Started {
   readonly addresses: Addresses;
-  readonly facts: ReturnType<typeof describeParts>;
+  readonly facts: ReturnType<typeof describeRuntime> & ReturnType<typeof describeStore>;
   readonly endpointsFile: EndpointsFile;
 }
 
@@ -195,11 +184,13 @@ async function startParts(
   const { tracing } = telemetry;
   const nodeId = base.identity.nodeId;
   const attributes = { "blixard.node.id": nodeId };
+  const link = await linkToCluster(environment, lifecycle);
+  const images = await startImages(environment, link, lifecycle);
   // Waits for both before reporting an error, because started parts must be registered to be stopped.
-  const [clusterResult, runtimeResult] = await Promise.allSettled([
+  const [roleResult, runtimeResult] = await Promise.allSettled([
     tracing.span(nodeStartStore, { attributes }, async (span) => {
-      const started = await startClusterSide(environment, known, lifecycle, signal);
-      span.setAttributes({ "blixard.store.kind": started.storeKind });
+      const started = await keepRole(environment, { link, images }, lifecycle, signal);
+      span.setAttributes(describeStore(base.config, link));
       return started;
     }),
     tracing.span(nodeStartProbe, { attributes }, async (span) => {
@@ -208,24 +199,19 @@ async function startParts(
       return started;
     }),
   ]);
-  if (clusterResult.status === "rejected") throw clusterResult.reason;
+  if (roleResult.status === "rejected") throw roleResult.reason;
   if (runtimeResult.status === "rejected") throw runtimeResult.reason;
-  const [cluster, nodeRuntime] = [clusterResult.value, runtimeResult.value];
+  const [role, nodeRuntime] = [roleResult.value, runtimeResult.value];
   signal.throwIfAborted();
-  const { agent, images } = await startAgent(environment, nodeRuntime, cluster, lifecycle, signal);
-  cluster.joined({ agent, images });
-  const addresses = await tracing.span(nodeStartListen, { attributes }, async () => {
-    let ownAddress = "";
-    const services = cluster.services({ agent, images, doctor: observability.doctor, ownAddress: () => ownAddress });
-    const tunnels = [
-      acceptForwardedPorts(environment, agent, lifecycle),
-      acceptGuests(agent, lifecycle),
-      ...cluster.tunnels,
-    ];
-    const started = await startApi(environment, { services, tunnels }, cluster, lifecycle);
-    ownAddress = await planApiAddress(base.config, started.tcp);
-    return started;
-  });
+  const onGrant = (grant: LeaseGrant): void => {
+    link.follow(grant);
+    role.follow(grant);
+  };
+  const agent = await startAgent(environment, { ...nodeRuntime, link, images, onGrant }, lifecycle, signal);
+  known.follow({ nodeId, view: () => link.server?.view(), confirmedTimeMs: () => agent.lastHeartbeat?.sentTimeMs });
+  const addresses = await tracing.span(nodeStartListen, { attributes }, () =>
+    startApi(environment, { link, agent, images, doctor: observability.doctor }, lifecycle),
+  );
   signal.throwIfAborted();
   const endpoints = { unix: addresses.unix, tcp: addresses.tcp, metrics: metricsUrl };
   const endpointsFile = await writeEndpointsFile(base.runDirectory, {
@@ -236,7 +222,11 @@ async function startParts(
     ...(metricsUrl === undefined ? {} : { metrics: metricsUrl }),
     tokenFile: tokenFileOf(base.config),
   });
-  return { addresses: endpoints, facts: describeParts(cluster, nodeRuntime), endpointsFile };
+  return {
+    addresses: endpoints,
+    facts: { ...describeRuntime(nodeRuntime), ...describeStore(base.config, link) },
+    endpointsFile,
+  };
 }
 
 type StartedRuntime = Awaited<ReturnType<typeof startRuntime>>;
@@ -249,55 +239,9 @@ function describeRuntime({ capabilities }: StartedRuntime) {
   };
 }
 
-function describeParts({ storeKind }: ClusterSide, runtime: StartedRuntime) {
-  return { ...describeRuntime(runtime), "blixard.store.kind": storeKind };
-}
-
-/** Connections over which other nodes send their guests. */
-function acceptGuests(agent: Pick<Agent, "openChannel">, lifecycle: Lifecycle): NodeTunnels {
-  const target = createGuestTarget((vmId, nodeId, channel) => agent.openChannel(vmId, nodeId, channel));
-  lifecycle.started({ name: "arriving guests", stop: async () => target.stop(), stopTimeoutMs: 1_000 });
-  return target;
-}
-
-async function startApi(
-  environment: NodeEnvironment & Pick<Observability, "telemetry">,
-  { services, tunnels }: { readonly services: readonly ServedService[]; readonly tunnels: readonly NodeTunnels[] },
-  cluster: Pick<ClusterSide, "tls" | "onAccessChanged" | "outdatedSinceMs">,
-  lifecycle: Lifecycle,
-): Promise<{ readonly unix: string; readonly tcp: string | undefined }> {
-  const { config, telemetry, clock, runDirectory } = environment;
-  const { tls, onAccessChanged } = cluster;
-  const server = createApiServer({
-    socketPath: join(runDirectory, "api.sock"),
-    tcp: {
-      ...config.node.bind,
-      tokenFile: tokenFileOf(config),
-      allowedHosts: config.api.allowedHosts,
-      plainFromAnywhere: config.node.allowInsecureBind,
-      tls,
-      tunnels,
-    },
-    services,
-    telemetry,
-    clock,
-    outdatedSinceMs: () => cluster.outdatedSinceMs(),
-    limits: { maximumMessageBytes: config.api.maxRequestSizeBytes, maximumCalls: config.api.maxConcurrentCalls },
-  });
-  onAccessChanged(() => server.recheckCallers());
-  const addresses = await server.start();
-  const timeoutMs = config.api.drainTimeoutMs;
-  lifecycle.started({
-    name: "api",
-    stop: () => server.stop({ timeoutMs }),
-    stopTimeoutMs: timeoutMs + API_STOP_MARGIN_MS,
-  });
-  server.setServing(true);
-  return addresses;
-}
-
-function tokenFileOf(config: Config): string {
-  return join(config.node.dataDir, "api-token");
+function describeStore({ store }: Config, { server }: ClusterLink) {
+  const own = store.endpoints === undefined ? "embedded" : "external";
+  return { "blixard.store.kind": server === undefined ? "remote" : own } as const;
 }
 
 function describeReady({ identity, version }: NodeEnvironment, addresses: Addresses, durationMs: number): string {

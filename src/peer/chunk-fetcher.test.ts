@@ -14,7 +14,7 @@ const sha256 = hash("sha256", data);
 const never = new AbortController().signal;
 
 /** Nodes by address, and what each has to say about any piece. */
-function fetchFrom(nodes: Readonly<Record<string, () => Uint8Array>>) {
+function fetchFrom(nodes: Readonly<Record<string, () => Uint8Array>>, former: readonly string[] = []) {
   const telemetry = createMemoryTelemetry();
   const transport = (address: string) =>
     createRouterTransport(({ service }) =>
@@ -24,11 +24,11 @@ function fetchFrom(nodes: Readonly<Record<string, () => Uint8Array>>) {
     transport,
     client: <S extends DescService>(service: S, address: string) => createClient(service, transport(address)),
     openTunnel: () => assert.fail("pieces come by calls"),
-    reset: () => undefined,
     close: () => undefined,
   };
   const clock = { delay: () => Promise.resolve() };
-  return { telemetry, fetch: createChunkFetcher({ peers, holders: () => Object.keys(nodes), clock, telemetry }) };
+  const holders = (): string[] => Object.keys(nodes).filter((address) => !former.includes(address));
+  return { telemetry, fetch: createChunkFetcher({ peers, holders, formerHolders: () => former, clock, telemetry }) };
 }
 
 const gone = (): never => {
@@ -76,5 +76,10 @@ test("a server that is still copying a new image is called again", async () => {
     throw new ConnectError("the chunk is missing", Code.DataLoss);
   };
   const { fetch } = fetchFrom({ "a:1": () => (calls++ < 3 ? missing() : data) });
+  assert.deepEqual(Buffer.from(await fetch(sha256, never)), data);
+});
+
+test("an image that only a former server has is copied from there", async () => {
+  const { fetch } = fetchFrom({ "a:1": gone, "b:1": () => data }, ["b:1"]);
   assert.deepEqual(Buffer.from(await fetch(sha256, never)), data);
 });

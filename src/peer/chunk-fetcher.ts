@@ -15,6 +15,8 @@ export interface ChunkFetcherOptions {
   readonly peers: PeerConnections;
   /** `host:port` of nodes that may have the image. */
   readonly holders: () => readonly string[];
+  /** Nodes that are asked only after those. Default: none. */
+  readonly formerHolders?: () => readonly string[];
   readonly clock: Pick<Clock, "delay">;
   readonly telemetry: Telemetry;
 }
@@ -28,7 +30,13 @@ const PAUSE_MS = 1_000;
  * @throws BlixardError IMAGE_CORRUPT if no node has the intact chunk, NODE_UNREACHABLE if one that
  * may have it does not answer; the reason of `signal`
  */
-export function createChunkFetcher({ peers, holders, clock, telemetry }: ChunkFetcherOptions) {
+export function createChunkFetcher({
+  peers,
+  holders,
+  formerHolders = () => [],
+  clock,
+  telemetry,
+}: ChunkFetcherOptions) {
   const received = telemetry.metrics.bind(imageFetchIo, {});
   const failed = (code: ErrorCode): void => telemetry.metrics.bind(imageFetchFailures, { "error.type": code }).add(1);
 
@@ -44,7 +52,7 @@ export function createChunkFetcher({ peers, holders, clock, telemetry }: ChunkFe
     const addresses = holders();
     const first = addresses.length === 0 ? 0 : Number.parseInt(sha256.slice(0, 8), 16) % addresses.length;
     const failures: BlixardError[] = [];
-    for (const address of [...addresses.slice(first), ...addresses.slice(0, first)]) {
+    for (const address of [...addresses.slice(first), ...addresses.slice(0, first), ...formerHolders()]) {
       try {
         const data = await fetchFrom(address, sha256, signal);
         received.add(data.length);

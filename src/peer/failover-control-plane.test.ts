@@ -9,7 +9,7 @@ import { createServerList } from "./server-list.ts";
 function aCluster(troubled: readonly string[], refusing: readonly string[] = []) {
   const asked: string[] = [];
   const clock = createManualClock();
-  const servers = createServerList({ servers: ["a:1", "b:1", "c:1"], onChanged: () => {}, onGivenUp: () => {} });
+  const servers = createServerList(["a:1", "b:1", "c:1"]);
   const controlPlane = createFailoverControlPlane({
     servers,
     clock,

@@ -21,11 +21,7 @@ function agentBefore(servers: Readonly<Record<string, ConnectError | undefined>>
       }),
     );
   const peers: Pick<PeerConnections, "transport"> = { transport: serve };
-  const list = createServerList({
-    servers: Object.keys(servers),
-    onChanged: () => undefined,
-    onGivenUp: () => undefined,
-  });
+  const list = createServerList(Object.keys(servers));
   const options = { peers: peers as PeerConnections, servers: list, headersOf: () => ({}) };
   const api = createRouterTransport(({ service }) => service(VmService, forwardCalls(VmService, options)));
   return { client: createClient(VmService, api), calls };

@@ -54,10 +54,13 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
   ): AsyncGenerator<MessageInitShape<DescMethod["output"]>> {
     const server = servers.current;
     const messages = Symbol.asyncIterator in input ? input : onlyOne(input);
+    // A server without a quorum would send no changes, without an error. Callers can begin a watch again.
+    const isWatch = method.name.startsWith("Watch");
+    const signal = isWatch ? AbortSignal.any([context.signal, servers.untilGivenUp(server)]) : context.signal;
     try {
       const transport = peers.transport(server);
       const streaming = method as DescMethod & { readonly methodKind: "bidi_streaming" };
-      const { message, header } = await transport.stream(streaming, context.signal, 0, headersOf(context), messages);
+      const { message, header } = await transport.stream(streaming, signal, 0, headersOf(context), messages);
       writeDataTime(context.responseHeader, readDataTime(header));
       yield* message;
     } catch (error) {

@@ -34,8 +34,6 @@ export interface PeerConnections {
   client<S extends DescService>(service: S, address: string): Client<S>;
   /** Opens a separate connection for another protocol (ALPN). It may still be connecting. */
   openTunnel(node: { readonly id: string; readonly address: string }, protocol: string): PeerTunnel;
-  /** Closes the connection and aborts its calls. The next call opens a new one. */
-  reset(address: string): void;
   close(): void;
 }
 
@@ -83,7 +81,6 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       limitHandshake(encrypted);
       return { encrypted, raw };
     },
-    reset: (address) => peers.get(address)?.session.abort(),
     close() {
       for (const { session } of peers.values()) session.abort();
       peers.clear();

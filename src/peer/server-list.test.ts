@@ -3,37 +3,28 @@ import { test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
 import { createServerList } from "./server-list.ts";
 
-function aList(...servers: string[]) {
-  const news: (readonly string[])[] = [];
-  const givenUp: string[] = [];
-  const list = createServerList({
-    servers,
-    onChanged: (all) => news.push(all),
-    onGivenUp: (server) => givenUp.push(server),
-  });
-  return { list, news, givenUp };
-}
-
 const gone = new BlixardError("NODE_UNREACHABLE", "gone");
 
 test("a node uses the next server after a failure, and finally the first again", () => {
-  const { list, givenUp } = aList("a:1", "b:1", "c:1");
+  const list = createServerList(["a:1", "b:1", "c:1"]);
   for (const expected of ["b:1", "c:1", "a:1"]) {
+    const watch = list.untilGivenUp(list.current);
     assert.equal(list.judge(list.current, gone), gone);
+    assert.equal(watch.aborted, true);
     assert.equal(list.current, expected);
   }
-  assert.deepEqual(givenUp, ["a:1", "b:1", "c:1"]);
+  assert.equal(list.untilGivenUp("a:1").aborted, false);
 });
 
 test("a failed call to the only server leaves the other calls to it alone", () => {
-  const { list, givenUp } = aList("a:1");
+  const list = createServerList(["a:1"]);
+  const watch = list.untilGivenUp("a:1");
   list.judge("a:1", gone);
-  assert.equal(list.current, "a:1");
-  assert.deepEqual(givenUp, []);
+  assert.deepEqual([list.current, watch.aborted], ["a:1", false]);
 });
 
 test("simultaneous failures change the server only once, and a refusal does not change it", () => {
-  const { list } = aList("a:1", "b:1", "c:1");
+  const list = createServerList(["a:1", "b:1", "c:1"]);
   list.judge("a:1", gone);
   list.judge("a:1", gone);
   assert.equal(list.current, "b:1");
@@ -42,11 +33,11 @@ test("simultaneous failures change the server only once, and a refusal does not 
 });
 
 test("a new list from the cluster replaces the old one, and an empty one is ignored", () => {
-  const { list, news } = aList("a:1");
+  const list = createServerList(["a:1"]);
+  const watch = list.untilGivenUp("a:1");
   list.update([]);
-  list.update(["a:1"]);
-  assert.deepEqual(news, []);
+  assert.deepEqual(list.all, ["a:1"]);
   list.update(["b:1", "c:1"]);
   assert.equal(list.current, "b:1");
-  assert.deepEqual(news, [["b:1", "c:1"]]);
+  assert.equal(watch.aborted, false, "a former server finishes its calls");
 });

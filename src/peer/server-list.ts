@@ -7,6 +7,13 @@ export interface ServerList {
   readonly all: readonly string[];
   /** Aborted when another server is selected. */
   readonly whileCurrent: AbortSignal;
+  /**
+   * Aborted when this server has failed and another one is selected. Its connection stays open: consoles and imports need
+   * no quorum, and pings detect a lost peer.
+   */
+  untilGivenUp(server: string): AbortSignal;
+  /** Uses this one of the servers from now on. */
+  select(server: string): void;
   /** Sets the servers of the cluster. An empty list is ignored. */
   update(servers: readonly string[]): void;
   /**
@@ -15,14 +22,6 @@ export interface ServerList {
    * wrong. Default false
    */
   judge(server: string, error: BlixardError, isOwnCall?: boolean): BlixardError;
-}
-
-export interface ServerListOptions {
-  /** At least one. */
-  readonly servers: readonly string[];
-  readonly onChanged: (servers: readonly string[]) => void;
-  /** Called for a server that failed when another one is selected, to close its connection. */
-  readonly onGivenUp: (server: string) => void;
 }
 
 /** Errors for which another server may work. */
@@ -38,10 +37,12 @@ const TROUBLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   "INTERNAL",
 ]);
 
-export function createServerList(options: ServerListOptions): ServerList {
-  let all = [...options.servers];
+/** @param known at least one */
+export function createServerList(known: readonly string[]): ServerList {
+  let all = [...known];
   let current = firstOf(all);
   let tenure = new AbortController();
+  const trusted = new Map<string, AbortController>();
 
   function turnTo(server: string): void {
     if (server === current) return;
@@ -61,18 +62,20 @@ export function createServerList(options: ServerListOptions): ServerList {
       return tenure.signal;
     },
     update(servers) {
-      if (servers.length === 0 || sameMembers(servers, all)) return;
+      if (servers.length === 0) return;
       all = [...servers];
       if (!all.includes(current)) turnTo(firstOf(all));
-      options.onChanged(all);
     },
+    select: turnTo,
+    untilGivenUp: (server) => trusted.getOrInsertComputed(server, () => new AbortController()).signal,
     judge(server, error, isOwnCall = false) {
       const isTrouble = TROUBLE.has(error.code) || (isOwnCall && error.code === "CERTIFICATE_INVALID");
       if (server === current && isTrouble) {
         const next = all[(all.indexOf(server) + 1) % all.length] ?? current;
         // Without another server, its other calls may still succeed: it can be slow only for a moment.
         if (next === server) return error;
-        options.onGivenUp(server);
+        trusted.get(server)?.abort(new BlixardError("NODE_UNREACHABLE", "the server has failed", { cause: error }));
+        trusted.delete(server);
         turnTo(next);
       }
       return error;
@@ -84,8 +87,4 @@ function firstOf(servers: readonly string[]): string {
   const [first] = servers;
   if (first === undefined) throw new BlixardError("INTERNAL", "the list of servers is empty");
   return first;
-}
-
-function sameMembers(left: readonly string[], right: readonly string[]): boolean {
-  return left.length === right.length && new Set(left).symmetricDifference(new Set(right)).size === 0;
 }

@@ -92,7 +92,7 @@ export async function startStoreRelay({ socketPath, peers, servers }: StoreRelay
 export interface StoreTargetOptions {
   /** Client socket of this node's member. */
   readonly memberSocketPath: string;
-  /** Whether the cluster has given this node a member. Other nodes must not reach the store. */
+  /** Whether the cluster has given this node a member, now or earlier. Other nodes must not reach the store. */
   readonly isServer: (nodeId: string) => boolean;
 }
 

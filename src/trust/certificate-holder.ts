@@ -8,7 +8,7 @@ import { identifyPeer } from "./identify-peer.ts";
 import { fingerprintOf } from "./key-pair.ts";
 import type { PeerIdentity } from "./spiffe-id.ts";
 
-/** There is one for each connection. Only nodes without a store have the optional methods. */
+/** There is one for each connection. */
 export interface CertificateHolder {
   /**
    * Current identity and role. Called at each call, so that changes apply to open connections.

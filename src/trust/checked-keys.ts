@@ -1,6 +1,7 @@
 /**
- * Identifies callers on a node without a store. It asks a server about each key that it sees, and remembers the answer.
- * Heartbeats show when users or keys have changed; it then asks about all keys again, in one request.
+ * Identifies the callers of a node. A server looks each key up in its store. Other nodes ask a server about each key that
+ * they see. Heartbeats show when users or keys have changed; they then ask about all keys again, in one request. Both
+ * remember the answers, so open connections outlive a change of the node's role.
  *
  *   first seen ─► being checked ─┬─► accepted with a role, or refused ◄─► checked again after a change
  *                                └─► no server answers: unchecked ─► asked again every second
@@ -29,6 +30,8 @@ export interface KeyAnswers {
 
 export interface CheckedKeysOptions extends CertificatePolicy {
   readonly clock: Clock;
+  /** Undefined while this node has no store. */
+  readonly lookUp?: (key: PresentedKey) => Answer | undefined;
   /** Must end within a few seconds, because calls wait for it. Undefined: no server has answered. Never rejects. */
   readonly ask: (keys: readonly PresentedKey[], signal: AbortSignal) => Promise<KeyAnswers | undefined>;
   /** Default `accessLimits.checkedKeys`. */
@@ -42,6 +45,8 @@ export interface CheckedKeys extends Pick<Repetition, "start" | "stop"> {
   follow(accessRevision: bigint): void;
   /** Calls back when a caller may have lost access. */
   readonly onChanged: (listener: () => void) => void;
+  /** Call this when `lookUp` may give other answers. */
+  readonly announceChange: () => void;
 }
 
 interface Answer {
@@ -58,7 +63,7 @@ interface Entry {
 const INTERVAL_MS = 1_000;
 
 export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
-  const { clock, ask, maximumKeys = accessLimits.checkedKeys } = options;
+  const { clock, ask, lookUp, maximumKeys = accessLimits.checkedKeys } = options;
   /** The oldest comes first. */
   const entries = new Map<string, Entry>();
   const listeners: (() => void)[] = [];
@@ -69,11 +74,16 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
   function entryOf(key: PresentedKey): Entry {
     const id = `${describeOwner(key)} ${key.fingerprint}`;
     const known = entries.get(id);
-    if (known !== undefined) return known;
+    const answer = lookUp?.(key);
+    if (known !== undefined) {
+      known.answer = answer ?? known.answer;
+      return known;
+    }
     if (entries.size >= maximumKeys) entries.delete(leastNeeded(entries));
-    const entry: Entry = { key, answer: undefined, firstCheck: undefined };
+    const entry: Entry = { key, answer, firstCheck: undefined };
     entries.set(id, entry);
-    entry.firstCheck = check([entry], undefined).finally(() => (entry.firstCheck = undefined));
+    if (answer === undefined)
+      entry.firstCheck = check([entry], undefined).finally(() => (entry.firstCheck = undefined));
     return entry;
   }
 
@@ -93,7 +103,12 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
       hasChanged ||= entry.answer === undefined ? role === undefined : role !== entry.answer.role;
       entry.answer = { role, accessRevision };
     }
-    if (hasChanged) for (const listener of listeners) listener();
+    if (hasChanged) announceChange();
+  }
+
+  function announceChange(): void {
+    for (const entry of entries.values()) entry.answer = lookUp?.(entry.key) ?? entry.answer;
+    for (const listener of listeners) listener();
   }
 
   const repetition = repeatUntilStopped(clock, async () => {
@@ -129,6 +144,7 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
       // Servers of the previous release send none.
       if (accessRevision !== 0n) confirmed = accessRevision;
     },
+    announceChange,
     onChanged: (listener) => void listeners.push(listener),
   };
 }

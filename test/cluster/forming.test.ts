@@ -40,7 +40,7 @@ test("three nodes become three voters, share images, accept every call, and repo
   });
 });
 
-/** A node that becomes a server restarts its parts. Users of its CLI must not notice. */
+/** Users of the CLI must not notice when their node becomes a server. */
 async function askUntil(machines: readonly ClusterMachine[], signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     for (const { node } of machines) {

@@ -7,7 +7,7 @@ import { beforeEach, describe, test, type TestContext } from "node:test";
 import { openContextFiles } from "#cli/client/contexts.ts";
 import { runCli } from "#cli/run-cli.ts";
 import { type Config, parseConfig } from "#config/config.ts";
-import { joinAgain, joinByInvitation } from "#daemon/join-by-invitation.ts";
+import { joinAgain, joinByInvitation } from "#daemon/cluster/join-by-invitation.ts";
 import { grpcServerRejected, grpcServerStreamActive } from "#gen/telemetry/metrics.ts";
 import { accessLimits } from "#model/access/access.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";

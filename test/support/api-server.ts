@@ -18,7 +18,7 @@ import type { Machines } from "#agent/machines.ts";
 import type { CardinalityReader, ConsensusReader, GuestReceiver, TelemetryDoctor, TraceReader } from "#api/ports.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
-import { createCertificatePrincipal } from "#control/access/certificate-principal.ts";
+import { roleOfKey } from "#control/access/role-of-key.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
@@ -28,7 +28,7 @@ import { createServerAdmission } from "#control/cluster/server-admission.ts";
 import { createNodeGateway } from "#control/cluster/node-gateway.ts";
 import { createPortRoutes } from "#control/cluster/port-routes.ts";
 import { createTraceRules } from "#control/trace-rules.ts";
-import { followAccess } from "#daemon/follow-access.ts";
+import { followAccess } from "#daemon/server/follow-access.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -57,6 +57,7 @@ import { createVmRepository, type VmRepository } from "#store/repositories/vm-re
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { LogLevel } from "#telemetry/port.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
+import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
@@ -177,12 +178,13 @@ async function createTrust(
   if (own === undefined) return { access, membership, tls: options.tls };
   const tls = {
     material: () => own,
-    identify: createCertificatePrincipal({
+    identify: createCheckedKeys({
       clusterId: CLUSTER_ID,
       authoritiesPem: () => own.authoritiesPem,
-      view: () => cache.snapshot(),
+      lookUp: (key) => ({ role: roleOfKey(cache.snapshot(), key), accessRevision: cache.snapshot().accessRevision }),
+      ask: () => Promise.resolve(undefined),
       clock,
-    }),
+    }).identify,
   };
   return { access, membership, tls };
 }

@@ -17,6 +17,7 @@ import type { Fencing } from "./fencing.ts";
 
 export interface HeartbeatOptions {
   readonly controlPlane: Pick<ControlPlane, "register" | "heartbeat">;
+  /** When its `server` changes, the node registers again. */
   readonly registration: AgentRegistration;
   readonly fencing: Fencing;
   /** The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. */
@@ -65,8 +66,11 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
    * and removed after.
    */
   let isKnownAsFenced = false;
+  let isKnownAsServer = false;
   let loop: Promise<void> | undefined;
   let misses = 0;
+  /** Other failures do not count: while the store is down, no lease ends. */
+  let refusals = 0;
 
   async function confirm(call: () => Promise<LeaseGrant>): Promise<LeaseGrant> {
     const sent = { sentUptimeMs: readUptimeMs(), sentTimeMs: clock.now() };
@@ -89,7 +93,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   async function register(fenced: boolean, absenceMs?: number): Promise<LeaseGrant> {
     // After a planned stop, the machine may reboot or get another data directory.
     const { location } = absenceMs === undefined ? registration : { location: undefined };
-    const grant = await confirm(() => controlPlane.register({ ...registration, location }, fenced, absenceMs));
+    const sent = { ...registration, location };
+    const grant = await confirm(() => controlPlane.register(sent, fenced, absenceMs));
+    isKnownAsServer = sent.server;
     isWritten = grant.written;
     isKnownAsFenced = fenced;
     return grant;
@@ -97,7 +103,8 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
   /** The guests already have the deadline of a shorter lease, because the answer to the registration can be lost. */
   async function agree({ mustFence, registerAgain }: LeaseGrant): Promise<void> {
-    if (registerAgain || mustFence !== isKnownAsFenced) await register(mustFence);
+    if (registerAgain || mustFence !== isKnownAsFenced || registration.server !== isKnownAsServer)
+      await register(mustFence);
   }
 
   async function beat(): Promise<void> {
@@ -139,7 +146,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       return true;
     } catch (error) {
       const failure = toBlixardError(error);
-      const mayPass = failure.code === "NODE_ID_TAKEN" && failures < LEASE_ENDS_WITHIN_RETRIES;
+      const mayPass = failure.code === "NODE_ID_TAKEN" && refusals++ < LEASE_ENDS_WITHIN_RETRIES;
       if (failure.fault === "user" && !mayPass) throw failure;
       if (failures === 0) telemetry.logger.warn("the node cannot register yet; retrying", {}, failure);
       return false;

@@ -22,12 +22,16 @@ import { destroy } from "./write-response.ts";
 
 export interface CallLimits extends CallShareLimits, AnswerLimits {}
 
-export interface DispatcherOptions {
+export interface DispatcherRoutes {
   readonly handlers: readonly UniversalHandler[];
   /** Methods that another node serves. That node checks their callers. */
   readonly forwardedPaths: ReadonlySet<string>;
   /** Handlers for unknown methods. They only refuse calls. */
   readonly unknown: { readonly unary: UniversalHandler; readonly stream: UniversalHandler };
+}
+
+export interface DispatcherOptions {
+  readonly routes: DispatcherRoutes;
   readonly telemetry: Telemetry;
   readonly callTelemetry: CallTelemetry;
   readonly limits: CallLimits;
@@ -41,13 +45,15 @@ export interface ListenerView {
 
 export interface Dispatcher {
   dispatch(view: ListenerView, request: HttpRequest, response: HttpResponse): void;
+  /** See `ApiServer.replaceServices`. */
+  replaceRoutes(routes: DispatcherRoutes): Promise<void>;
   /** Refuses new calls, and ends streams that would not end by themselves. */
   drain(): void;
   /** Ends streams whose callers would be refused now. Short calls end normally: one may be the change itself. */
   recheckCallers(): void;
   /** Aborts the remaining calls. */
   abort(): void;
-  /** Resolves when no calls are left. */
+  /** Resolves when the present calls have ended. */
   idle(): Promise<void>;
 }
 
@@ -55,16 +61,9 @@ const MAXIMUM_METHOD_LENGTH = 128;
 
 export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const { telemetry, callTelemetry, limits } = options;
-  const handlers = new Map(
-    options.handlers.map((handler) => {
-      const rules = rulesOf(handler.method);
-      const isForwarded = options.forwardedPaths.has(handler.requestPath);
-      const own: CallRules = isForwarded ? { ...rules, requiredRole: "public", audited: false } : rules;
-      return [handler.requestPath, { handler, rules: own, name: handler.requestPath.slice(1) }];
-    }),
-  );
-  const active = new Set<Call>();
-  const whenIdle: (() => void)[] = [];
+  let table = createTable(options.routes);
+  /** The promises resolve when the calls have ended. */
+  const active = new Map<Call, Promise<void>>();
   const shares = createCallShares(limits);
   const turns = createTurnQueue(options.clock);
   const heartbeatTurns = createTurnQueue(options.clock);
@@ -86,13 +85,12 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     response: HttpResponse,
   ): { readonly exchange: Exchange; readonly place: Disposable | undefined } {
     const path = pathOf(request);
-    const known = handlers.get(path);
+    const known = table.handlers.get(path);
     const method = known?.handler.method;
     const rules = known?.rules ?? foreignRules;
     const contentType = contentTypeOf(request);
     const handler =
-      known?.handler ??
-      (contentType.startsWith("application/connect+") ? options.unknown.stream : options.unknown.unary);
+      known?.handler ?? (contentType.startsWith("application/connect+") ? table.unknown.stream : table.unknown.unary);
     const { caller, refusal } = view.identify(request, rules);
     const place = refusal === undefined ? findPlace(caller, method) : refusal;
     const isRefused = "error" in place;
@@ -149,8 +147,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       response.on("error", () => undefined);
       const { exchange, place } = createExchange(view, request, response);
       const { call } = exchange;
-      active.add(call);
-      serve(exchange)
+      const served = serve(exchange)
         .catch((error: unknown) => {
           telemetry.logger.error("a call could not be served", { "rpc.method": call.rpcMethod }, error);
           destroy(response);
@@ -158,27 +155,49 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
         .finally(() => {
           place?.[Symbol.dispose]();
           active.delete(call);
-          if (active.size === 0) for (const resolve of whenIdle.splice(0)) resolve();
         });
+      active.set(call, served);
+    },
+    async replaceRoutes(routes) {
+      table = createTable(routes);
+      // Health checks and reflection use no part of the node, and a load balancer's watch never ends.
+      const earlier = [...active].filter(([{ rpcMethod }]) => rpcMethod.startsWith("blixard."));
+      for (const [call] of earlier) {
+        const isForServer = call.rules.requiredRole === "node" && routes.forwardedPaths.has(`/${call.rpcMethod}`);
+        if (isForServer && isStream(call.method)) call.abort.abort(noLongerServer());
+      }
+      await Promise.all(earlier.map(([, served]) => served));
     },
     drain() {
       draining = true;
-      for (const call of active) {
+      for (const call of active.keys()) {
         const kind = call.method?.methodKind;
         if (kind === "server_streaming" || kind === "bidi_streaming") call.abort.abort(shuttingDown());
       }
     },
     recheckCallers() {
-      for (const call of active) {
+      for (const call of active.keys()) {
         const refusal = call.refusal === undefined && isStream(call.method) ? call.recheck() : undefined;
         if (refusal !== undefined) call.abort.abort(refusal.error);
       }
     },
     abort() {
-      for (const call of active) call.abort.abort(shuttingDown());
+      for (const call of active.keys()) call.abort.abort(shuttingDown());
     },
-    idle: () => (active.size === 0 ? Promise.resolve() : new Promise((resolve) => void whenIdle.push(resolve))),
+    idle: async () => void (await Promise.all(active.values())),
   };
+}
+
+/** The handlers by path. */
+function createTable({ handlers, forwardedPaths, unknown }: DispatcherRoutes) {
+  const entries = handlers.map((handler) => {
+    const rules = rulesOf(handler.method);
+    const own: CallRules = forwardedPaths.has(handler.requestPath)
+      ? { ...rules, requiredRole: "public", audited: false }
+      : rules;
+    return [handler.requestPath, { handler, rules: own, name: handler.requestPath.slice(1) }] as const;
+  });
+  return { handlers: new Map(entries), unknown };
 }
 
 /** Refused calls could fill the recorder, and calls that read traces would clutter them. */
@@ -215,3 +234,6 @@ function unknownMethod(path: string): Refusal {
 
 const shuttingDown = (): BlixardError =>
   new BlixardError("SHUTTING_DOWN", "the node is shutting down", { hint: "Try again when it is back." });
+
+const noLongerServer = (): BlixardError =>
+  new BlixardError("SHUTTING_DOWN", "the node is no longer a server", { hint: "Call another server." });

@@ -2,7 +2,7 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { MembershipService, PresentedKey } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { roleOfKey } from "#control/access/certificate-principal.ts";
+import { roleOfKey } from "#control/access/role-of-key.ts";
 import type { Membership } from "#control/cluster/membership.ts";
 import { accessLimits } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";

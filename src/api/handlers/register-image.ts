@@ -2,10 +2,13 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, errorCodes } from "#base/errors.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import type { ImportedImage } from "../ports.ts";
 
 /** Maximum time until a write with an unknown outcome is visible in the store. */
 const UNKNOWN_OUTCOME_MS = 60_000;
+/** The upload may have taken an hour, so it is not given up while the servers change or elect a leader. */
+const STORE_PATIENCE_MS = 30_000;
 /** Maximum number of VMs in the response, because an image may have very many. */
 const MAXIMUM_USERS = 100;
 
@@ -17,7 +20,7 @@ const MAXIMUM_USERS = 100;
 export async function registerImage<T>(imported: ImportedImage, clock: Clock, write: () => Promise<T>): Promise<T> {
   let releaseAfterMs = 0;
   try {
-    return await write();
+    return await outlastStoreTrouble({ clock, limitMs: STORE_PATIENCE_MS }, write);
   } catch (error) {
     if (mayHaveHappened(error)) releaseAfterMs = UNKNOWN_OUTCOME_MS;
     else await imported.discard();

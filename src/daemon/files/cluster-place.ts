@@ -23,7 +23,7 @@ export interface ClusterPlace {
   readonly servers: readonly string[];
 }
 
-/** @throws BlixardError DATA_DIRECTORY_CORRUPT, DATA_DIRECTORY_UNUSABLE */
+/** Also moves the data of a removed member aside. @throws BlixardError DATA_DIRECTORY_CORRUPT, DATA_DIRECTORY_UNUSABLE */
 export async function readClusterPlace({ node, store }: Config, nowMs: number): Promise<ClusterPlace> {
   const servers = await readServers(node.dataDir);
   if (store.endpoints !== undefined) return { kind: "server", servers };

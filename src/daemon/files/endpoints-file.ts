@@ -1,7 +1,4 @@
-/**
- * `endpoints.json` in the run directory contains the addresses of a running node. It also exists while the node
- * restarts within its process; callers then wait for it.
- */
+/** `endpoints.json` in the run directory contains the addresses of a running node. */
 import { existsSync } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -10,8 +7,6 @@ import { replaceVolatileFile } from "#process/durable-file.ts";
 
 export interface EndpointsFile {
   remove(): Promise<void>;
-  /** Keeps the file for the next start of this process. */
-  leave(): Promise<void>;
 }
 
 const CHECK_MS = 1_000;
@@ -31,15 +26,10 @@ export async function writeEndpointsFile(runDirectory: string, endpoints: Endpoi
     await replaceVolatileFile(path, `${JSON.stringify(endpoints, null, 2)}\n`);
   }
 
-  async function leave(): Promise<void> {
-    clearInterval(watch);
-    await writing;
-  }
-
   return {
-    leave,
     async remove() {
-      await leave();
+      clearInterval(watch);
+      await writing;
       await rm(path, { force: true });
     },
   };

@@ -11,7 +11,7 @@ import { createEtcdMembers } from "#store/etcd/client/etcd-members.ts";
 import { MEMBER_REPORT_INTERVAL_MS } from "#store/repositories/member-reporter.ts";
 import { assignNodes } from "#store/cache/node-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { NodeStore } from "../start-store.ts";
+import type { NodeStore } from "./start-store.ts";
 
 export interface ConsensusReaderOptions extends Pick<
   NodeStore,

@@ -1,4 +1,4 @@
-/** A server's part of the cluster: the store, the control loops, and the API services that use them. */
+/** The parts of a server above its member: the store, the control loops, and the API services that use them. */
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
@@ -19,7 +19,6 @@ import { createTraceRules } from "#control/trace-rules.ts";
 import { createVotersReconciler } from "#control/cluster/voters-reconciler.ts";
 import { createClusterMachines } from "#peer/cluster-machines.ts";
 import { collectTrace } from "#peer/collect-trace.ts";
-import { createMeshHealth, type MeshHealth } from "#peer/mesh-health.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import type { EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
@@ -42,135 +41,85 @@ import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { createTurns } from "#base/turns.ts";
 import { readLeaderLoops } from "#peer/leader-loops.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
-import type { ClusterSide, LocalNode, StartEnvironment } from "../cluster-side.ts";
+import type { ImageStore } from "#image/image-store.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { ClusterLink, LocalNode, OwnServer } from "../cluster/cluster-link.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+import { followAccess } from "./follow-access.ts";
 import { createConsensusReader } from "./consensus-reader.ts";
 import { followTraceRules } from "./follow-trace-rules.ts";
-import type { KnownNodesBoard } from "../telemetry/known-nodes.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { observeCluster } from "./observe-cluster.ts";
-import { observePeers } from "../telemetry/observe-peers.ts";
-import { type ReachedServers, reachServers } from "../reach-servers.ts";
 import { replicateImages } from "./replicate-images.ts";
-import { startFollower } from "../start-follower.ts";
-import { type NodeStore, startStore } from "../start-store.ts";
-import { shareMembers, takeLeadership } from "./start-store-relay.ts";
-import { type NodeTrust, startTrust } from "../start-trust.ts";
+import { type Follower, startFollower } from "./start-follower.ts";
+import { type NodeStore, type ServerLifecycles, startStore } from "./start-store.ts";
+import { takeLeadership, useOtherMembers } from "./start-store-relay.ts";
+import { type ServerTrust, startTrust } from "./start-trust.ts";
 import { createCardinalityReader } from "../telemetry/telemetry-inspection.ts";
 
-export interface StartServerOptions {
-  readonly known: KnownNodesBoard;
-  /** `host:port` of other servers, as known at the last start. */
-  readonly servers: readonly string[];
-  /** Supervisor of this node's own member, which is ready. Undefined for an external store. */
-  readonly member: EtcdSupervisor | undefined;
+export interface ServerOptions extends ServerLifecycles {
+  readonly link: ClusterLink;
+  readonly images: ImageStore;
+  /** Of this node's own member, which is ready. Undefined for an external store. */
+  readonly supervisor: EtcdSupervisor | undefined;
 }
 
+/** @throws BlixardError STORE_*, CONFIG_INVALID, CANCELLED; the caller then stops the parts that have started */
 export async function startServer(
   environment: StartEnvironment,
-  { known, servers: knownServers, member }: StartServerOptions,
-  lifecycle: Lifecycle,
+  options: ServerOptions,
   signal: AbortSignal,
-): Promise<ClusterSide> {
+): Promise<OwnServer> {
   const { identity, instanceId, telemetry, clock } = environment;
+  const { link, images, clients, duties } = options;
   const { nodeId } = identity;
-  const nodeStore = await startStore(environment, member, lifecycle, signal);
+  const { logger } = telemetry;
+  const nodeStore = await startStore(environment, options.supervisor, options, signal);
+  const { store, cache } = nodeStore;
   signal.throwIfAborted();
-  const trust = await startTrust(environment, nodeStore, lifecycle);
-  const view = (): StoreView => nodeStore.cache.snapshot();
-  const portRoutes = createPortRoutes({ cache: nodeStore.cache, clock });
+  const trust = await startTrust(environment, nodeStore, link, duties);
+  const repository = createImageRepository(store);
+  await restoreImages({ kept: await images.keptManifests(), repository, newOperationId: randomUUID, logger });
+  await useOtherMembers(environment, nodeStore, link.peers, clients);
+
+  const view = (): StoreView => cache.snapshot();
+  const portRoutes = createPortRoutes({ cache, clock });
   // Users' requests and nodes' reports can arrive by the thousand.
-  const requestStore = joinTransactions(nodeStore.store, telemetry.tracing);
+  const requestStore = joinTransactions(store, telemetry.tracing);
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, portRoutes, clock);
-  const reached = reachServers(
-    environment,
-    { trust: trust.tls.material, known: knownServers, own: controlPlaneFor(nodeId, instanceId) },
-    lifecycle,
-  );
-  const { peers, controlPlane } = reached;
-  const tunnels = await shareMembers(environment, nodeStore, peers, lifecycle);
-  startFollower(environment, lifecycle, {
-    name: "trace rules",
-    follow: (following) => followTraceRules({ cache: nodeStore.cache, recorder: telemetry.recorder }, following),
-  });
-  const controlLoops = startControl(environment, nodeStore, peers, lifecycle);
-  const silence = watchSilentServers({
-    nodeId,
-    nodes: createNodeRepository(nodeStore.store),
-    view,
-    clock,
-    logger: telemetry.logger,
-  });
+  const controlLoops = startControl(environment, nodeStore, link.peers, duties);
+  const silence = watchSilentServers({ nodeId, nodes: createNodeRepository(store), view, clock, logger });
   telemetry.tracing.run(undefined, () => silence.start());
-  lifecycle.started({ name: "silent servers", stop: () => silence.stop(), stopTimeoutMs: 1_000 });
-  startFollower(environment, lifecycle, {
-    name: "published ports",
-    follow: (following) => portRoutes.follow(following),
-  });
-  const otherServers = (): readonly string[] => {
-    const ownAddress = view().registrations.get(nodeId)?.value.apiAddress;
-    return view()
-      .serverAddresses()
-      .filter((address) => address !== ownAddress);
-  };
-  startFollower(environment, lifecycle, {
-    name: "servers",
-    // Not only with heartbeats: the cluster may remove this node's member as soon as there is another server.
-    async follow(following) {
-      for await (const { everything, nodeIds } of nodeStore.cache.subscribe(following)) {
-        if (everything || nodeIds.size > 0) reached.update(otherServers());
-      }
-    },
-  });
-  const mesh = createMeshHealth({
-    peers,
-    clock,
-    addresses: () =>
-      view()
-        .nodes()
-        .flatMap(({ id, apiAddress }) => (id === nodeId || apiAddress === undefined ? [] : [apiAddress])),
-  });
+  duties.started({ name: "silent servers", stop: () => silence.stop(), stopTimeoutMs: 1_000 });
+  const figures = telemetry.tracing.run(undefined, () => observeCluster({ cache, telemetry }));
+  duties.started({ name: "cluster metrics", stop: () => figures[Symbol.dispose](), stopTimeoutMs: 1_000 });
+  const followers: readonly Follower[] = [
+    { name: "servers", follow: (until) => followServers(cache, nodeId, link, until) },
+    { name: "access", follow: (until) => followAccess(cache, link.callers.announceChange, until) },
+    { name: "trace rules", follow: (until) => followTraceRules({ cache, recorder: telemetry.recorder }, until) },
+    { name: "published ports", follow: (until) => portRoutes.follow(until) },
+    { name: "images", follow: (until) => replicateImages({ cache, images, clock, logger }, until) },
+  ];
+  for (const follower of followers) startFollower(environment, duties, follower);
+
+  const parts = { nodeStore, requestStore, trust, link, images, view, controlPlaneFor, controlLoops };
   return {
-    storeKind: nodeStore.kind,
-    peers,
-    tunnels,
-    ...trust,
-    controlPlane,
-    outdatedSinceMs: () => nodeStore.cache.outdatedSinceMs,
-    // It follows the store.
-    follow: () => undefined,
-    isSchedulable() {
-      const node = view().node(nodeId);
-      return node === undefined ? undefined : !node.cordoned;
-    },
-    // From the store, because an image may be on a server that joined after the last heartbeat.
-    imageHolders: otherServers,
-    restoreImages: (kept) =>
-      restoreImages({
-        kept,
-        repository: createImageRepository(nodeStore.store),
-        newOperationId: randomUUID,
-        logger: telemetry.logger,
-      }),
-    services: (node) =>
-      createServices(
-        environment,
-        { nodeStore, requestStore, trust, reached, mesh, view, controlPlaneFor, controlLoops },
-        node,
-      ),
-    joined({ agent, images }) {
-      known.follow({ nodeId, view, confirmedTimeMs: () => agent.lastHeartbeat?.sentTimeMs });
-      const figures = telemetry.tracing.run(undefined, () => observeCluster({ cache: nodeStore.cache, telemetry }));
-      const health = telemetry.tracing.run(undefined, () => observePeers(telemetry, nodeId, mesh));
-      lifecycle.started({ name: "peers' health", stop: () => health[Symbol.dispose](), stopTimeoutMs: 1_000 });
-      const { cache } = nodeStore;
-      const { logger } = telemetry;
-      startFollower(environment, lifecycle, {
-        name: "images",
-        follow: (following) => replicateImages({ cache, images, clock, logger }, following),
-      });
-      lifecycle.started({ name: "cluster metrics", stop: () => figures[Symbol.dispose](), stopTimeoutMs: 1_000 });
-    },
+    controlPlane: controlPlaneFor(nodeId, instanceId),
+    view,
+    outdatedSinceMs: () => cache.outdatedSinceMs,
+    renewCertificate: trust.renewCertificate,
+    services: (node) => createServices(environment, parts, node),
   };
+}
+
+/** Not only with heartbeats: the cluster may remove this node's member as soon as there is another server. */
+async function followServers(cache: WatchCache, nodeId: string, link: ClusterLink, signal: AbortSignal): Promise<void> {
+  for await (const { everything, nodeIds } of cache.subscribe(signal)) {
+    if (!everything && nodeIds.size === 0) continue;
+    const view = cache.snapshot();
+    const ownAddress = view.registrations.get(nodeId)?.value.apiAddress;
+    link.setOtherServers(view.serverAddresses().filter((address) => address !== ownAddress));
+  }
 }
 
 /** The agents' port, for this node and for others. */
@@ -195,9 +144,9 @@ function createControlPlanes(
 interface ServerParts {
   readonly nodeStore: NodeStore;
   readonly requestStore: KeyValueStore;
-  readonly trust: NodeTrust;
-  readonly reached: ReachedServers;
-  readonly mesh: MeshHealth;
+  readonly trust: ServerTrust;
+  readonly link: ClusterLink;
+  readonly images: ImageStore;
   readonly view: () => StoreView;
   readonly controlPlaneFor: (nodeId: string, instanceId: string) => ControlPlane;
   readonly controlLoops: () => readonly LoopPass[];
@@ -205,13 +154,13 @@ interface ServerParts {
 
 function createServices(
   { config, identity, telemetry, clock, version }: StartEnvironment,
-  { nodeStore, requestStore, trust, reached, mesh, view, controlPlaneFor, controlLoops }: ServerParts,
+  { nodeStore, requestStore, trust, link, images, view, controlPlaneFor, controlLoops }: ServerParts,
   node: LocalNode,
 ): ReturnType<typeof createApiServices> {
   const { store, cache } = nodeStore;
-  const { peers } = reached;
+  const { peers, mesh } = link;
   const { nodeId, clusterId } = identity;
-  const { agent, images, ownAddress } = node;
+  const { agent, ownAddress } = node;
   const writing = { cache, clock, telemetry, newOperationId: randomUUID };
   const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
@@ -242,7 +191,7 @@ function createServices(
       clusterId,
       clusterName: clusterName(),
       ownAddress,
-      serverAddresses: () => [...new Set([ownAddress(), ...reached.others()])],
+      serverAddresses: () => [...new Set([ownAddress(), ...link.otherServers()])],
     },
     nodeLinks: () => mesh.links,
     ping: mesh.ping,

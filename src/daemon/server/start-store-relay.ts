@@ -3,18 +3,17 @@
  * stopped, its store client uses the member of another server.
  */
 import { join } from "node:path";
-import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
-import { createStoreTarget, startStoreRelay } from "#peer/store-tunnel.ts";
+import { startStoreRelay } from "#peer/store-tunnel.ts";
 import { createEtcdConnection } from "#store/etcd/client/connection.ts";
 import { endpointAddress, unixEndpoint } from "#store/etcd/client/endpoint.ts";
 import { createEtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
 import { createEtcdMembers } from "#store/etcd/client/etcd-members.ts";
 import { createMemberChoice } from "#store/etcd/client/member-choice.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { StartEnvironment } from "../cluster-side.ts";
+import type { StartEnvironment } from "../node-environment.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { NodeStore } from "../start-store.ts";
+import type { NodeStore } from "./start-store.ts";
 
 const STOP_TIMEOUT_MS = 3_000;
 
@@ -47,14 +46,14 @@ export async function takeLeadership(
   }
 }
 
-/** Returns what other servers connect to. Nothing for an external store, which has endpoints of its own. */
-export async function shareMembers(
+/** Does nothing for an external store, which has endpoints of its own. */
+export async function useOtherMembers(
   { identity, clock, telemetry }: StartEnvironment,
   { choice, cache, maintenance }: Pick<NodeStore, "choice" | "cache" | "maintenance">,
   peers: PeerConnections,
   lifecycle: Lifecycle,
-): Promise<readonly NodeTunnels[]> {
-  if (choice === undefined) return [];
+): Promise<void> {
+  if (choice === undefined) return;
   const { connection, own, other } = choice;
   const relay = await startStoreRelay({
     socketPath: endpointAddress(other),
@@ -75,18 +74,12 @@ export async function shareMembers(
     logger: telemetry.logger,
   });
   telemetry.tracing.run(undefined, () => choosing.start());
-  const target = createStoreTarget({
-    memberSocketPath: endpointAddress(own),
-    isServer: (nodeId) => hasMember(cache.snapshot(), nodeId),
-  });
   const stop = async (): Promise<void> => {
     await choosing.stop();
     probe.close();
-    target.stop();
     await relay.stop();
   };
   lifecycle.started({ name: "members of other servers", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
-  return [target];
 }
 
 function otherServers(

@@ -7,7 +7,8 @@ import type { KnownNodes } from "#telemetry/http/prometheus-discovery.ts";
 
 export interface KnownNodesSource {
   readonly nodeId: string;
-  readonly view: () => Pick<StoreView, "cluster" | "nodes">;
+  /** Undefined while this node is not a server. */
+  readonly view: () => Pick<StoreView, "cluster" | "nodes"> | undefined;
   /** Time of the store's last response, Unix time in ms. */
   readonly confirmedTimeMs: () => number | undefined;
 }
@@ -28,6 +29,7 @@ export function createKnownNodesBoard(): KnownNodesBoard {
 
 function readKnownNodes({ nodeId, view, confirmedTimeMs }: KnownNodesSource): KnownNodes | undefined {
   const present = view();
+  if (present === undefined) return undefined;
   const nodes = present.nodes();
   const confirmed = confirmedTimeMs();
   // The view may not contain the registration yet.

@@ -14,7 +14,7 @@ import type { TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { MetricsServer, MetricsServerTls } from "#telemetry/http/metrics-server.ts";
 import { DISCOVERY_PATH, type KnownNodes } from "#telemetry/http/prometheus-discovery.ts";
 import type { Readiness } from "#telemetry/http/readiness.ts";
-import { planAdvertisedAddress, readMachineAddresses } from "./advertised-address.ts";
+import { planAdvertisedAddress, readMachineAddresses } from "../addresses/advertised-address.ts";
 import { reportCertificates } from "./certificate-expirations.ts";
 import { readPem } from "../files/tls-files.ts";
 

@@ -121,7 +121,7 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
           readRecord(store, nodeKey(nodeId), nodeCodec, options),
           store.get(livenessKey(nodeId), options),
         ]);
-        if (liveness !== undefined) checkLocation(registration, node?.value.location);
+        if (liveness !== undefined) checkLocation(registration, node?.value);
         const result = await store.transact(
           {
             compare: [unchanged(nodeKey(nodeId), node), unchanged(livenessKey(nodeId), liveness)],
@@ -237,8 +237,10 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
  * Two machines with one identity would run the same VMs. A copy of a server has a copy of the store too, so the server
  * itself checks this before it starts (`refuse-copy.ts`).
  */
-function checkLocation({ id, location, server }: NodeRegistration, used: string | undefined): void {
-  if (server || used === undefined || location === undefined || used === location) return;
+function checkLocation({ id, location, server }: NodeRegistration, known: NodeRegistration | undefined): void {
+  const used = known?.location;
+  // After a reboot, a server registers as an agent until its member serves.
+  if (server || known?.server === true || used === undefined || location === undefined || used === location) return;
   throw nodeRunsElsewhere(id);
 }
 

@@ -125,7 +125,7 @@ export function keepMember(
   function giveUp(error: BlixardError): undefined {
     if (error.code === "MEMBER_REMOVED") {
       state = { kind: "removed" };
-      logger.error("this node's consensus member was removed from its cluster and is not started again");
+      logger.info("this node's consensus member was removed from its cluster and is not started again");
     } else {
       state = { kind: "failed", error };
       logger.error("the consensus member cannot run", {}, error);

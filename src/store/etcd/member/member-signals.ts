@@ -7,7 +7,9 @@ import type { MemberExit } from "./keep-member.ts";
 /** For the supervisor's `onExit`. */
 export function createMemberExitReporter(telemetry: Telemetry, nodeId: string): (exit: MemberExit) => void {
   const restarts = telemetry.metrics.bind(storeMemberRestarts, {});
-  return ({ pid, code, restarting }) => {
+  return ({ pid, code, error, restarting }) => {
+    // The leader has decided this.
+    if (error.code === "MEMBER_REMOVED") return;
     if (restarting) restarts.add(1);
     telemetry.logger.event(storeMemberExited, "the consensus member ended", {
       "blixard.node.id": nodeId,

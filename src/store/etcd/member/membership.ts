@@ -1,6 +1,6 @@
 /**
- * The data directory says whether this node has a consensus member. The daemon reads this at every start. To change its
- * role, it writes here and restarts its parts:
+ * The data directory says whether this node has a consensus member. The daemon starts the parts of a server while it has
+ * one:
  *
  *   none ── acceptInvitation ──► joining ── has served ──► member ── removed from the cluster ──► removed
  *     ▲                                                                                             │

@@ -5,12 +5,6 @@ import type { EtcdEndpoint } from "../client/endpoint.ts";
 import { createEtcdMaintenance } from "../client/etcd-maintenance.ts";
 import { createEtcdMembers } from "../client/etcd-members.ts";
 
-/** Hex. @throws BlixardError STORE_UNAVAILABLE */
-export async function readMemberId(endpoint: EtcdEndpoint): Promise<string> {
-  const { memberId } = await withMember(endpoint, (connection) => createEtcdMaintenance(connection).status());
-  return memberId;
-}
-
 /**
  * Updates this member's peer address in the cluster. Only a change needs a quorum.
  * @throws BlixardError STORE_UNAVAILABLE, STORE_OUTCOME_UNKNOWN

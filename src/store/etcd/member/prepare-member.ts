@@ -21,7 +21,7 @@ import {
   planEtcdEnvironment,
 } from "./etcd-arguments.ts";
 import { diagnoseMemberEnd, removedError } from "./etcd-failure.ts";
-import { createEtcdMaintenance } from "../client/etcd-maintenance.ts";
+import { createEtcdMaintenance, type EtcdMaintenance } from "../client/etcd-maintenance.ts";
 import { type EtcdVersion, readEtcdVersion } from "./etcd-version.ts";
 import {
   checkLogPresent,
@@ -40,7 +40,7 @@ import {
 } from "./member-files.ts";
 import { openMemberLog } from "./member-log.ts";
 import { newMemberName } from "./membership.ts";
-import { publishPeerUrl, readMemberId } from "./own-member.ts";
+import { publishPeerUrl } from "./own-member.ts";
 import { checkPeerFiles, type PeerListener, peerUrlOf, readAuthorities } from "./peer-listener.ts";
 
 export interface MemberOptions {
@@ -163,12 +163,9 @@ export async function prepareMember(
     const member = await spawnMember();
     try {
       await writeProcessFile(paths, member.child.identity);
-      await waitUntilServing(member, launchSignal);
-      if (file.openToPeers) await publish(launchSignal);
+      const memberId = await waitUntilServing(member, launchSignal);
       // From now on its log must exist, and its ID is known.
-      if (!file.bootstrapped || file.memberId === undefined) {
-        await change({ bootstrapped: true, memberId: await readMemberId(endpoint) });
-      }
+      if (!file.bootstrapped || file.memberId === undefined) await change({ bootstrapped: true, memberId });
       return member;
     } catch (error) {
       await endMember(member);
@@ -176,20 +173,28 @@ export async function prepareMember(
     }
   }
 
-  /**
-   * A member with peers waits for as long as it takes. After a power failure, there is no quorum until enough machines have
-   * booted, which can take days. If the first one gave up, there would never be one.
-   */
-  function startTimeoutMs(): number {
-    if (!file.openToPeers) return START_TIMEOUT_MS;
-    return file.bootstrapped ? Number.POSITIVE_INFINITY : JOIN_TIMEOUT_MS;
+  /** Resolves with its ID if the member serves and the cluster knows its address. Every step can be repeated. */
+  async function checkReady(maintenance: EtcdMaintenance, launchSignal: AbortSignal): Promise<string> {
+    await maintenance.checkServing(launchSignal);
+    if (file.openToPeers) await publish(launchSignal);
+    return (await maintenance.status(launchSignal)).memberId;
   }
 
-  async function waitUntilServing({ child, startedAtMs }: RunningMember, launchSignal: AbortSignal): Promise<void> {
+  /**
+   * A member that has served before waits for as long as it takes. A large store loads slowly. After a power failure, there
+   * is no quorum until enough machines have booted, which can take days.
+   */
+  function startTimeoutMs(): number {
+    if (file.bootstrapped) return Number.POSITIVE_INFINITY;
+    return file.openToPeers ? JOIN_TIMEOUT_MS : START_TIMEOUT_MS;
+  }
+
+  async function waitUntilServing({ child, startedAtMs }: RunningMember, launchSignal: AbortSignal): Promise<string> {
     const timeoutMs = startTimeoutMs();
     const connection = createEtcdConnection({ endpoints: [endpoint] });
     const maintenance = createEtcdMaintenance(connection);
     let exited = false;
+    let warnings = 0;
     const exit = child.exited.finally(() => (exited = true));
     try {
       for (;;) {
@@ -198,10 +203,15 @@ export async function prepareMember(
           throw new BlixardError("CANCELLED", "the start of the consensus member was cancelled");
         }
         try {
-          await Promise.race([maintenance.checkServing(launchSignal), exit]);
-          if (!exited) return;
+          const memberId = await Promise.race([checkReady(maintenance, launchSignal), exit]);
+          if (!exited && typeof memberId === "string") return memberId;
         } catch (error) {
-          if (clock.monotonicMs() - startedAtMs > timeoutMs) {
+          const waitedMs = clock.monotonicMs() - startedAtMs;
+          if (waitedMs > START_TIMEOUT_MS * (warnings + 1)) {
+            warnings++;
+            logger.warn(`the consensus member is not ready yet; its log is ${paths.log}`, {}, error);
+          }
+          if (waitedMs > timeoutMs) {
             throw new BlixardError("STORE_UNAVAILABLE", `the consensus member was not ready within ${timeoutMs} ms`, {
               cause: error,
               hint: `See its log, ${paths.log}; if it never becomes ready, its data is damaged: restore it from a backup.`,

@@ -1,5 +1,5 @@
 /**
- * Runs this node's etcd process for as long as the daemon runs. The daemon starts it before everything that needs the
+ * Runs this node's etcd process for as long as the node is a server. The daemon starts it before everything that needs the
  * store, and stops it last. `prepare-member.ts` has the start itself, `keep-member.ts` what follows.
  */
 import { join } from "node:path";

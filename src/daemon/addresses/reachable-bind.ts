@@ -6,7 +6,7 @@ import { createSocket } from "node:dgram";
 import { lookup } from "node:dns/promises";
 import type { Config } from "#config/config.ts";
 import { parseInvitation, parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
-import { readServers } from "./files/cluster-place.ts";
+import { readServers } from "../files/cluster-place.ts";
 
 /** Undefined: the server is unreachable. */
 export type OwnAddressTowards = (server: ServerAddress) => Promise<string | undefined>;

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Config } from "#config/config.ts";
 import type { PeerListener } from "#store/etcd/member/peer-listener.ts";
 import { trustFilesIn } from "#trust/trust-material.ts";
-import { advertisedHostOf, type MachineAddresses } from "./telemetry/advertised-address.ts";
+import { advertisedHostOf, type MachineAddresses } from "./advertised-address.ts";
 
 /** Undefined if the port changes with every start, because other members could not find it. */
 export async function planPeerListener(

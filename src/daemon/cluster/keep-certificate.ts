@@ -7,9 +7,8 @@ import {
   createCertificateKeeper,
 } from "#trust/certificate-keeper.ts";
 import { type TrustMaterial, trustFilesIn, writeTrustMaterial } from "#trust/trust-material.ts";
-import { reportCertificates } from "./telemetry/certificate-expirations.ts";
-import type { Lifecycle } from "./lifecycle.ts";
-import type { NodeEnvironment } from "./node-environment.ts";
+import { reportCertificates } from "../telemetry/certificate-expirations.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
 
 export interface KeptCertificate extends Pick<CertificateKeeperOptions, "renew"> {
   /** `node` for the API port, `peer` for etcd. */
@@ -18,16 +17,15 @@ export interface KeptCertificate extends Pick<CertificateKeeperOptions, "renew">
   readonly material: TrustMaterial;
 }
 
-const STOP_TIMEOUT_MS = 2_000;
-
-export function keepCertificate(
+/** The caller starts and stops it. */
+export function createKeeper(
   { config, clock, random, telemetry }: NodeEnvironment & { readonly telemetry: Telemetry },
   { name, material, renew }: KeptCertificate,
-  lifecycle: Lifecycle,
 ): CertificateKeeper {
   const report = ({ certificatePem }: TrustMaterial): void =>
     reportCertificates(telemetry.metrics, name, [certificatePem]);
-  const keeper = createCertificateKeeper({
+  report(material);
+  return createCertificateKeeper({
     material,
     clock,
     random,
@@ -43,8 +41,4 @@ export function keepCertificate(
         error,
       ),
   });
-  report(material);
-  lifecycle.started({ name: `${name} certificate`, stop: () => keeper.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
-  telemetry.tracing.run(undefined, () => keeper.start());
-  return keeper;
 }

@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import { repeatUntilStopped } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { Lifecycle } from "./lifecycle.ts";
+import type { Lifecycle } from "../lifecycle.ts";
 
 export interface Follower {
   readonly name: string;

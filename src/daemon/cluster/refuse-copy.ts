@@ -15,8 +15,8 @@ import { succeeds, withDeadline } from "#base/waiting.ts";
 import { nodeRunsElsewhere } from "#store/repositories/node-repository.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import { readIntactTrustMaterial, trustFilesIn, type TrustMaterial } from "#trust/trust-material.ts";
-import type { NodeIdentity } from "./files/data-directory.ts";
-import { ownAddresses } from "./start-trust.ts";
+import type { NodeIdentity } from "../files/data-directory.ts";
+import { ownAddresses } from "../addresses/advertised-address.ts";
 
 export interface RefuseCopyOptions {
   readonly config: Config;

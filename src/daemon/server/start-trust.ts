@@ -1,22 +1,19 @@
 /**
- * Certificates of a server: created at its first start, renewed automatically, and used to identify callers.
+ * Certificates of a server: checked or created when it starts, and renewed automatically.
  *
  *   <data>/trust/node.pem, node-authorities.pem   the API port
  *   <data>/trust/peer.pem, peer-authorities.pem   traffic between etcd members
  */
 import { randomUUID, X509Certificate } from "node:crypto";
 import { join } from "node:path";
-import type { ApiTlsOptions } from "#api/api-server.ts";
-import type { Config } from "#config/config.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
-import { createCertificatePrincipal } from "#control/access/certificate-principal.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
 import { createAccessRepository } from "#store/repositories/access-repository.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { type CertificateKeeper, type IssuedCertificate, requestCertificate } from "#trust/certificate-keeper.ts";
+import { type IssuedCertificate, requestCertificate } from "#trust/certificate-keeper.ts";
 import { bundleAuthorities } from "#trust/authority-rotation.ts";
 import { fingerprintOf } from "#trust/key-pair.ts";
 import { identifyPeer } from "#trust/identify-peer.ts";
@@ -26,20 +23,22 @@ import {
   type TrustMaterial,
   writeTrustMaterial,
 } from "#trust/trust-material.ts";
-import { planCertifiedAddresses, readMachineAddresses } from "./telemetry/advertised-address.ts";
-import { followAccess } from "./follow-access.ts";
-import { startFollower } from "./start-follower.ts";
-import { keepCertificate } from "./keep-certificate.ts";
-import type { Lifecycle } from "./lifecycle.ts";
-import type { NodeEnvironment } from "./node-environment.ts";
+import { ownAddresses } from "../addresses/advertised-address.ts";
+import type { ClusterLink } from "../cluster/cluster-link.ts";
+import { createKeeper } from "../cluster/keep-certificate.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
 
-export interface NodeTrust {
+export interface ServerTrust {
   readonly access: Access;
   readonly membership: Membership;
-  readonly tls: ApiTlsOptions;
-  /** Calls back when users, roles or keys of nodes change. */
-  onAccessChanged(listener: () => void): void;
+  /** Issues this node's certificate for the API port. */
+  readonly renewCertificate: Renew;
 }
+
+type Renew = (requestPem: string, signal?: AbortSignal) => Promise<IssuedCertificate>;
+
+const STOP_TIMEOUT_MS = 2_000;
 
 interface TrustParts {
   readonly store: KeyValueStore;
@@ -49,8 +48,9 @@ interface TrustParts {
 export async function startTrust(
   environment: NodeEnvironment & { readonly telemetry: Telemetry },
   { store, cache }: TrustParts,
+  link: Pick<ClusterLink, "certificate" | "setCertificate">,
   lifecycle: Lifecycle,
-): Promise<NodeTrust> {
+): Promise<ServerTrust> {
   const { clock, config } = environment;
   const { clusterId, nodeId } = environment.identity;
   const repository = createAccessRepository(store);
@@ -83,52 +83,30 @@ export async function startTrust(
     return name === "peer" || keys.some(({ fingerprint }) => fingerprint === fingerprintOf(certificate.publicKey));
   };
 
-  async function keep(
-    name: "node" | "peer",
-    renew: (requestPem: string, signal?: AbortSignal) => Promise<IssuedCertificate>,
-  ): Promise<CertificateKeeper> {
+  async function ensure(name: "node" | "peer", renew: Renew): Promise<TrustMaterial> {
     const files = trustFilesIn(join(config.node.dataDir, "trust"), name);
     const stored = await readIntactTrustMaterial(files);
-    const isStored = stored !== undefined && isOwn(name, stored);
-    const material = isStored ? stored : await requestCertificate(renew);
-    if (!isStored) await writeTrustMaterial(files, material);
-    return keepCertificate(environment, { name, material, renew }, lifecycle);
+    if (stored !== undefined && isOwn(name, stored)) return stored;
+    const material = await requestCertificate(renew);
+    await writeTrustMaterial(files, material);
+    return material;
   }
 
-  const own = await keep("node", (requestPem, signal) =>
-    membership.certifyOwnNode({ ...node, requestPem }, { signal }),
-  );
-  await keep("peer", async (requestPem, signal) =>
-    issuer.forPeer(await issuer.readRequest(requestPem, "node"), node, { signal }),
-  );
-  return {
-    access: createAccess({
-      repository,
-      issuer,
-      cache,
-      clock,
-      newOperationId: randomUUID,
-      authorityFingerprint: () => issuerFingerprintOf(own.material.certificatePem),
-    }),
-    membership,
-    tls: {
-      material: () => own.material,
-      identify: createCertificatePrincipal({
-        clusterId,
-        authoritiesPem: () => own.material.authoritiesPem,
-        view: () => cache.snapshot(),
-        clock,
-      }),
-    },
-    onAccessChanged: (listener) =>
-      startFollower(environment, lifecycle, {
-        name: "access",
-        follow: (signal) => followAccess(cache, listener, signal),
-      }),
-  };
-}
-
-export async function ownAddresses({ node, store }: Config): Promise<readonly string[]> {
-  const hosts = [store.peerBind?.host ?? node.bind.host, node.bind.host];
-  return planCertifiedAddresses(hosts, await readMachineAddresses());
+  const renewCertificate: Renew = (requestPem, signal) =>
+    membership.certifyOwnNode({ ...node, requestPem }, { signal });
+  await link.setCertificate(await ensure("node", renewCertificate));
+  const renew: Renew = async (requestPem, signal) =>
+    issuer.forPeer(await issuer.readRequest(requestPem, "node"), node, { signal });
+  const keeper = createKeeper(environment, { name: "peer", material: await ensure("peer", renew), renew });
+  lifecycle.started({ name: "peer certificate", stop: () => keeper.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
+  environment.telemetry.tracing.run(undefined, () => keeper.start());
+  const access = createAccess({
+    repository,
+    issuer,
+    cache,
+    clock,
+    newOperationId: randomUUID,
+    authorityFingerprint: () => issuerFingerprintOf(link.certificate().certificatePem),
+  });
+  return { access, membership, renewCertificate };
 }

@@ -109,3 +109,9 @@ export async function planApiAddress({ node }: Config, listening: string | undef
   const port = Number(listening?.slice(listening.lastIndexOf(":") + 1) ?? node.bind.port);
   return planAdvertisedAddress(undefined, { host: node.bind.host, port }, await readMachineAddresses());
 }
+
+/** IP addresses for this node's certificates. */
+export async function ownAddresses({ node, store }: Config): Promise<readonly string[]> {
+  const hosts = [store.peerBind?.host ?? node.bind.host, node.bind.host];
+  return planCertifiedAddresses(hosts, await readMachineAddresses());
+}

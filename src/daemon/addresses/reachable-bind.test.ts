@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { type Config, parseConfig } from "#config/config.ts";
-import { writeServers } from "./files/cluster-place.ts";
+import { writeServers } from "../files/cluster-place.ts";
 import { bindWhereClusterReaches, type OwnAddressTowards } from "./reachable-bind.ts";
 
 const token = `blx1.${"A".repeat(43)}.${"0".repeat(12)}.${"A".repeat(22)}`;

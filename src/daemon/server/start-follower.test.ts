@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
-import type { Part } from "./lifecycle.ts";
+import type { Part } from "../lifecycle.ts";
 import { startFollower } from "./start-follower.ts";
 
 test("following the store restarts after every error, until the node stops", async () => {

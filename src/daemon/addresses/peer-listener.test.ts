@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseConfig } from "#config/config.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
-import type { MachineAddresses } from "./telemetry/advertised-address.ts";
+import type { MachineAddresses } from "./advertised-address.ts";
 import { planPeerListener } from "./peer-listener.ts";
 
 const machine: MachineAddresses = {

@@ -1,4 +1,4 @@
-/** The part of a node that runs guests: images, agent and their metrics. It is the same in every role. */
+/** The part of a node that runs guests: the agent and its metrics. It is the same in every role. */
 import { randomUUID } from "node:crypto";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -7,48 +7,48 @@ import type { AgentRegistration } from "#agent/control-plane.ts";
 import { observeNode } from "#agent/node/node-metrics.ts";
 import { measureNodeResources, type MeasuredResources } from "#agent/node/node-resources.ts";
 import { observeVmUsage } from "#agent/vm/vm-usage-metrics.ts";
-import { currentUserId } from "#config/paths.ts";
-import { createImageStore, type ImageStore } from "#image/image-store.ts";
-import { createChunkFetcher } from "#peer/chunk-fetcher.ts";
+import type { ImageStore } from "#image/image-store.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import { measureDiskUsage } from "#process/disk-usage.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { readBootId, readUptimeSeconds } from "#process/identity.ts";
 import type { RuntimeCapabilities } from "#runtime/runtime.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
-import { planApiAddress, readHostAddresses } from "./telemetry/advertised-address.ts";
-import type { ClusterSide, StartEnvironment } from "./cluster-side.ts";
-import type { Lifecycle } from "./lifecycle.ts";
-import type { NodeEnvironment } from "./node-environment.ts";
+import { planApiAddress, readHostAddresses } from "../addresses/advertised-address.ts";
+import type { ClusterLink } from "../cluster/cluster-link.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
+import { observePeers } from "../telemetry/observe-peers.ts";
 import { preparePortForwarding } from "./start-port-forwarding.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
-export interface StartedAgent {
-  readonly agent: Agent;
+export interface AgentParts extends NodeRuntime {
+  readonly link: ClusterLink;
   readonly images: ImageStore;
+  /** Called after each confirmed heartbeat. */
+  readonly onGrant: (grant: LeaseGrant) => void;
 }
 
 const AGENT_STOP_TIMEOUT_MS = 5_000;
 
 export async function startAgent(
   environment: StartEnvironment,
-  { runtime, capabilities }: NodeRuntime,
-  cluster: ClusterSide,
+  { runtime, capabilities, link, images, onGrant }: AgentParts,
   lifecycle: Lifecycle,
   signal: AbortSignal,
-): Promise<StartedAgent> {
+): Promise<Agent> {
   const { clock, telemetry } = environment;
-  const images = await startImages(environment, cluster, lifecycle);
   const resources = await measureResources(environment);
-  const ports = await preparePortForwarding(environment, cluster, () => agent.vms);
+  const ports = await preparePortForwarding(environment, link, () => agent.vms);
   const agent = createAgent({
-    registration: await registrationOf(environment, capabilities, resources, cluster),
+    registration: await registrationOf(environment, capabilities, resources, link),
     capabilities,
     runtime,
     images,
-    controlPlane: cluster.controlPlane,
-    onGrant: (grant) => cluster.follow(grant),
-    peerNodes: createPeerNodes(cluster.peers),
+    controlPlane: link.controlPlane,
+    onGrant,
+    peerNodes: createPeerNodes(link.peers),
     freePorts: async (wanted) => ports?.makeWay(wanted),
     clock,
     readUptimeMs: () => readUptimeSeconds() * 1000,
@@ -66,32 +66,11 @@ export async function startAgent(
     lifecycle.started({ name: "forwarded ports", stop: () => ports.stop(), stopTimeoutMs: 2_000 });
     telemetry.tracing.run(undefined, () => ports.start());
   }
-  const node = { agent, resources, capabilities, cluster };
+  const node = { agent, resources, capabilities, link };
   telemetry.tracing.run(undefined, () => observe(environment, node, lifecycle));
-  return { agent, images };
-}
-
-async function startImages(
-  { config, telemetry, clock, tools }: StartEnvironment,
-  { controlPlane, peers, imageHolders, restoreImages }: ClusterSide,
-  lifecycle: Lifecycle,
-): Promise<ImageStore> {
-  const images = createImageStore({
-    directory: join(config.node.dataDir, "images"),
-    listManifests: () => controlPlane.listImages(),
-    listDeletions: () => controlPlane.listImageDeletions(),
-    fetchChunk: createChunkFetcher({ peers, holders: imageHolders, clock, telemetry }),
-    tools,
-    isRoot: currentUserId() === 0,
-    telemetry,
-    clock,
-  });
-  await images.start();
-  lifecycle.started({ name: "images", stop: () => images.stop(), stopTimeoutMs: 5_000 });
-  await restoreImages(await images.keptManifests());
   // Finding leftovers of a crash takes a while, so nothing waits for it.
   images.collectGarbage().catch((error: unknown) => telemetry.logger.warn("images could not be cleaned up", {}, error));
-  return images;
+  return agent;
 }
 
 async function measureResources({ config }: NodeEnvironment): Promise<MeasuredResources> {
@@ -112,7 +91,7 @@ async function registrationOf(
   environment: StartEnvironment,
   capabilities: RuntimeCapabilities,
   resources: MeasuredResources,
-  { storeKind }: ClusterSide,
+  link: ClusterLink,
 ): Promise<AgentRegistration> {
   const { config, peers } = environment;
   return {
@@ -124,7 +103,9 @@ async function registrationOf(
     acceleratorReason: capabilities.acceleratorReason,
     hypervisorVersion: capabilities.hypervisorVersion,
     startTimeMs: environment.clock.now(),
-    server: storeKind !== "remote",
+    get server() {
+      return link.server !== undefined;
+    },
     labels: config.node.labels,
     hostAddresses: await readHostAddresses(),
     // A port that changes with every start is useless for other nodes.
@@ -139,16 +120,17 @@ interface ObservedNode {
   readonly agent: Agent;
   readonly resources: MeasuredResources;
   readonly capabilities: RuntimeCapabilities;
-  readonly cluster: ClusterSide;
+  readonly link: ClusterLink;
 }
 
 function observe(
-  { clock, telemetry }: StartEnvironment,
-  { agent, resources, capabilities, cluster }: ObservedNode,
+  { clock, telemetry, identity }: StartEnvironment,
+  { agent, resources, capabilities, link }: ObservedNode,
   lifecycle: Lifecycle,
 ): void {
   const groups = new DisposableStack();
   const vms = (): Agent["vms"] => agent.vms;
+  groups.use(observePeers(telemetry, identity.nodeId, link.mesh));
   groups.use(observeVmUsage({ vms, clock, telemetry }));
   groups.use(
     observeNode({
@@ -156,7 +138,10 @@ function observe(
       kvmUsable: capabilities.kvmUsable,
       vms,
       lastHeartbeat: () => agent.lastHeartbeat,
-      schedulable: () => cluster.isSchedulable(),
+      schedulable() {
+        const node = link.server?.view().node(identity.nodeId);
+        return node && !node.cordoned;
+      },
       clock,
       telemetry,
     }),

@@ -7,9 +7,9 @@ import { createQemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { guardianEntry } from "./guardian-program.ts";
-import type { Lifecycle } from "./lifecycle.ts";
-import type { NodeEnvironment } from "./node-environment.ts";
+import { guardianEntry } from "../guardian-program.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
 
 export interface NodeRuntime {
   readonly runtime: Runtime;

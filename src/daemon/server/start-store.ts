@@ -6,7 +6,6 @@ import { join } from "node:path";
 import type { Config } from "#config/config.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { findTool } from "#process/find-tool.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
 import { createAuthorityReloader } from "#store/etcd/member/authority-reloader.ts";
@@ -18,26 +17,25 @@ import { createEtcdKeyValueStore } from "#store/etcd/client/etcd-key-value-store
 import { createEtcdMaintenance, type EtcdMaintenance } from "#store/etcd/client/etcd-maintenance.ts";
 import { createEtcdMembers, type EtcdMembers } from "#store/etcd/client/etcd-members.ts";
 import { type RaftMetricsSource, registerRaftMetrics } from "#store/etcd/member/member-facts.ts";
-import { createMemberExitReporter } from "#store/etcd/member/member-signals.ts";
 import { DEFAULT_QUOTA_BYTES } from "#store/etcd/member/prepare-member.ts";
 import { createSpaceKeeper } from "#store/etcd/member/space-keeper.ts";
-import { createEtcdSupervisor, type EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
+import type { EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
 import {
   createInstrumentedKeyValueStore,
   createWatchResumeCounter,
 } from "#store/etcd/client/instrumented-key-value-store.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
+import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import { createLeadership } from "#store/writes/leadership.ts";
 import { createMemberReporter } from "#store/repositories/member-reporter.ts";
 import { nodeIdOfMember } from "#store/cache/node-members.ts";
 import { createServerRepository, type ServerRepository } from "#store/repositories/server-repository.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { reportCertificates } from "./telemetry/certificate-expirations.ts";
-import { readServers } from "./files/cluster-place.ts";
-import type { NodeEnvironment } from "./node-environment.ts";
-import type { Lifecycle } from "./lifecycle.ts";
-import { readClientTls } from "./files/tls-files.ts";
+import { reportCertificates } from "../telemetry/certificate-expirations.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import { readClientTls } from "../files/tls-files.ts";
 
 export interface NodeStore {
   readonly store: KeyValueStore;
@@ -71,11 +69,19 @@ export interface MemberEndpoints {
   readonly other: EtcdEndpoint;
 }
 
+/** See `run-server.ts`. */
+export interface ServerLifecycles {
+  readonly clients: Lifecycle;
+  readonly duties: Lifecycle;
+}
+
 type StoreEnvironment = NodeEnvironment & { readonly telemetry: Telemetry };
 
-/** etcd has 5 s after SIGTERM before it is killed. */
-const MEMBER_STOP_TIMEOUT_MS = 8_000;
 const CLIENT_STOP_TIMEOUT_MS = 2_000;
+/** At a first start, a wrong address is more likely than a slow store. */
+const FIRST_CONTACT_MS = 15_000;
+
+let relays = 0;
 
 /**
  * @param supervisor of this node's own member; undefined for an external store
@@ -84,12 +90,13 @@ const CLIENT_STOP_TIMEOUT_MS = 2_000;
 export async function startStore(
   environment: StoreEnvironment,
   supervisor: EtcdSupervisor | undefined,
-  lifecycle: Lifecycle,
+  { clients, duties }: ServerLifecycles,
   signal: AbortSignal,
 ): Promise<NodeStore> {
   const { config, clock, random, telemetry } = environment;
   const external = supervisor === undefined;
-  const other = unixEndpoint(join(environment.runDirectory, "store", "relay"));
+  // The clients of an earlier period as a server may still use their own socket.
+  const other = unixEndpoint(join(environment.runDirectory, "store", `relay-${++relays}`));
   const endpoints = external ? externalEndpoints(config) : [supervisor.endpoint, other];
   const tls = external ? await readClientTls(config.store) : undefined;
   reportCertificates(telemetry.metrics, "store_client", [tls?.clientCertificate]);
@@ -107,7 +114,7 @@ export async function startStore(
     clock,
     endpoint: () => connection.endpoint,
   });
-  lifecycle.started({
+  clients.started({
     name: "store client",
     stop: async () => {
       await store.close();
@@ -116,10 +123,10 @@ export async function startStore(
     stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS,
   });
   const proposed = { id: environment.identity.clusterId, name: config.cluster.name, createTimeMs: clock.now() };
-  const cluster = await createClusterRepository(store).ensure(proposed);
+  const cluster = await createClusterRepository(store).ensure(proposed, { signal });
   checkCluster(cluster.id, environment);
   const cache = createWatchCache({ store, clock, random, logger: telemetry.logger });
-  lifecycle.started({ name: "watch cache", stop: () => cache.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
+  clients.started({ name: "watch cache", stop: () => cache.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
   // It follows the store for as long as the node runs, so it does not belong to the trace of the start.
   await telemetry.tracing.run(undefined, () => cache.start(signal));
   if (external) {
@@ -129,7 +136,7 @@ export async function startStore(
   }
   const ownConnection = createEtcdConnection({ ...common, endpoints: [supervisor.endpoint] });
   const electionStore = createEtcdKeyValueStore({ connection: ownConnection, clock, random });
-  lifecycle.started({ name: "own member", stop: () => electionStore.close(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
+  clients.started({ name: "own member", stop: () => electionStore.close(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
   const endpoint = (): EtcdEndpoint => supervisor.endpoint;
   const heartbeatStore = createInstrumentedKeyValueStore(electionStore, { telemetry, clock, endpoint });
   const maintenance = createEtcdMaintenance(ownConnection);
@@ -142,11 +149,11 @@ export async function startStore(
   const holder = { nodeId: environment.identity.nodeId, instanceId: environment.instanceId, role: RESTART_ROLE };
   const createLock = () => createLeadership({ ...holder, store, clock, random, logger: telemetry.logger });
   const takeTurn = createMemberTurns({ consensus, createLock, clock });
-  startAuthorityReloader(environment, { supervisor, takeTurn }, lifecycle);
+  startAuthorityReloader(environment, { supervisor, takeTurn }, duties);
   watchMember(
     environment,
     { maintenance, members, socketPath, peerTls, nodeIdOf, servers, consensus, takeTurn },
-    lifecycle,
+    duties,
   );
   const choice = { connection, own: supervisor.endpoint, other };
   const memberFailure = (): BlixardError | undefined => {
@@ -199,42 +206,6 @@ function watchMember({ clock, telemetry, identity }: StoreEnvironment, member: O
   lifecycle.started({ name: "member metrics", stop, stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
 }
 
-/**
- * Resolves when the member responds. In a cluster that it joins, this is when it can vote.
- * @throws BlixardError TOOL_MISSING, TOOL_TOO_OLD, DATA_DIRECTORY_CORRUPT, DISK_FULL, CANCELLED
- */
-export async function startMember(
-  environment: StoreEnvironment,
-  lifecycle: Lifecycle,
-  signal: AbortSignal,
-): Promise<EtcdSupervisor> {
-  const { config, clock, random, runDirectory, telemetry } = environment;
-  const reportExit = createMemberExitReporter(telemetry, environment.identity.nodeId);
-
-  /** The node then works through other servers, until the cluster gives it another member. */
-  async function giveUpMember({ code }: BlixardError): Promise<void> {
-    const others = await readServers(config.node.dataDir).catch(() => []);
-    if (code === "MEMBER_REMOVED" || others.length > 0) environment.startAgain();
-  }
-
-  const member = createEtcdSupervisor({
-    etcdPath: findTool(config.store.etcdBinary, environment.tools),
-    dataDir: config.node.dataDir,
-    runDir: runDirectory,
-    clock,
-    random,
-    logger: telemetry.logger,
-    ...(environment.peers === undefined ? {} : { peers: environment.peers }),
-    onExit(exit) {
-      reportExit(exit);
-      if (!exit.restarting) void giveUpMember(exit.error);
-    },
-  });
-  await member.start(signal);
-  lifecycle.started({ name: "etcd", stop: () => member.stop(), stopTimeoutMs: MEMBER_STOP_TIMEOUT_MS });
-  return member;
-}
-
 /** ID of the cluster behind `[store] endpoints`. Read before telemetry starts, because every signal contains it. */
 export async function learnClusterId(
   config: Config,
@@ -247,7 +218,11 @@ export async function learnClusterId(
   const store = createEtcdKeyValueStore({ connection, clock, random });
   try {
     const cluster = { id: proposed, name: config.cluster.name, createTimeMs: clock.now() };
-    return (await createClusterRepository(store).ensure(cluster)).id;
+    return (
+      await outlastStoreTrouble({ clock, limitMs: FIRST_CONTACT_MS }, () =>
+        createClusterRepository(store).ensure(cluster),
+      )
+    ).id;
   } finally {
     await store.close();
     connection.close();

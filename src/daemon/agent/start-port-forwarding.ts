@@ -8,16 +8,17 @@ import { isReceiver } from "#model/vm/vm-migration.ts";
 import { fixedPortsOf, opensPortsAtLaunch, type PublishedPort } from "#model/vm/vm-network.ts";
 import { createPortForwarder, type PortForwarder } from "#peer/port-forwarder.ts";
 import { createPortTarget } from "#peer/port-target.ts";
-import { isSameMachine, planApiAddress } from "./telemetry/advertised-address.ts";
-import type { ClusterSide, StartEnvironment } from "./cluster-side.ts";
-import type { Lifecycle } from "./lifecycle.ts";
+import { isSameMachine, planApiAddress } from "../addresses/advertised-address.ts";
+import type { ClusterLink } from "../cluster/cluster-link.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { StartEnvironment } from "../node-environment.ts";
 
 const STOP_TIMEOUT_MS = 2_000;
 
 /** @param vms VMs of this node. Undefined: the node forwards nothing */
 export async function preparePortForwarding(
   { config, identity, peers, metricsEndpoint, clock, telemetry }: StartEnvironment,
-  cluster: Pick<ClusterSide, "peers" | "controlPlane">,
+  link: Pick<ClusterLink, "peers" | "controlPlane">,
   vms: () => Agent["vms"],
 ): Promise<PortForwarder | undefined> {
   const { bind, forwardPorts } = config.node;
@@ -27,8 +28,8 @@ export async function preparePortForwarding(
   const metricsPort = Number(metricsEndpoint?.address.split(":").at(-1));
   return createPortForwarder({
     nodeId: identity.nodeId,
-    peers: cluster.peers,
-    watchRoutes: (signal) => cluster.controlPlane.watchPortRoutes(signal),
+    peers: link.peers,
+    watchRoutes: (signal) => link.controlPlane.watchPortRoutes(signal),
     ownPorts: () => vms().flatMap(portsOf),
     reservedPorts: new Set([bind.port, peers?.port ?? 0, metricsPort]),
     isSameMachine: (address) => isSameMachine(address, ownAddress),

@@ -10,6 +10,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { isRefused, joinCluster } from "#peer/join-cluster.ts";
+import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import { parseInvitation, formatServerAddress } from "#trust/invitation.ts";
 import {
   ensureRequestedKey,
@@ -18,9 +19,9 @@ import {
   type TrustMaterial,
   writeTrustMaterial,
 } from "#trust/trust-material.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
-import { readServers, writeServers } from "./files/cluster-place.ts";
-import { ownAddresses } from "./start-trust.ts";
+import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
+import { readServers, writeServers } from "../files/cluster-place.ts";
+import { ownAddresses } from "../addresses/advertised-address.ts";
 
 export interface JoinRequest {
   /** `TOKEN@HOST:PORT` */
@@ -33,6 +34,8 @@ export interface JoinRequest {
 
 /** The node starts soon, also if the server that created an old token is gone. */
 const ANSWER_TIMEOUT_MS = 3_000;
+/** Nodes often join at the same time, and the first server's member restarts when it gets its first peer. */
+const STORE_PATIENCE_MS = 30_000;
 
 /**
  * Resolves with the cluster's ID. After an error, it can be repeated with the same token.
@@ -47,14 +50,17 @@ export async function joinByInvitation(
   const { address } = parseInvitation(invitation);
   const files = trustFilesIn(join(dataDir, "trust"), "node");
   try {
-    const joined = await joinCluster({
+    const request = {
       invitation,
       nodeId,
       version,
       addresses: await ownAddresses(config),
       now: () => clock.now(),
       key: await ensureRequestedKey(files),
-    });
+    };
+    const joined = await outlastStoreTrouble({ clock, limitMs: STORE_PATIENCE_MS }, () =>
+      translateRpcErrors(() => joinCluster(request)),
+    );
     if (clusterId !== undefined && clusterId !== joined.clusterId) throw forAnotherCluster(dataDir);
     await writeTrustMaterial(files, joined);
     await writeServers(dataDir, [...new Set([formatServerAddress(address), ...joined.servers])]);
@@ -81,10 +87,10 @@ export async function joinAgain(config: Config, request: Required<JoinRequest>, 
   await joinByInvitation(config, request, clock);
 }
 
-/** Whether other nodes refuse this one because it was off for months. @throws BlixardError DATA_DIRECTORY_UNUSABLE */
-export async function hasExpiredCertificate({ node }: Config, clock: Clock): Promise<boolean> {
+/** False if the node was off for months, or has lost its certificate. @throws BlixardError DATA_DIRECTORY_UNUSABLE */
+export async function hasValidCertificate({ node }: Config, clock: Clock): Promise<boolean> {
   const material = await readIntactTrustMaterial(trustFilesIn(join(node.dataDir, "trust"), "node"));
-  return material !== undefined && !isValidNow(material, clock);
+  return material !== undefined && isValidNow(material, clock);
 }
 
 function isValidNow({ certificatePem }: TrustMaterial, clock: Clock): boolean {

@@ -1,0 +1,175 @@
+/**
+ * Starts and stops the parts of a server, beside an agent that keeps running.
+ *
+ *     ┌─► agent ── invited, or has a member ──► the member starts ── it serves ──► server ─┐
+ *     └──────────────────── the member was removed, or cannot run ◄────────────────────────┘
+ *
+ * The member may take any time to start: a new one waits for its vote, and after a power failure each one waits for a
+ * majority. Meanwhile the node works through other servers.
+ */
+import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import { atMost, pause, succeeds, unlessAborted } from "#base/waiting.ts";
+import type { ImageStore } from "#image/image-store.ts";
+import type { MemberInvitation } from "#model/cluster/consensus.ts";
+import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { readOwnMemberId, readRetiredMemberId } from "#store/etcd/member/membership.ts";
+import { finishRecovery } from "#store/etcd/member/recover-member.ts";
+import type { ClusterLink } from "../cluster/cluster-link.ts";
+import { hasValidCertificate } from "../cluster/join-by-invitation.ts";
+import { refuseCopy } from "../cluster/refuse-copy.ts";
+import { readClusterPlace } from "../files/cluster-place.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+import { joinConsensus } from "./join-consensus.ts";
+
+export interface Role {
+  /** Call this with each confirmed heartbeat, which says whether the cluster has a member for this node. */
+  follow(grant: LeaseGrant): void;
+}
+
+/**
+ * How long a server's start waits for its member, so that a usual restart does not change the role twice. After the
+ * daemon was killed, guests end 12 s after the last heartbeat.
+ */
+const PATIENCE_MS = 4_000;
+const NEXT_TRY_MS = 10_000;
+/** After the cluster has removed or replaced the member. */
+const NEXT_MEMBER_MS = 1_000;
+/** For all server parts. Each has its own limit, too. */
+const STOP_TIMEOUT_MS = 25_000;
+
+/** A member with such a problem may work again later, and the rest of the node does not depend on it. */
+const memberTroubles: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  "STORE_UNAVAILABLE",
+  "QUORUM_LOST",
+  "DATA_DIRECTORY_CORRUPT",
+  "DISK_FULL",
+  "RESOURCES_EXHAUSTED",
+  "MEMBER_REMOVED",
+]);
+
+/**
+ * Resolves when the node can register: as a server, or through other servers.
+ * @throws BlixardError why its server parts cannot start, if it needs them or the operator has to act
+ */
+export async function keepRole(
+  environment: StartEnvironment,
+  { link, images }: { readonly link: ClusterLink; readonly images: ImageStore },
+  lifecycle: Lifecycle,
+  signal: AbortSignal,
+): Promise<Role> {
+  const { config, clock, telemetry } = environment;
+  const { logger } = telemetry;
+  const { dataDir } = config.node;
+  // Before anything else, because the node's role depends on its data.
+  const keptAt = await finishRecovery(dataDir, clock.now());
+  if (keptAt !== undefined) logger.warn(`now uses the recovered data; the old data is in ${keptAt}`);
+  const { kind, servers } = await readClusterPlace(config, clock.now());
+  const hasExternalStore = config.store.endpoints !== undefined;
+  if (kind !== "agent" && !hasExternalStore) await refuseCopy(environment);
+
+  const stopping = new AbortController();
+  const firstServing = Promise.withResolvers<void>();
+  let isStarted = false;
+  let invitation: MemberInvitation | undefined;
+  let invited = Promise.withResolvers<void>();
+  /** A member would wait forever if the cluster has replaced it. */
+  let starting: { readonly memberId: string | undefined; readonly replaced: AbortController } | undefined;
+
+  /** Runs the server parts until the member is gone or the node stops. @throws why they did not start, or ended */
+  async function serve(): Promise<void> {
+    const replaced = new AbortController();
+    starting = { memberId: await readOwnMemberId(dataDir), replaced };
+    // Most nodes of a large cluster never need this code.
+    const { runServer } = await import("../server/run-server.ts");
+    await runServer(environment, {
+      link,
+      images,
+      stopping: stopping.signal,
+      cancelStart: replaced.signal,
+      onServing() {
+        starting = undefined;
+        if (isStarted) logger.info("this node is now a server");
+        firstServing.resolve();
+      },
+    });
+  }
+
+  /** Resolves when the data directory has a member that is worth starting. */
+  async function awaitMember(): Promise<void> {
+    for (;;) {
+      invited = Promise.withResolvers();
+      const place = await readClusterPlace(config, clock.now());
+      const current = invitation;
+      if (current !== undefined && current.memberId !== (await readRetiredMemberId(dataDir))) {
+        return joinConsensus(environment, link, current, stopping.signal);
+      }
+      if (place.kind === "server") return;
+      await unlessAborted(invited.promise, stopping.signal);
+    }
+  }
+
+  /** @throws only if the server parts do not stop cleanly with the node */
+  async function run(first: Promise<void>): Promise<void> {
+    for (let period = first; ; period = awaitMember().then(serve)) {
+      await period.catch(waitAfter);
+      if (stopping.signal.aborted) return;
+    }
+  }
+
+  async function waitAfter(error: unknown): Promise<void> {
+    if (stopping.signal.aborted) {
+      if (error instanceof AggregateError) throw error;
+      return;
+    }
+    const isPlanned = error instanceof BlixardError && (error.code === "MEMBER_REMOVED" || error.code === "CANCELLED");
+    if (isStarted && !isPlanned)
+      logger.warn("this node cannot be a server now; it works through other servers", {}, error);
+    await pause(clock, isPlanned ? NEXT_MEMBER_MS : NEXT_TRY_MS, stopping.signal);
+  }
+
+  const first = kind === "agent" ? Promise.resolve() : serve();
+  // Later changes of the role do not belong to the trace of the start.
+  const running = telemetry.tracing.run(undefined, () => run(first));
+  const stop = (): Promise<void> => {
+    stopping.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
+    return running;
+  };
+  lifecycle.started({ name: "server parts", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
+
+  const serving = unlessAborted(Promise.race([firstServing.promise, first]), signal);
+  if (servers.length === 0 || hasExternalStore) await serving;
+  else if (kind === "server") await waitBriefly(environment, serving);
+  else void succeeds(serving);
+  await link.loadCertificate();
+  isStarted = true;
+
+  return {
+    follow({ serverPart }) {
+      const next = serverPart?.invitation;
+      if (next?.memberId !== invitation?.memberId) invited.resolve();
+      invitation = next;
+      if (next !== undefined && starting !== undefined && starting.memberId !== next.memberId)
+        starting.replaced.abort(new BlixardError("CANCELLED", "the cluster has replaced the member"));
+    },
+  };
+}
+
+/** For a server that knows others. @throws errors of `serving` that will not pass by themselves */
+async function waitBriefly({ config, clock, telemetry }: StartEnvironment, serving: Promise<void>): Promise<void> {
+  const { logger } = telemetry;
+  const isOver = serving.then(
+    () => true,
+    (error: unknown) => {
+      if (!(error instanceof BlixardError) || !memberTroubles.has(error.code)) throw error;
+      if (error.code !== "MEMBER_REMOVED") logger.warn("this node's consensus member does not start", {}, error);
+      return true;
+    },
+  );
+  if ((await atMost(clock, PATIENCE_MS, isOver)) === true) return;
+  logger.warn(
+    "this node's consensus member does not serve yet: the node works through other servers, and for that a majority of the servers must run",
+  );
+  // A server that was off for months can renew its certificate only with its own member.
+  if (!(await hasValidCertificate(config, clock))) await isOver;
+}

@@ -1,0 +1,115 @@
+/**
+ * One period of this node as a server. Its parts form three groups, because they end at different times:
+ *
+ *   member   the etcd process
+ *   clients  the store client and its cache, which the API's calls use
+ *   duties   what a server does by itself: control loops, copies of images, the care of its member
+ *
+ * When the member is removed, the duties end at once. The clients stay until the calls in progress have ended, such as an
+ * import or a followed log, and use the member of another server meanwhile.
+ */
+import { once } from "node:events";
+import type { BlixardError } from "#base/errors.ts";
+import { pause, succeeds, unlessAborted } from "#base/waiting.ts";
+import { findTool } from "#process/find-tool.ts";
+import { createMemberExitReporter } from "#store/etcd/member/member-signals.ts";
+import { createEtcdSupervisor, type EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
+import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
+import { Lifecycle, type StopFailure } from "../lifecycle.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+import { type ServerOptions, startServer } from "./start-server.ts";
+
+export interface RunServerOptions extends Pick<ServerOptions, "link" | "images"> {
+  /** Aborted when the node stops. */
+  readonly stopping: AbortSignal;
+  /** Has no effect once the node serves. */
+  readonly cancelStart: AbortSignal;
+  readonly onServing: () => void;
+}
+
+/** etcd has 5 s after SIGTERM before it is killed. */
+const MEMBER_STOP_TIMEOUT_MS = 8_000;
+const LOOK_AGAIN_MS = 1_000;
+
+/**
+ * Resolves when the node stops, after the parts have stopped.
+ * @throws BlixardError why they did not start, or why the member has ended for good; CANCELLED
+ * @throws AggregateError if they did not stop cleanly with the node
+ */
+export async function runServer(environment: StartEnvironment, options: RunServerOptions): Promise<void> {
+  const { config, clock, telemetry } = environment;
+  const { link, images, stopping } = options;
+  const { logger } = telemetry;
+  const [member, clients, duties] = [new Lifecycle({ clock }), new Lifecycle({ clock }), new Lifecycle({ clock })];
+  const memberEnded = new AbortController();
+  const signal = AbortSignal.any([stopping, options.cancelStart, memberEnded.signal]);
+  const supervisor = config.store.endpoints === undefined ? superviseMember(environment, memberEnded) : undefined;
+
+  async function serve(): Promise<void> {
+    if (supervisor !== undefined) {
+      await supervisor.start(signal);
+      member.started({ name: "etcd", stop: () => supervisor.stop(), stopTimeoutMs: MEMBER_STOP_TIMEOUT_MS });
+    }
+    const onTrouble = async (error: BlixardError): Promise<void> => {
+      logger.warn("the store is slow or does not answer; the node waits for it", {}, error);
+      await duties.stop();
+      await clients.stop();
+    };
+    const server = await outlastStoreTrouble({ clock, signal, limitMs: Number.POSITIVE_INFINITY, onTrouble }, () =>
+      startServer(environment, { link, images, supervisor, clients, duties }, signal),
+    );
+    void link.setServer(server);
+    options.onServing();
+    await aborted(AbortSignal.any([stopping, memberEnded.signal]));
+    // Without another server, the node has nothing better to work through, and its API shows why the store is down.
+    while (!stopping.aborted && link.otherServers().length === 0) await pause(clock, LOOK_AGAIN_MS, stopping);
+    if (stopping.aborted) return;
+    logger.info("this node is no longer a server");
+    throw memberEnded.signal.reason;
+  }
+
+  async function stop(): Promise<void> {
+    const callsEnded = succeeds(unlessAborted(link.setServer(undefined), stopping));
+    const failures = [...(await duties.stop())];
+    const stopClients = callsEnded.then(() => clients.stop());
+    if (stopping.aborted) failures.push(...(await stopClients));
+    failures.push(...(await member.stop()));
+    if (stopping.aborted && failures.length > 0) throw describeFailures(failures);
+  }
+
+  try {
+    await serve();
+  } catch (error) {
+    throw memberEnded.signal.aborted ? memberEnded.signal.reason : error;
+  } finally {
+    await stop();
+  }
+}
+
+/** @param ended aborted with the reason when the member will not run again */
+function superviseMember(environment: StartEnvironment, ended: AbortController): EtcdSupervisor {
+  const { config, clock, random, runDirectory, telemetry, identity, peers } = environment;
+  const reportExit = createMemberExitReporter(telemetry, identity.nodeId);
+  return createEtcdSupervisor({
+    etcdPath: findTool(config.store.etcdBinary, environment.tools),
+    dataDir: config.node.dataDir,
+    runDir: runDirectory,
+    clock,
+    random,
+    logger: telemetry.logger,
+    ...(peers === undefined ? {} : { peers }),
+    onExit(exit) {
+      reportExit(exit);
+      if (!exit.restarting) ended.abort(exit.error);
+    },
+  });
+}
+
+async function aborted(signal: AbortSignal): Promise<void> {
+  if (!signal.aborted) await once(signal, "abort");
+}
+
+function describeFailures(failures: readonly StopFailure[]): AggregateError {
+  const errors = failures.map(({ error }) => error);
+  return new AggregateError(errors, failures.map(({ part, error }) => `${part}: ${String(error)}`).join("; "));
+}

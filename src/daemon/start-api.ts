@@ -1,0 +1,101 @@
+/** The node's API. Its listeners, connections and tunnels are the same in every role; only its services change. */
+import { join } from "node:path";
+import { type ApiAddresses, createApiServer } from "#api/api-server.ts";
+import { createAgentServices } from "#api/api-services.ts";
+import type { ServedService } from "#api/routes.ts";
+import type { NodeTunnels } from "#api/transport/node-tunnels.ts";
+import type { Config } from "#config/config.ts";
+import type { ImageStore } from "#image/image-store.ts";
+import { createGuestTarget } from "#peer/guest-tunnel.ts";
+import { createStoreTarget } from "#peer/store-tunnel.ts";
+import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
+import { planApiAddress } from "./addresses/advertised-address.ts";
+import { acceptForwardedPorts } from "./agent/start-port-forwarding.ts";
+import type { ClusterLink, LocalNode } from "./cluster/cluster-link.ts";
+import type { Lifecycle } from "./lifecycle.ts";
+import type { StartEnvironment } from "./node-environment.ts";
+import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
+
+export interface ApiParts extends Pick<LocalNode, "agent" | "doctor"> {
+  readonly link: ClusterLink;
+  readonly images: ImageStore;
+}
+
+const API_STOP_MARGIN_MS = 3_000;
+
+/** @throws BlixardError PORT_TAKEN, CONFIG_INVALID, DATA_DIRECTORY_UNUSABLE */
+export async function startApi(
+  environment: StartEnvironment,
+  parts: ApiParts,
+  lifecycle: Lifecycle,
+): Promise<ApiAddresses> {
+  const { config, telemetry, clock, runDirectory, identity } = environment;
+  const { link, agent, images, doctor } = parts;
+  let ownAddress = await planApiAddress(config, undefined);
+  const services = (): readonly ServedService[] =>
+    link.server?.services({ agent, doctor, ownAddress: () => ownAddress }) ??
+    createAgentServices({
+      peers: link.peers,
+      servers: link.servers,
+      nodeId: identity.nodeId,
+      localMachines: agent,
+      images,
+      doctor,
+      clock,
+      traces: telemetry.recorder,
+      logLevel: telemetry,
+      cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
+    });
+  const api = createApiServer({
+    socketPath: join(runDirectory, "api.sock"),
+    tcp: {
+      ...config.node.bind,
+      tokenFile: tokenFileOf(config),
+      allowedHosts: config.api.allowedHosts,
+      plainFromAnywhere: config.node.allowInsecureBind,
+      tls: { material: link.certificate, identify: link.callers.identify },
+      tunnels: acceptTunnels(environment, parts, lifecycle),
+    },
+    services: services(),
+    telemetry,
+    clock,
+    outdatedSinceMs: () => link.server?.outdatedSinceMs(),
+    limits: { maximumMessageBytes: config.api.maxRequestSizeBytes, maximumCalls: config.api.maxConcurrentCalls },
+  });
+  link.onServerChanged(() => api.replaceServices(services()));
+  link.callers.onChanged(() => api.recheckCallers());
+  const addresses = await api.start();
+  const timeoutMs = config.api.drainTimeoutMs;
+  lifecycle.started({
+    name: "api",
+    stop: () => api.stop({ timeoutMs }),
+    stopTimeoutMs: timeoutMs + API_STOP_MARGIN_MS,
+  });
+  ownAddress = await planApiAddress(config, addresses.tcp);
+  api.setServing(true);
+  return addresses;
+}
+
+/** Connections of other nodes that carry no calls: to published ports, to moving guests and copies, and to the store. */
+function acceptTunnels(
+  environment: StartEnvironment,
+  { agent, link }: ApiParts,
+  lifecycle: Lifecycle,
+): readonly NodeTunnels[] {
+  const guests = createGuestTarget((vmId, nodeId, channel) => agent.openChannel(vmId, nodeId, channel));
+  const store = createStoreTarget({
+    memberSocketPath: join(environment.runDirectory, CLIENT_SOCKET_NAME),
+    // The leader has given it a member, now or earlier: a former server finishes its calls through another one.
+    isServer: (nodeId) => link.server?.view().serverParts.has(nodeId) === true,
+  });
+  const stop = (): void => {
+    guests.stop();
+    store.stop();
+  };
+  lifecycle.started({ name: "tunnels", stop, stopTimeoutMs: 1_000 });
+  return [acceptForwardedPorts(environment, agent, lifecycle), guests, store];
+}
+
+export function tokenFileOf(config: Config): string {
+  return join(config.node.dataDir, "api-token");
+}

@@ -1,0 +1,81 @@
+/** Servers are replaced while real guests work, move and mirror their disks. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { importDemoImage } from "#test/support/demo-image.ts";
+import { beginImport, clientOf, follow } from "#test/support/open-calls.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
+
+/** Keeps one connection to the published port open until the file `done` exists, and then uses it. */
+const HOLD_CONNECTION = `exec 3<>/dev/tcp/$0/8080; while [ ! -e "$1/done" ]; do sleep 0.2; done; echo still here >&3; head -n 1 <&3`;
+
+test("no role change disturbs a guest, a move, a disk copy, a session, a published port or an import", (context) =>
+  withCluster(context, { nodes: 4, driver: "qemu" }, async (cluster) => {
+    const { members } = await cluster.machine(1).status();
+    const promoted = cluster.machines.find(({ id }) => members.every(({ nodeId }) => nodeId !== id));
+    const demoted = await cluster.leader();
+    assert.ok(promoted !== undefined);
+    const changing = [demoted, promoted];
+    const { node } = demoted;
+    await importDemoImage(node);
+    const create = ["--image", "demo", "--memory", "128MiB", "--disk", "name=data,size=16MiB,persistent", "--wait"];
+    await Promise.all([
+      node.json(["vm", "create", "db", ...create, "--disk-copies", "2", "--publish", "0.0.0.0:8080:7"]),
+      node.json(["vm", "create", "mover", ...create]),
+    ]);
+    const before = await waitFor("the copy to be complete", async () => {
+      const db = await vmOf(demoted, "db");
+      return db.diskCopy?.state === "complete" && db;
+    });
+
+    const work =
+      "nc -ll -p 7 -e cat & touch /tmp/$0; while [ ! -e /tmp/done ]; do date >/dev/vda; sync; sleep 1; done; kill $! 2>&-; echo finished >/dev/console";
+    const sessions = changing.map((machine) =>
+      machine.node.cli(["vm", "exec", "db", "--", "sh", "-c", work, machine.id]),
+    );
+    const exec = (command: string) => node.cli(["vm", "exec", "db", "--", "sh", "-c", command]);
+    await exec(`until [ -e /tmp/${demoted.id} -a -e /tmp/${promoted.id} ]; do sleep 1; done`);
+    const logs = await Promise.all(
+      changing.map(async (machine) =>
+        follow((await clientOf(machine.node, VmService)).readVmLog({ vm: "db", follow: true })),
+      ),
+    );
+    const connections = changing.map(({ number }) =>
+      cluster.network.run(
+        number,
+        "bash",
+        "-c",
+        `answer=$(${HOLD_CONNECTION}); [ "$answer" = "still here" ]`,
+        "127.0.0.1",
+        node.directory,
+      ),
+    );
+    const imports = await Promise.all(changing.map((machine) => beginImport(machine.node, `from-${machine.id}`)));
+
+    await node.json(["cluster", "remove", demoted.id]);
+    let moves = 0;
+    await waitFor("the roles to change", async () => {
+      const from = (await vmOf(promoted, "mover")).status?.nodeId;
+      const to = from === promoted.id ? demoted : promoted;
+      await promoted.node.json(["vm", "migrate", "mover", "--node", to.id, "--wait"]);
+      moves++;
+      return node.output.includes("no longer a server") && promoted.node.output.includes("is now a server");
+    });
+    context.diagnostic(`${moves} migrations`);
+    await cluster.waitForVoters(3);
+
+    for (const finish of imports) await finish();
+    await cluster.network.run(1, "touch", `${node.directory}/done`);
+    await Promise.all(connections);
+    await exec("touch /tmp/done");
+    for (const { exitCode, stderr } of await Promise.all(sessions)) assert.equal(exitCode, 0, stderr);
+    for (const log of logs) await log("new output", ({ data }) => Buffer.from(data).includes("finished"));
+    const after = await vmOf(demoted, "db");
+    assert.deepEqual([after.diskCopy, after.status?.restarts], [before.diskCopy, 0]);
+    for (const machine of cluster.machines) assert.doesNotMatch(machine.node.output, /"level":"error"/);
+  }));
+
+async function vmOf(machine: ClusterMachine, vm: string): Promise<Vm> {
+  return (await machine.client(VmService).getVm({ vm })).vm ?? assert.fail(`there is no VM ${vm}`);
+}

@@ -1,0 +1,123 @@
+/** Real nodes with simulated guests become servers and agents. `test/cluster/role-change.test.ts` has real guests. */
+import assert from "node:assert/strict";
+import { appendFile, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { findCacheDir } from "#config/paths.ts";
+import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { findTool } from "#process/find-tool.ts";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
+import { freePort } from "#test/support/free-port.ts";
+import { beginImport, clientOf, follow } from "#test/support/open-calls.ts";
+import { TestNode } from "#test/support/test-node.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+/** Its etcd records each start in `starts`, and waits while the file `hold` exists. */
+async function prepareNode(number: number, port: number): Promise<TestNode> {
+  const node = await TestNode.prepare({ toml: clusterNodeToml(`node-${number}`, `127.0.0.${number}:${port}`) });
+  const etcd = findTool("etcd", { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) });
+  const { directory } = node;
+  const script = `#!/bin/sh
+if [ "$1" != --version ]; then
+  echo >>${directory}/starts
+  while [ -e ${directory}/hold ]; do sleep 0.1; done
+fi
+exec ${etcd} "$@"
+`;
+  await writeFile(join(directory, "etcd"), script, { mode: 0o755 });
+  await appendFile(
+    node.configFile,
+    `[store]\netcd_binary = "${directory}/etcd"\n[observability.logging]\nformat = "json"\n`,
+  );
+  return node;
+}
+
+async function memberStarts({ directory }: TestNode): Promise<number> {
+  return (await readFile(join(directory, "starts"), "utf8")).length;
+}
+
+async function hasServers(node: TestNode, expected: string): Promise<boolean> {
+  const list = await node
+    .json<{ nodes: readonly { id: string; server?: boolean }[] }>(["node", "list"])
+    .catch(() => undefined);
+  return list?.nodes.flatMap(({ id, server }) => (server === true ? [id] : [])).join() === expected;
+}
+
+async function waitForServers(expected: string, ...nodes: readonly TestNode[]): Promise<void> {
+  for (const node of nodes) await waitFor(`the servers to be ${expected}`, () => hasServers(node, expected));
+}
+
+async function createOn(nodeId: string, node: TestNode, name: string, image: string): Promise<void> {
+  await node.json(["vm", "create", name, "--image", image, "--constraint", `machine=${nodeId}`, "--wait"]);
+}
+
+test("the only server hands the cluster over and takes it back; guests, watches and imports of both nodes go on", async () => {
+  const port = await freePort();
+  await using first = await prepareNode(1, port);
+  await using second = await prepareNode(2, port);
+  await first.startDaemon();
+  await first.importDisk("demo");
+  await second.startDaemon(["--join", await first.invite()]);
+  await Promise.all([createOn("node-1", first, "one", "demo"), createOn("node-2", first, "two", "demo")]);
+  const nodes = [first, second];
+  const watches = await Promise.all(nodes.map(async (node) => follow((await clientOf(node, VmService)).watchVms({}))));
+  const imports = await Promise.all(nodes.map((node, index) => beginImport(node, `upload-${index}`)));
+
+  await first.json(["cluster", "remove", "node-1"]);
+  await waitForServers("node-2", first, second);
+  for (const finish of imports) await finish();
+  // Both uploads went to the former server.
+  await createOn("node-2", first, "late", "upload-0");
+  await createOn("node-1", second, "later", "upload-1");
+  const [ownWatch] = watches;
+  await ownWatch?.(
+    "the former server to report a new VM",
+    ({ event }) => event.case === "changed" && event.value.name === "later",
+  );
+  assert.equal((await readdir(first.dataDirectory)).includes("etcd"), false, "the removed member is not started again");
+  assert.equal(await memberStarts(second), 1, "the new member is not restarted for its vote");
+
+  await first.json(["cluster", "readmit", "node-1"]);
+  await first.json(["cluster", "remove", "node-2"]);
+  await waitForServers("node-1", first, second);
+  await createOn("node-2", second, "last", "demo");
+  await ownWatch?.("the same watch to go on", ({ event }) => event.case === "changed" && event.value.name === "last");
+  const { vms } = await (await clientOf(first, VmService)).listVms({});
+  assert.deepEqual(
+    vms.filter(({ status }) => status?.restarts !== 0 || status.state !== VmState.RUNNING),
+    [],
+  );
+  for (const { output } of nodes) {
+    assert.deepEqual(
+      output.split("\n").filter((line) => line.includes('"level":"error"')),
+      [],
+    );
+    assert.equal(output.match(/api unix:/g)?.length, 1, "the node has started once");
+  }
+  assert.deepEqual(await Promise.all(nodes.map((node) => node.endDaemon())), [0, 0]);
+});
+
+test("nodes join at once while images are imported, and a server whose etcd starts slowly keeps it and works meanwhile", async () => {
+  const port = await freePort();
+  await using first = await prepareNode(1, port);
+  await using second = await prepareNode(2, port);
+  await using third = await prepareNode(3, port);
+  await first.startDaemon();
+  await Promise.all([second, third].map(async (node) => node.startDaemon(["--join", await first.invite()])));
+  let imports = 0;
+  await waitFor("three servers", async () => {
+    await (
+      await beginImport(second, `image-${imports++}`)
+    )();
+    return hasServers(first, "node-1,node-2,node-3");
+  });
+
+  await third.endDaemon();
+  await writeFile(join(third.directory, "hold"), "");
+  await third.startDaemon();
+  await createOn("node-3", third, "web", "image-0");
+  await waitForServers("node-1,node-2", third);
+  await rm(join(third.directory, "hold"));
+  await waitForServers("node-1,node-2,node-3", third);
+  assert.deepEqual([await memberStarts(second), await memberStarts(third)], [1, 2], "one for each start of a daemon");
+});
