@@ -148,7 +148,7 @@ function forget(world: World): World {
 
 /** The transaction of the store. */
 function decide(world: World, { end, isAwaited }: Request): World {
-  const placement = endMigration(world.placement, migration.epoch, end, { timeMs: 0, exits: [] }) ?? world.placement;
+  const placement = endMigration(world.placement, migration.epoch, end, { timeMs: 0 }) ?? world.placement;
   const isNew = placement !== world.placement;
   return {
     ...world,

@@ -12,6 +12,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import type { Vm, VmDiskCopy, VmMigration } from "#model/vm/vm.ts";
 import { timeToMessage, traceContextToMessage } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
+import { statusWithHistory } from "#model/vm/vm-history.ts";
 import { moveToMessage } from "./vm-move-codec.ts";
 import { vmOperationToMessage } from "./vm-operation-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
@@ -26,7 +27,10 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
     desiredState: desiredVmStateCodec.toWire(intent.desiredState),
     generation: BigInt(intent.generation),
     createTime: timeToMessage(intent.createTimeMs),
-    status: vmStatusToMessage(status, status.state === "pending" ? (placement?.refusals ?? []) : []),
+    status: vmStatusToMessage(
+      statusWithHistory({ intent, placement, status }),
+      status.state === "pending" ? (placement?.refusals ?? []) : [],
+    ),
     origin: traceContextToMessage(withoutBaggage(intent.origin)),
     operations: intent.operations.map((each) => vmOperationToMessage({ ...each, trace: withoutBaggage(each.trace) })),
     lastMove: move && moveToMessage({ ...move, trace: withoutBaggage(move.trace) }),

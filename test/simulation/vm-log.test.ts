@@ -4,6 +4,7 @@ import { describe, test, type TestContext } from "node:test";
 import type { LogChunk, Machines } from "#agent/machines.ts";
 import { followVmLog, readStoredLog } from "#api/handlers/follow-vm-log.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
+import { vmToMessage } from "#wire/vm-message.ts";
 import { ask, type ClusterMember, createSimulatedCluster } from "./support/cluster.ts";
 import type { SimulatedNode } from "./support/simulated-node.ts";
 
@@ -152,4 +153,18 @@ describe("the log of a VM", () => {
       assert.deepEqual(await holders(), [owner().id]);
     });
   }
+});
+
+test("a VM keeps its last exit and its number of restarts when it moves", async (t) => {
+  const { vm, owner, pass, migrate } = await startVm(t);
+  const shown = () => vmToMessage(vm() ?? assert.fail()).status;
+  owner().host.endGuest(vm()?.intent.id ?? "", "panic");
+  await pass(10_000);
+  await migrate("");
+  assert.deepEqual([shown()?.restarts, shown()?.lastExit?.cause], [1, "panic"]);
+  owner().host.endGuest(vm()?.intent.id ?? "", "crash");
+  await pass(10_000);
+  owner().crash();
+  await pass(60_000);
+  assert.deepEqual([vm()?.status.state, shown()?.restarts, shown()?.lastExit?.cause], ["running", 2, "crash"]);
 });

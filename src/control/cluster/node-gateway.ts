@@ -17,7 +17,6 @@ import type { Node } from "#model/cluster/node.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { checkRelease } from "#model/cluster/release.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
-import { exitsOf } from "#model/vm/vm-history.ts";
 import type { AssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import type { DiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
@@ -159,8 +158,8 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
       await statuses.report({ ...status, nodeId }, { instanceId, sequence }, { signal });
     },
     async endMigration(vmId, epoch, end) {
-      const exits = exitsOf(cache.snapshot().status(nodeId, vmId)?.value);
-      const owner = await migrations.end({ vmId, epoch, end, timeMs: clock.now(), exits, senderId: nodeId });
+      const status = cache.snapshot().status(nodeId, vmId)?.value;
+      const owner = await migrations.end({ vmId, epoch, end, timeMs: clock.now(), status, senderId: nodeId });
       return owner?.nodeId === nodeId && owner.epoch < epoch;
     },
     async changeDiskCopy(vmId, change) {

@@ -18,9 +18,9 @@ import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { flatMapInTurns } from "#base/turns.ts";
-import type { VmDiskCopy, VmExit, VmIntent, VmPlacement } from "#model/vm/vm.ts";
+import type { VmDiskCopy, VmStatus, VmIntent, VmPlacement } from "#model/vm/vm.ts";
 import { nextEpoch } from "#model/vm/vm-migration.ts";
-import { addExits, addPlacement, exitsOf } from "#model/vm/vm-history.ts";
+import { addCounts, addExits, addPlacement, exitsOf } from "#model/vm/vm-history.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { PlacementRepository, PlacementWrite } from "#store/repositories/placement-repository.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
@@ -57,8 +57,8 @@ interface Candidate {
   readonly previous: Versioned<VmPlacement> | undefined;
   /** Why the VM leaves its node. */
   readonly move: PlannedMove | undefined;
-  /** How its guest exited on the old node. */
-  readonly exits: readonly VmExit[];
+  /** On the node that the VM leaves. */
+  readonly status: VmStatus | undefined;
 }
 
 /** State of the cluster when all waiting VMs were last considered. While it is the same, the refused ones still do not fit. */
@@ -171,8 +171,8 @@ function* vmIdsToPlace(
 function candidateOf(view: StoreView, vmId: string, move: PlannedMove | undefined): Candidate | undefined {
   const vm = view.intents.get(vmId);
   if (vm === undefined || vm.value.desiredState === "deleted") return undefined;
-  const exits = move === undefined ? [] : exitsOf(view.status(move.fromNodeId, vmId)?.value);
-  return { vm, previous: view.placements.get(vmId), move, exits };
+  const status = move && view.status(move.fromNodeId, vmId)?.value;
+  return { vm, previous: view.placements.get(vmId), move, status };
 }
 
 function intentsOf(view: StoreView, moves: ReadonlyMap<string, PlannedMove>): readonly VmIntent[] {
@@ -268,6 +268,7 @@ function beginAttempt(
     startTimeMs,
   });
   const { nodeId, refusals, choiceCount, passedOver } = decision;
+  const left = nodeId === undefined ? undefined : decided.status;
   const nextEpochOf = (): number => move?.diskCopy?.epoch ?? nextEpoch(previous?.value);
   const epoch = nodeId === undefined ? (previous?.value.epoch ?? 0) : nextEpochOf();
   const moved =
@@ -297,7 +298,8 @@ function beginAttempt(
           refusals: nodeId === undefined ? refusals : passedOver,
           move: nodeId === undefined || move === undefined ? undefined : moved,
         }),
-        exits: addExits(previous?.value.exits ?? [], nodeId === undefined ? [] : decided.exits),
+        exits: addExits(previous?.value.exits ?? [], exitsOf(left)),
+        counts: addCounts(previous?.value.counts, left),
         // The assignments still contain them, so they must be ended, not forgotten.
         ...(nodeId === undefined && { migration: previous?.value.migration, diskCopy: previous?.value.diskCopy }),
       },

@@ -4,7 +4,7 @@
  * It is part of records that are written anyway: placements in `placements/<vm>`, guest exits in `status/<node>/<vm>`.
  * So it needs no additional writes, and at most a few KiB per VM.
  */
-import type { PlacementEvent, VmExit, VmStatus } from "./vm.ts";
+import type { PlacementEvent, Vm, VmCounts, VmExit, VmStatus } from "./vm.ts";
 
 export const vmHistoryLimits = {
   placements: 8,
@@ -46,6 +46,19 @@ export function addExits(known: readonly VmExit[], newer: readonly VmExit[]): re
     0,
     vmHistoryLimits.exits,
   );
+}
+
+/** Each node counts from 0. Undefined: there is nothing to count. */
+export function addCounts(known: VmCounts | undefined, more: VmCounts | undefined): VmCounts | undefined {
+  const restarts = (known?.restarts ?? 0) + (more?.restarts ?? 0);
+  const reboots = (known?.reboots ?? 0) + (more?.reboots ?? 0);
+  return restarts + reboots === 0 ? undefined : { restarts, reboots };
+}
+
+/** The status as users see it: with what happened on the VM's earlier nodes. */
+export function statusWithHistory({ status, placement }: Vm): VmStatus {
+  const { counts, exits = [] } = placement ?? {};
+  return { ...status, ...addCounts(counts, status), lastExit: status.lastExit ?? exits[0] };
 }
 
 /** Stored times are whole milliseconds. */

@@ -9,8 +9,8 @@
  * and never runs on B. After A has asked for that transaction, it runs the guest again only when the store has said
  * that the VM stays: the answer may be lost, or the request may still be on its way.
  */
-import { addExits, addPlacement } from "./vm-history.ts";
-import type { VmAssignment, VmExit, VmMigration, VmPlacement } from "./vm.ts";
+import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
+import type { VmAssignment, VmMigration, VmPlacement, VmStatus } from "./vm.ts";
 
 /** What node A says about its guest. */
 export type MigrationEnd =
@@ -42,13 +42,13 @@ export function nextEpoch(placement: Pick<VmPlacement, "epoch" | "migration" | "
 
 /**
  * The placement after the end. Undefined: this migration is over already.
- * @param exits of the guest on the node that it leaves
+ * @param status on the node that the VM leaves
  */
 export function endMigration(
   placement: VmPlacement,
   epoch: number,
   end: MigrationEnd,
-  { timeMs, exits }: { readonly timeMs: number; readonly exits: readonly VmExit[] },
+  { timeMs, status }: { readonly timeMs: number; readonly status?: VmStatus | undefined },
 ): VmPlacement | undefined {
   const migration = currentMigration(placement);
   if (migration?.epoch !== epoch) return undefined;
@@ -68,7 +68,8 @@ export function endMigration(
     move,
     migration: undefined,
     history: addPlacement(placement.history, event),
-    exits: addExits(placement.exits, exits),
+    exits: addExits(placement.exits, exitsOf(status)),
+    counts: addCounts(placement.counts, status),
   };
 }
 

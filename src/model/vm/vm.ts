@@ -96,11 +96,15 @@ export interface VmPlacement {
   readonly history: readonly PlacementEvent[];
   /** Exits of its guest on earlier nodes, newest first. */
   readonly exits: readonly VmExit[];
+  /** Restarts and reboots on earlier nodes. Undefined: none. */
+  readonly counts?: VmCounts | undefined;
   /** Under way, or called off. See `vm-migration.ts`. */
   readonly migration?: VmMigration | undefined;
   /** On a second node, or ended. See `disk-copy.ts`. */
   readonly diskCopy?: VmDiskCopy | undefined;
 }
+
+export type VmCounts = Pick<VmStatus, "restarts" | "reboots">;
 
 /** A copy of the VM's disks on a second node, which gets every write of the guest. */
 export interface VmDiskCopy {

@@ -32,6 +32,7 @@ export function placementFromMessage(message: PlacementRecord): VmPlacement {
     move: message.move === undefined ? undefined : moveFromMessage(message.move),
     history: message.history.map(eventFromMessage),
     exits: message.exits.map(exitFromMessage),
+    ...(message.restarts + message.reboots > 0 && { counts: { restarts: message.restarts, reboots: message.reboots } }),
     ...(message.migration === undefined ? {} : { migration: migrationFromRecord(message.migration) }),
     ...(message.diskCopy === undefined ? {} : { diskCopy: diskCopyFromRecord(message.diskCopy) }),
   };
@@ -48,6 +49,7 @@ export function placementToMessage(placement: VmPlacement): PlacementRecord {
     move: placement.move && moveToMessage(placement.move),
     history: placement.history.map(eventToMessage),
     exits: placement.exits.map(exitToMessage),
+    ...placement.counts,
     migration: placement.migration && migrationToRecord(placement.migration),
     diskCopy: placement.diskCopy && diskCopyToRecord(placement.diskCopy),
   });

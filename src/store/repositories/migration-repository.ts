@@ -3,7 +3,7 @@
  * always agree about who has the VM.
  */
 import { endAssignments, endMigration, type MigrationEnd } from "#model/vm/vm-migration.ts";
-import type { Vm, VmDiskCopy, VmExit, VmMigration, VmPlacement } from "#model/vm/vm.ts";
+import type { Vm, VmDiskCopy, VmStatus, VmMigration, VmPlacement } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
 import { assignmentKey, placementKey } from "../kv/keys.ts";
@@ -26,8 +26,8 @@ export interface EndedMigration {
   readonly epoch: number;
   readonly end: MigrationEnd;
   readonly timeMs: number;
-  /** Of the guest on the node that has sent it, newest first. */
-  readonly exits?: readonly VmExit[];
+  /** On the node that has sent the guest. */
+  readonly status?: VmStatus | undefined;
   /** Only this node may end it. Undefined: the leader does. */
   readonly senderId?: string;
 }
@@ -84,12 +84,12 @@ export function createMigrationRepository(store: KeyValueStore): MigrationReposi
         options,
       ),
     apply: (term, planned) => applyControlWrites(store, term, planned.values().map(toControlWrite)),
-    end: ({ vmId, epoch, end, timeMs, exits = [], senderId }, options) =>
+    end: ({ vmId, epoch, end, timeMs, status, senderId }, options) =>
       settle(`end the migration of VM ${vmId}`, async () => {
         const read = await readRecord(store, placementKey(vmId), placementCodec, options);
         if (read === undefined) return { value: undefined };
         const { value: placement } = read;
-        const next = endMigration(placement, epoch, end, { timeMs, exits });
+        const next = endMigration(placement, epoch, end, { timeMs, status });
         const { migration } = placement;
         const mayEnd = senderId === undefined || senderId === migration?.fromNodeId;
         if (next === undefined || migration === undefined || !mayEnd) return { value: placement };
