@@ -26,7 +26,7 @@ import { createGuests } from "./guests.ts";
 import { sweepOrphans } from "./orphan-sweep.ts";
 import { createOwnLog, type OwnLog } from "./own-log.ts";
 import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
-import { createSerialHubs } from "./serial-hubs.ts";
+import { createSerialHubs } from "./serial-hub.ts";
 import { serialLogLimits } from "./serial-log.ts";
 import { startGuardianServer } from "./server.ts";
 import { removeGuardianState, writeGuardianState } from "./state-file.ts";

@@ -10,7 +10,7 @@ import { type Guest, type Patience, startGuest } from "./guest.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import { createGuestRecords, type GuestRecord } from "./guest-records.ts";
 import type { ExitReason, GuestCommand, GuestExit, GuestReport } from "./protocol.ts";
-import type { SerialHubs } from "./serial-hubs.ts";
+import type { SerialHubs } from "./serial-hub.ts";
 
 export interface Guests {
   readonly runningCount: number;

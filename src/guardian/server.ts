@@ -20,7 +20,7 @@ import {
   PROTOCOL_VERSION,
   type SerialOpened,
 } from "./protocol.ts";
-import type { SerialHubs } from "./serial-hubs.ts";
+import type { SerialHubs } from "./serial-hub.ts";
 
 export interface GuardianServer {
   readonly clientCount: number;

@@ -16,21 +16,20 @@ import { join } from "node:path";
 import { imageDelete, imageMaterialize } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { withContext } from "#base/errors.ts";
-import type { ImageFile, ImageManifest, MaterializedImage } from "#model/image/image.ts";
-import type { Telemetry } from "#telemetry/port.ts";
-import { createChunkStore } from "./chunk-store.ts";
+import type { ImageFile, ImageManifest, ImageReference, MaterializedImage } from "#model/image/image.ts";
+import type { Metrics, Telemetry } from "#telemetry/port.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import { createDurableFiles, type OpenFile } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
-import { createFileStore } from "./file-store.ts";
+import { imageStorageUsage } from "#gen/telemetry/metrics.ts";
+import { type ChunkStore, createChunkStore } from "./chunk-store.ts";
+import { createFileStore, type FileStore } from "./file-store.ts";
 import { createGarbageCollector } from "./garbage-collector.ts";
-import { parseImageHeader, type ImageHeaderInput } from "./image-header.ts";
+import { type ImageHeaderInput, parseImageHeader } from "./image-header.ts";
 import { createImageAssembler } from "./image-assembler.ts";
 import { createImageImporter, type ImportedImage, sizeOf, type TemplateInput } from "./image-importer.ts";
 import { createImageReceiver } from "./image-receiver.ts";
-import { createKeptManifests } from "./kept-manifests.ts";
-import { removeUnneeded, type StoredImages } from "./remove-unneeded.ts";
-import { observeStorage } from "./storage-usage.ts";
+import { createKeptManifests, type KeptManifests, keyOfImage } from "./kept-manifests.ts";
 
 export interface ImageStore {
   /** Creates the directories and removes incomplete files. Call this first. */
@@ -205,4 +204,75 @@ function toMaterialized(manifest: ImageManifest, pathOf: (file: ImageFile) => st
     guestAgent: manifest.guestAgent,
     ...(isTemplate ? { guest: { ...manifest.guest, memoryPath: pathOf(memory), devicesPath: pathOf(devices) } } : {}),
   };
+}
+
+// --- Removes chunks and files that no image needs.
+
+/** What the store knows about images. */
+interface StoredImages {
+  /** All manifests, read from the store and not from a cache. */
+  readonly listManifests: () => Promise<readonly ImageManifest[]>;
+  /** Deleted images. Their content is removed. Images that are only missing in the store are kept. */
+  readonly listDeletions: () => Promise<readonly ImageReference[]>;
+}
+
+interface RemoveUnneededOptions extends StoredImages {
+  readonly kept: KeptManifests;
+  readonly chunks: Pick<ChunkStore, "removeUnless">;
+  readonly files: Pick<FileStore, "removeUnless">;
+  readonly telemetry: Pick<Telemetry, "logger">;
+}
+
+async function removeUnneeded(options: RemoveUnneededOptions): Promise<void> {
+  const {
+    kept,
+    chunks,
+    files,
+    telemetry: { logger },
+  } = options;
+  // The order matters: an image that is imported again in between is in the second list.
+  const deleted = new Set((await options.listDeletions()).map(keyOfImage));
+  const stored = await options.listManifests();
+  const storedKeys = new Set(stored.map(keyOfImage));
+  for (const image of (await kept.list()).manifests) {
+    const key = keyOfImage(image);
+    if (deleted.has(key) && !storedKeys.has(key)) await kept.forget(image);
+  }
+  const { manifests, damaged } = await kept.list();
+  const unknown = damaged.find((key) => !storedKeys.has(key) && !deleted.has(key));
+  if (unknown !== undefined) {
+    logger.warn(
+      `no image data is removed, because the description of an image that the cluster does not know is damaged: images/manifests/${unknown}.json. Import the image again, or delete this file.`,
+    );
+    return;
+  }
+  const referenced = [...stored, ...manifests].flatMap((manifest) => manifest.files);
+  const fileSums = new Set(referenced.map((file) => file.sha256));
+  const chunkSums = new Set(referenced.flatMap((file) => file.chunkSha256));
+  const removed = await files.removeUnless((sha256) => fileSums.has(sha256));
+  const removedChunks = await chunks.removeUnless((sha256) => chunkSums.has(sha256));
+  if (removed.count + removedChunks.count === 0) return;
+  logger.info(`removed ${removedChunks.count} chunks and ${removed.count} files that no image needs`);
+}
+
+// --- Measures the disk space of this node's images in the background.
+
+const USAGE_INTERVAL_MS = 60_000;
+const USAGE_TIMEOUT_MS = 10_000;
+
+function observeStorage(
+  metrics: Metrics,
+  { chunks, files }: { readonly chunks: ChunkStore; readonly files: FileStore },
+): Disposable {
+  return metrics.observeGroup({
+    name: "image_storage",
+    metrics: [imageStorageUsage],
+    intervalMs: USAGE_INTERVAL_MS,
+    timeoutMs: USAGE_TIMEOUT_MS,
+    async collect(observer) {
+      const [chunkBytes, fileBytes] = await Promise.all([chunks.usedBytes(), files.usedBytes()]);
+      observer.observe(imageStorageUsage, chunkBytes, { "blixard.image.storage_kind": "chunks" });
+      observer.observe(imageStorageUsage, fileBytes, { "blixard.image.storage_kind": "files" });
+    },
+  });
 }

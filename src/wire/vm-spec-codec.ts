@@ -6,11 +6,12 @@ import { create, type DescField, fromBinary, toBinary } from "@bufbuild/protobuf
 import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import {
   type Disk as DiskMessage,
+  DiskSchema,
   type Network as NetworkMessage,
-  VmSpecSchema,
   type VmSpec as VmSpecMessage,
+  VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { VmDisk } from "#model/vm/vm-disk.ts";
+import type { VmDisk, VmDiskInput } from "#model/vm/vm-disk.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import {
   requestFieldName,
@@ -22,7 +23,6 @@ import {
 import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { decideVmSpec, type VmSpecInput, withoutSecrets } from "#model/vm/vm-spec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
-import { diskFromMessage, diskInputFromMessage, diskToMessage } from "./vm-disk-codec.ts";
 import { networkFromMessage, networkInputFromMessage, networkToMessage } from "./vm-network-codec.ts";
 
 /** Encoding for the API and the store. Absent fields have their defaults. */
@@ -151,4 +151,31 @@ function numbersOfWords(property: string): ReadonlyMap<string, number> {
 
 function toWord(localName: string): string {
   return localName.toLowerCase().replaceAll("_", "-");
+}
+
+// --- Converts a VM's disks between model and messages.
+
+function diskFromMessage(message: DiskMessage): VmDisk {
+  const disk: VmDisk = {
+    name: message.name,
+    sizeBytes: Number(message.sizeBytes),
+    kind: message.kind.case === "persistent" ? "persistent" : "ephemeral",
+  };
+  const kept = keepUnknown(disk, message);
+  return message.kind.value === undefined ? kept : keepUnknown(kept, message.kind.value, "kind");
+}
+
+function diskToMessage(disk: VmDisk): DiskMessage {
+  const message = create(DiskSchema, {
+    name: disk.name,
+    sizeBytes: BigInt(disk.sizeBytes),
+    kind: { case: disk.kind, value: {} },
+  });
+  if (message.kind.value !== undefined) restoreUnknown(disk, message.kind.value, "kind");
+  return restoreUnknown(disk, message);
+}
+
+/** For requests, without validation, which is done by the model. */
+function diskInputFromMessage(disk: DiskMessage): VmDiskInput {
+  return { name: disk.name, sizeBytes: disk.sizeBytes, kind: disk.kind.case };
 }

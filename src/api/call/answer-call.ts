@@ -6,10 +6,10 @@ import { createContextValues } from "@connectrpc/connect";
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import type { UniversalHandler, UniversalServerRequest, UniversalServerResponse } from "@connectrpc/connect/protocol";
 import { BlixardError } from "#base/errors.ts";
+import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
-import { CALL_ENDED, type Call, callKey } from "./call.ts";
+import { type Call, CALL_ENDED, callKey } from "./call.ts";
 import type { CallMeasurement } from "./call-telemetry.ts";
-import { removeDistantDeadline } from "./distant-deadline.ts";
 import { toConnectError } from "./errors.ts";
 import { guardMessages } from "./guard-messages.ts";
 import { type BodyFraming, createMessageSizer } from "./message-sizes.ts";
@@ -151,4 +151,16 @@ function describeRefusal(call: Call, response: UniversalServerResponse): Univers
 
 async function* onePiece(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
+}
+
+// --- Deadlines of callers that are too far away for a timer.
+
+const unitsMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 };
+
+/** Connect would end such a call at once. The caller cancels the call itself when its deadline has passed. */
+function removeDistantDeadline(header: Headers): void {
+  const [connectMs] = /^\d{1,10}$/.exec(header.get("connect-timeout-ms") ?? "") ?? [];
+  if (Number(connectMs) > MAXIMUM_TIMER_MS) header.delete("connect-timeout-ms");
+  const [, count, unit = ""] = /^(\d{1,8})([HMS])$/.exec(header.get("grpc-timeout") ?? "") ?? [];
+  if (Number(count) * (unitsMs[unit] ?? 0) > MAXIMUM_TIMER_MS) header.delete("grpc-timeout");
 }

@@ -1,17 +1,27 @@
 /** TelemetryService: traces from this node's recorder, and spans from clients. */
 import type { ServiceImpl } from "@connectrpc/connect";
-import type { GetTraceRequest, RecordSpansRequest, Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { create } from "@bufbuild/protobuf";
+import { durationMs } from "@bufbuild/protobuf/wkt";
+import {
+  type GetTraceRequest,
+  type RecordSpansRequest,
+  type Span,
+  type TelemetryService,
+  type TraceRule as TraceRuleMessage,
+  TraceRuleSchema,
+} from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { spansFromRequest, spanToMessage } from "#wire/span-message.ts";
-import type { TraceReader } from "../ports.ts";
-import { createCardinalityHandler, type CardinalityHandlerOptions } from "./cardinality-handler.ts";
+import type { TraceRules } from "#control/trace-rules.ts";
+import type { TraceRule } from "#model/telemetry/trace-rule.ts";
+import { timeToMessage } from "#wire/common-codec.ts";
+import type { CardinalityForecast, CardinalityReader, TraceReader } from "../ports.ts";
 import { createDiagnoseTelemetry, type DiagnoseTelemetryOptions } from "./diagnose-telemetry.ts";
 import { createLogLevelHandler, type LogLevelHandlerOptions } from "./log-level-handler.ts";
-import { createTraceRulesHandler, type TraceRulesHandlerOptions } from "./trace-rules-handler.ts";
 
 export interface NodeTelemetryHandlerOptions
   extends LogLevelHandlerOptions, DiagnoseTelemetryOptions, CardinalityHandlerOptions {
@@ -110,4 +120,84 @@ function traceIdOfOperation(intent: VmIntent, operation: string): string | undef
   if (operation === "" || operation === "create") return intent.origin?.traceId;
   if (operation === "latest") return intent.operations.at(0)?.trace?.traceId;
   return intent.operations.find((known) => known.operationId === operation)?.trace?.traceId;
+}
+
+// --- TelemetryService: number of series per metric, and a forecast.
+
+interface CardinalityHandlerOptions {
+  readonly cardinality: CardinalityReader;
+}
+
+const DEFAULT_ADDITIONAL_VMS = 1_000;
+const DEFAULT_ADDITIONAL_ATTRIBUTE_VALUES = 10;
+
+function createCardinalityHandler({
+  cardinality,
+}: CardinalityHandlerOptions): Pick<ServiceImpl<typeof TelemetryService>, "getCardinality"> {
+  return {
+    getCardinality(request) {
+      const { metrics, series, samples, vms, forecast } = cardinality.read({
+        additionalVms: request.additionalVms || DEFAULT_ADDITIONAL_VMS,
+        additionalAttributeValues: request.additionalAttributeValues || DEFAULT_ADDITIONAL_ATTRIBUTE_VALUES,
+      });
+      return {
+        metrics: metrics.map((metric) => ({
+          ...metric,
+          overflows: BigInt(metric.overflows),
+          attributes: [...metric.attributes],
+          forecast: forecastToMessage(metric.forecast),
+        })),
+        series: BigInt(series),
+        samples: BigInt(samples),
+        vms,
+        forecast: forecastToMessage(forecast),
+      };
+    },
+  };
+}
+
+function forecastToMessage(forecast: CardinalityForecast) {
+  const { seriesWithAdditionalVms, seriesWithAdditionalAttribute, vmsUntilLimit } = forecast;
+  return {
+    seriesWithAdditionalVms: BigInt(seriesWithAdditionalVms),
+    seriesWithAdditionalAttribute: BigInt(seriesWithAdditionalAttribute),
+    ...(vmsUntilLimit === undefined ? {} : { vmsUntilLimit: BigInt(vmsUntilLimit) }),
+  };
+}
+
+// --- TelemetryService: trace rules. `control/` makes all decisions.
+
+interface TraceRulesHandlerOptions {
+  readonly traceRules: TraceRules;
+}
+
+type TraceRulesHandler = Pick<
+  ServiceImpl<typeof TelemetryService>,
+  "createTraceRule" | "listTraceRules" | "deleteTraceRule"
+>;
+
+function createTraceRulesHandler({ traceRules }: TraceRulesHandlerOptions): TraceRulesHandler {
+  return {
+    async createTraceRule({ vm, duration, operationId }, { signal }) {
+      if (duration === undefined) throw invalid("duration", "the duration is missing", "Use 1 s to 24 h.");
+      const rule = await traceRules.create({ vm, durationMs: durationMs(duration) }, { operationId, signal });
+      return { rule: ruleToMessage(rule) };
+    },
+    listTraceRules: () => ({ rules: traceRules.list().map(ruleToMessage) }),
+    async deleteTraceRule({ ruleId, operationId }, { signal }) {
+      await traceRules.delete(ruleId, { operationId, signal });
+      return {};
+    },
+  };
+}
+
+function ruleToMessage(rule: TraceRule): TraceRuleMessage {
+  return create(TraceRuleSchema, {
+    ruleId: rule.id,
+    vmId: rule.vmId,
+    vmName: rule.vmName,
+    createTime: timeToMessage(rule.createTimeMs),
+    expireTime: timeToMessage(rule.expireTimeMs),
+    traceId: rule.traceId ?? "",
+  });
 }

@@ -2,13 +2,15 @@
  * Turns a disk in any supported format into one that QEMU can start: decompresses it, finds it in an archive, and
  * converts it if necessary.
  */
-import { isTarArchive, readArchivedDisk } from "./archived-disk.ts";
+import { isOciArchive } from "#model/image/oci-archive.ts";
+import { BlixardError } from "#base/errors.ts";
 import { type ByteReader, createByteReader } from "../formats/byte-reader.ts";
 import { convertDisk, type ConvertOptions, FOREIGN_HEADER_BYTES, recognizeForeignDisk } from "./convert-disk.ts";
-import { isOciArchive } from "#model/image/oci-archive.ts";
 import { convertOciArchive } from "./convert-oci.ts";
 import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
 import { MAXIMUM_FILE_BYTES } from "../image-header.ts";
+import { hasMagic } from "../formats/file-signatures.ts";
+import { damagedMap, damagedTar, readTar, type TarEntry } from "../formats/tar-reader.ts";
 
 export type OpenDiskOptions = Omit<ConvertOptions, "maximumBytes">;
 
@@ -38,5 +40,56 @@ export async function openDisk(
   } catch (error) {
     disk.close();
     throw error;
+  }
+}
+
+// --- Finds the disk in a tar archive. OVA files of VMware and VirtualBox are such archives, and some clouds use them.
+
+const DISK_NAME = /\.(?:raw|img|qcow2|vmdk|vhdx?|vdi)(?:\.(?:gz|xz|zst))?$/i;
+const ZEROS = Buffer.alloc(2 ** 20);
+
+function isTarArchive(start: Buffer): boolean {
+  return hasMagic(start, 257, "ustar");
+}
+
+/** @throws BlixardError IMAGE_INVALID if there is no disk, or more than one; what `archive` throws */
+async function* readArchivedDisk(archive: ByteReader, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
+  let found: string | undefined;
+  for await (const entry of readTar(archive)) {
+    if (!"07S".includes(entry.type) || !DISK_NAME.test(entry.name)) continue;
+    if (found !== undefined) {
+      throw new BlixardError("IMAGE_INVALID", `the archive has several disks, such as ${found} and ${entry.name}`, {
+        hint: "Unpack it with `tar -xf FILE`, and import the disk that the machine starts from.",
+      });
+    }
+    found = entry.name;
+    yield* fillHoles(entry, signal);
+  }
+  if (found === undefined) {
+    throw new BlixardError(
+      "IMAGE_INVALID",
+      "the disk seems to be a tar archive, and no file in it is named as a disk",
+      {
+        hint: "Save a container image with `docker save` or `skopeo copy`, which keep its settings. Of another archive, import the disk inside.",
+      },
+    );
+  }
+}
+
+/** Archives leave out the zeros of a sparse file. */
+async function* fillHoles({ content, regions, unpackedBytes }: TarEntry, signal: AbortSignal) {
+  if (regions === undefined) return yield* content;
+  const stored = createByteReader(content, signal);
+  let position = 0;
+  for (const { offset, bytes } of [...regions, { offset: unpackedBytes, bytes: 0 }]) {
+    if (offset < position || offset + bytes > unpackedBytes) throw damagedMap();
+    for (; position < offset; position += Math.min(ZEROS.length, offset - position))
+      yield ZEROS.subarray(0, offset - position);
+    for (const end = offset + bytes; position < end;) {
+      const piece = await stored.read(end - position);
+      if (piece === undefined) throw damagedTar("its end is missing");
+      yield piece;
+      position += piece.length;
+    }
   }
 }

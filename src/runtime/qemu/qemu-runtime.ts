@@ -29,8 +29,7 @@ import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.t
 import { type CopyServer, createCopyServer } from "./transfer/copy-server.ts";
 import { listKeptVmIds, readKeptVm } from "./disks/vm-description.ts";
 import { launchVm } from "./launch/launch.ts";
-import type { LaunchHost } from "./machine/launch-host.ts";
-import { type HostOptions, prepareHost } from "./launch/prepare-host.ts";
+import { type HostOptions, type LaunchHost, prepareHost } from "./machine/launch-host.ts";
 import type { QemuMachine } from "./machine/qemu-machine.ts";
 import { createQemuMachines, type QemuMachines } from "./qemu-machines.ts";
 import { createRenewalQueue } from "./guest/renewal-queue.ts";
