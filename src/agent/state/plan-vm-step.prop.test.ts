@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import fc from "fast-check";
 import type { Moment } from "#base/clock.ts";
+import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import type { DesiredVmState, VmAssignment, VmExitCause } from "#model/vm/vm.ts";
 import { supersedes, planVmStep, type VmAction, type VmGoal } from "./plan-vm-step.ts";
@@ -85,7 +86,7 @@ function play(goal: VmGoal, world: World): boolean {
       world.launches++;
       const began = launchBegan(observed, wanted, step.cause === "recovery", nowMs);
       const machine = { instanceId: `run-${world.launches}`, startTimeMs: nowMs, publishedPorts: [] };
-      world.observed = machineLaunched(began, machine, wanted.spec.bootTimeoutMs, at(nowMs));
+      world.observed = machineLaunched(began, machine, bootTimeoutOf(wanted, "kvm"), at(nowMs));
       return true;
     }
     case "stop":

@@ -59,7 +59,7 @@ test("a VM without a status has a reason: the missing resources of each node, or
   assert.deepEqual(await seen(await put(placementKey(id), refused)), {
     state: "pending",
     reason: "insufficient_memory",
-    message: "a is too small; b is too small; c is too small; and 1 more",
+    message: "each of a, b, c and 1 more is too small",
   });
   const placed = placementCodec.encode({
     vmId: id,
