@@ -9,6 +9,7 @@ import { existsSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
+import { COMPILER_GUARD } from "#process/node-flags.ts";
 
 const DEFAULT_TIMES = "100";
 
@@ -27,7 +28,7 @@ async function main(parts: readonly string[]): Promise<boolean> {
   }
   const stream = run({
     files,
-    execArgv: ["--import", join(import.meta.dirname, "test-properties", "longer-runs.ts")],
+    execArgv: [COMPILER_GUARD, "--import", join(import.meta.dirname, "test-properties", "longer-runs.ts")],
     env: { BLIXARD_TEST_PROPERTY_TIMES: DEFAULT_TIMES, ...process.env },
   });
   let succeeded = true;

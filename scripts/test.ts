@@ -19,6 +19,7 @@ import { join, relative } from "node:path";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 import { setTimeout as pause } from "node:timers/promises";
+import { COMPILER_GUARD } from "#process/node-flags.ts";
 import { findCacheDir } from "./setup/cache-dir.mjs";
 import { longestFirst, readDurations, storeDurations } from "./test/durations.ts";
 
@@ -33,15 +34,7 @@ const LISTED_FILES = 15;
 const WAITING_FILES = 3;
 /** Also used by later clones. */
 const DURATIONS_PATH = join(findCacheDir(process.env), "test-durations.json");
-const TEST_FLAGS = [
-  // As in the product: src/process/node-flags.ts
-  "--no-maglev-optimistic-peeled-loops",
-  // Fewer garbage collections, which take a tenth of the time otherwise.
-  "--min-semi-space-size=32",
-  "--initial-old-space-size=256",
-  "--external-memory-accounted-in-global-limit",
-  `--import=${import.meta.resolve("./test/untracked-promises.ts")}`,
-];
+const TEST_FLAGS = [COMPILER_GUARD, `--import=${import.meta.resolve("./test/untracked-promises.ts")}`];
 // Set by CI: failed files run a second time. Those that succeed then are reported as unstable. If more files than this
 // fail, there is no second run.
 const SECOND_RUN_FILES = Number(process.env["BLIXARD_TEST_SECOND_RUN_FILES"] ?? 0);
@@ -209,8 +202,7 @@ async function runOnce(files: readonly string[], concurrency: number): Promise<O
     concurrency,
     timeout: FILE_TIMEOUT_MS,
     env: { ...process.env, [RUN_MARK]: mark },
-    // Most files end before TurboFan saves any time.
-    execArgv: [...TEST_FLAGS, "--no-turbofan"],
+    execArgv: TEST_FLAGS,
   });
   stream.on("test:fail", ({ file, name }) => failedFiles.add(relative(repositoryDir, file ?? name)));
   stream.on("test:summary", ({ file, counts, success, duration_ms: durationMs }) => {

@@ -9,6 +9,7 @@ import { ensureGuardian } from "#guardian/ensure-guardian.ts";
 import { readGuardianState } from "#guardian/state-file.ts";
 import { isAlive, readUptimeSeconds } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
+import { NODE_FLAGS } from "#process/node-flags.ts";
 import { spawnProcess } from "#process/spawn.ts";
 import { pidsWithState, useGuardianBench } from "#test/support/guardian-bench.ts";
 import { guardianEntryPath } from "#test/support/guardian-entry.ts";
@@ -30,6 +31,11 @@ describe("the guardian", () => {
     assert.deepEqual([exit.stderrTail, exit.channelTails], ["why\n", { qmp: "monitor\n", serial: "console\n" }]);
     assert.deepEqual(metadata, { note: "vm-a" });
     await waitFor("the log", async () => (await logText("vm-a")) === "console\n");
+  });
+
+  it("runs with the flag of Node.js that prevents wrong results", async () => {
+    const { pid } = (await ensure()).client.hello.identity;
+    assert.ok((await readFile(`/proc/${pid}/cmdline`, "utf8")).includes(NODE_FLAGS.join("\0")));
   });
 
   it("starts an instance once, and never two for one VM", async () => {
