@@ -2,6 +2,8 @@
  * Queries backends until they have the test data or the time limit is reached. Collectors batch and backends index, so
  * this can take a while.
  */
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
 import type { Clock } from "#base/clock.ts";
 import { telemetryCanary as canaryMetric } from "#gen/telemetry/metrics.ts";
 import { telemetryCanary as canarySpan } from "#gen/telemetry/spans.ts";
@@ -159,28 +161,14 @@ function hitOf(
   return series === undefined ? undefined : { series };
 }
 
+const instantQueryAnswer = z.object({
+  data: z.object({ result: z.array(z.object({ metric: z.record(z.string(), z.string()) })) }),
+});
+
 /** Label sets in the response to an instant query; empty if it is not one. */
 export function resultsOf(body: Buffer): readonly SeriesLabels[] {
-  try {
-    const answer: unknown = JSON.parse(body.toString("utf8"));
-    const data = property(answer, "data");
-    const results = property(data, "result");
-    if (!Array.isArray(results)) return [];
-    return results.slice(0, 1_000).map((result: unknown) => stringsOf(property(result, "metric")));
-  } catch {
-    return [];
-  }
-}
-
-function property(value: unknown, key: string): unknown {
-  return typeof value === "object" && value !== null ? (value as Readonly<Record<string, unknown>>)[key] : undefined;
-}
-
-function stringsOf(value: unknown): Readonly<Record<string, string>> {
-  if (typeof value !== "object" || value === null) return {};
-  return Object.fromEntries(
-    Object.entries(value).filter((entry): entry is [string, string] => typeof entry[1] === "string"),
-  );
+  const results = matchJson(instantQueryAnswer, body.toString("utf8"))?.data.result ?? [];
+  return results.slice(0, 1_000).map(({ metric }) => metric);
 }
 
 /** Names for humans. */

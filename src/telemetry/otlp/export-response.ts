@@ -1,6 +1,8 @@
 /** Parses responses of receivers: partial success, and error details with a retry delay. */
 import { create, fromBinary, fromJson, type DescMessage, type JsonValue, type MessageShape } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
 import { ExportLogsServiceResponseSchema } from "#gen/otlp/opentelemetry/proto/collector/logs/v1/logs_service_pb.ts";
 import { ExportMetricsServiceResponseSchema } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { ExportTraceServiceResponseSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
@@ -90,15 +92,11 @@ export function parseRpcStatus(bytes: Uint8Array): RpcStatus | undefined {
   }
 }
 
+const rpcStatusJson = z.object({ message: z.string() });
+
 /** The message of a `google.rpc.Status` in JSON; undefined if `bytes` is not one. */
 export function parseRpcStatusMessage(bytes: Uint8Array): string | undefined {
-  try {
-    const json: unknown = JSON.parse(Buffer.from(bytes).toString("utf8"));
-    const isStatus = typeof json === "object" && json !== null && "message" in json;
-    return isStatus && typeof json.message === "string" ? json.message : undefined;
-  } catch {
-    return undefined;
-  }
+  return matchJson(rpcStatusJson, Buffer.from(bytes).toString("utf8"))?.message;
 }
 
 /** A `google.protobuf.Any` that may be a RetryInfo, whose field 1 is a Duration. */

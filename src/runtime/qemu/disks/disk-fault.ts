@@ -1,6 +1,7 @@
 /** Reads from QEMU which write to a disk failed on the host. Pure. */
 import type { DiskFault } from "../../runtime.ts";
 import { isDiskNode } from "../plan/qemu-arguments.ts";
+import type { QmpReply } from "../monitor/qmp-query.ts";
 
 /** Parses QEMU's event BLOCK_IO_ERROR. Undefined if the guest got the error and keeps running. */
 export function parseDiskFault(
@@ -18,11 +19,7 @@ export function parseDiskFault(
 }
 
 /** Finds the fault of a halted guest in the reply to `query-block`, because an earlier daemon received the event. */
-export function findDiskFault(answer: unknown, names: readonly string[]): DiskFault {
-  const blocks = (Array.isArray(answer) ? answer : []) as readonly {
-    readonly "io-status"?: string;
-    readonly inserted?: { readonly "node-name"?: string };
-  }[];
+export function findDiskFault(blocks: QmpReply<"query-block">, names: readonly string[]): DiskFault {
   const block = blocks.find((entry) => entry["io-status"] === "nospace" || entry["io-status"] === "failed");
   const isFull = block?.["io-status"] === "nospace";
   return {

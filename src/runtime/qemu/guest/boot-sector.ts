@@ -4,6 +4,7 @@
  * run.
  */
 import type { Clock } from "#base/clock.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface BootSectorWatchOptions {
   readonly clock: Clock;
@@ -23,19 +24,13 @@ const COMPLAINTS =
 export async function watchBootSector(options: BootSectorWatchOptions, signal: AbortSignal): Promise<boolean> {
   for (const delayMs of LOOK_AFTER_MS) {
     await options.clock.delay(delayMs, signal);
-    const readBytes = countReadBytes(await options.execute("query-blockstats"));
+    const blocks = await query(options.execute, "query-blockstats");
+    const readBytes = blocks.reduce((sum, { stats }) => sum + (stats?.rd_bytes ?? 0), 0);
     if (readBytes > SECTORS_READ_IN_VAIN * SECTOR_BYTES) return false;
     if (readBytes > 0 && (await hasBlankBootSector(options))) return true;
     if (COMPLAINTS.test(await options.readLastOutput())) return true;
   }
   return false;
-}
-
-function countReadBytes(answer: unknown): number {
-  const blocks = (Array.isArray(answer) ? answer : []) as readonly {
-    readonly stats?: { readonly rd_bytes?: number };
-  }[];
-  return blocks.reduce((sum, { stats }) => sum + (stats?.rd_bytes ?? 0), 0);
 }
 
 // A BIOS loads the boot sector to this address. Its code ends before the disk's ID and the partition table.
@@ -44,12 +39,12 @@ const READ_SIGNATURE = "xp /1xh 0x7dfe";
 
 async function hasBlankBootSector({ execute }: BootSectorWatchOptions): Promise<boolean> {
   const read = async (command: string): Promise<readonly number[]> =>
-    parseMemory(await execute("human-monitor-command", { "command-line": command }));
+    parseMemory(await query(execute, "human-monitor-command", { "command-line": command }));
   const [signature] = await read(READ_SIGNATURE);
   return signature === 0xaa55 && (await read(READ_CODE)).every((word) => word === 0);
 }
 
 /** Parses lines such as `0000000000007c00: 0x00000000 0x00000000`. */
-function parseMemory(answer: unknown): readonly number[] {
-  return [...String(answer).matchAll(/ 0x([0-9a-f]+)/g)].map((match) => Number.parseInt(match[1] ?? "", 16));
+function parseMemory(answer: string): readonly number[] {
+  return [...answer.matchAll(/ 0x([0-9a-f]+)/g)].map((match) => Number.parseInt(match[1] ?? "", 16));
 }

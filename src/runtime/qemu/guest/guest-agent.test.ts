@@ -5,6 +5,7 @@ import { describe, it } from "node:test";
 import fc from "fast-check";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { withWrongTypes } from "#test/support/wrong-types.ts";
 import { createGuestAgent, type GuestAgent, type GuestReady, parseGuestMessage } from "./guest-agent.ts";
 
 const ready = {
@@ -172,6 +173,14 @@ describe("parseGuestMessage", () => {
         if (message?.type === "stats") assert.ok(message.memory.availableBytes <= message.memory.totalBytes);
       }),
     );
+  });
+
+  it("never throws, whichever value of a message has another type", () => {
+    const stats = { type: "stats", id: "1", memoryTotalBytes: 2, memoryAvailableBytes: 1 };
+    for (const message of [ready, stats, { type: "error", id: "1", message: "no" }]) {
+      assert.equal(parseGuestMessage(JSON.stringify(message))?.type, message.type);
+      for (const variant of withWrongTypes(message)) parseGuestMessage(JSON.stringify(variant));
+    }
   });
 
   it("ignores a malformed trace context", () => {

@@ -6,9 +6,11 @@
  * messages are accepted. If a guest sends too much, it is read more slowly.
  */
 import type { Duplex } from "node:stream";
+import * as z from "zod/mini";
 import { parseBaggage } from "#trace/baggage.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { parseTraceparent } from "#trace/w3c-trace-context.ts";
 
@@ -247,77 +249,42 @@ function readSlowly(stream: Duplex, take: (chunk: Buffer) => number): void {
   stream.once("close", () => clearTimeout(timer));
 }
 
+const seconds = z.number().check(z.gte(0), z.lte(MAXIMUM_SECONDS));
+const bytes = z.int().check(z.gte(0));
+/** A guest with an invalid trace context is still ready. */
+const context = z.catch(z.string(), "");
+
+const messageSchema = z.discriminatedUnion("type", [
+  z.object({
+    type: z.literal("ready"),
+    protocol: z.literal(1),
+    bootId: z.string().check(z.regex(BOOT_ID)),
+    uptimeSeconds: seconds,
+    marks: z
+      .record(z.string().check(z.regex(MARK_NAME)), seconds)
+      .check(z.refine((marks) => Object.keys(marks).length <= MAXIMUM_MARKS)),
+    traceparent: context,
+    baggage: context,
+  }),
+  z.object({ type: z.literal(["pong", "bye", "done"]), id: z.string() }),
+  z.object({ type: z.literal("stats"), id: z.string(), memoryTotalBytes: bytes, memoryAvailableBytes: bytes }),
+  z.object({ type: z.literal("error"), id: z.string(), message: z.string() }),
+]);
+
 /** Undefined if the line is not valid. */
 export function parseGuestMessage(line: string): GuestMessage | undefined {
-  let value: Readonly<Record<string, unknown>>;
-  try {
-    const parsed: unknown = JSON.parse(line);
-    if (typeof parsed !== "object" || parsed === null) return undefined;
-    value = parsed as Readonly<Record<string, unknown>>;
-  } catch {
-    return undefined;
+  const message = matchJson(messageSchema, line);
+  if (message?.type === "ready") {
+    const { bootId, uptimeSeconds, marks, baggage } = message;
+    const traceparent = parseTraceparent(message.traceparent) === undefined ? undefined : message.traceparent;
+    const hasBaggage = parseBaggage(baggage).members.length > 0;
+    return { type: "ready", ready: { bootId, uptimeSeconds, marks, traceparent, ...(hasBaggage ? { baggage } : {}) } };
   }
-  if (value["type"] === "ready") return parseReady(value);
-  const id = value["id"];
-  if (typeof id !== "string") return undefined;
-  switch (value["type"]) {
-    case "pong":
-    case "bye":
-    case "done":
-      return { type: value["type"], id };
-    case "stats":
-      return parseStats(value, id);
-    case "error":
-      return { type: "error", id, message: String(value["message"]).slice(0, 200) };
-    default:
-      return undefined;
+  if (message?.type === "stats") {
+    const { id, memoryTotalBytes: totalBytes, memoryAvailableBytes } = message;
+    return { type: "stats", id, memory: { totalBytes, availableBytes: Math.min(memoryAvailableBytes, totalBytes) } };
   }
-}
-
-function parseReady(value: Readonly<Record<string, unknown>>): GuestMessage | undefined {
-  const { protocol, bootId, uptimeSeconds, traceparent, baggage } = value as {
-    protocol?: unknown;
-    bootId?: unknown;
-    uptimeSeconds?: unknown;
-    traceparent?: unknown;
-    baggage?: unknown;
-  };
-  const marks = parseMarks(value["marks"]);
-  if (protocol !== 1 || typeof bootId !== "string" || !BOOT_ID.test(bootId)) return undefined;
-  if (!isSeconds(uptimeSeconds) || marks === undefined) return undefined;
-  const isContext = typeof traceparent === "string" && parseTraceparent(traceparent) !== undefined;
-  return {
-    type: "ready",
-    ready: {
-      bootId,
-      uptimeSeconds,
-      marks,
-      traceparent: isContext ? traceparent : undefined,
-      ...(typeof baggage === "string" && parseBaggage(baggage).members.length > 0 ? { baggage } : {}),
-    },
-  };
-}
-
-function parseMarks(value: unknown): Readonly<Record<string, number>> | undefined {
-  if (typeof value !== "object" || value === null) return undefined;
-  const entries = Object.entries(value);
-  const known = entries.filter((entry): entry is [string, number] => MARK_NAME.test(entry[0]) && isSeconds(entry[1]));
-  return entries.length > MAXIMUM_MARKS || known.length < entries.length ? undefined : Object.fromEntries(known);
-}
-
-function parseStats(value: Readonly<Record<string, unknown>>, id: string): GuestMessage | undefined {
-  const totalBytes = value["memoryTotalBytes"];
-  const availableBytes = value["memoryAvailableBytes"];
-  if (!isBytes(totalBytes) || !isBytes(availableBytes)) return undefined;
-  return { type: "stats", id, memory: { totalBytes, availableBytes: Math.min(availableBytes, totalBytes) } };
-}
-
-function isSeconds(value: unknown): value is number {
-  return typeof value === "number" && value >= 0 && value <= MAXIMUM_SECONDS;
-}
-
-function isBytes(value: unknown): value is number {
-  return typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
+  return message?.type === "error" ? { ...message, message: message.message.slice(0, 200) } : message;
 }
 
 function unavailable(message: string): BlixardError {

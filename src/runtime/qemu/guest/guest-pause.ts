@@ -15,6 +15,7 @@ import type { GuestAgent } from "./guest-agent.ts";
 import type { Execute, QmpEvent } from "../monitor/qmp-client.ts";
 import { type GuestActivity, readActivity } from "../monitor/run-state.ts";
 import { notPaused, type PauseEffect, type PauseEvent, stepPause } from "./pause-state.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface GuestPause {
   /** Paused, or being saved. */
@@ -198,7 +199,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     },
     async adopt(activity) {
       if (activity === "waiting_for_disk") {
-        dispatch({ kind: "disk_failed", fault: findDiskFault(await execute("query-block"), disks) });
+        dispatch({ kind: "disk_failed", fault: findDiskFault(await query(execute, "query-block"), disks) });
       }
       if (activity !== "running") dispatch({ kind: "halted" });
     },

@@ -3,7 +3,9 @@
  * it only speaks when it is asked.
  */
 import type { Duplex } from "node:stream";
+import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
+import { matchJson } from "#base/json.ts";
 import { atMost } from "#base/waiting.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 
@@ -103,12 +105,9 @@ async function ask(
   return answer ?? { isAsked, hasAnswered: false, value: undefined };
 }
 
+const answerSchema = z.object({ return: z.unknown() });
+
 /** The answer to a synchronization begins with a byte that is not JSON. */
 function returnValue(line: string): unknown {
-  try {
-    const answer: unknown = JSON.parse(line.slice(Math.max(0, line.indexOf("{"))));
-    return typeof answer === "object" && answer !== null && "return" in answer ? answer.return : undefined;
-  } catch {
-    return undefined;
-  }
+  return matchJson(answerSchema, line.slice(Math.max(0, line.indexOf("{"))))?.return;
 }

@@ -19,6 +19,7 @@ import { diskNode, QEMU_AGENT_CHANNEL, stateAddress } from "../plan/qemu-argumen
 import { awaitGuest } from "../transfer/receive-guest.ts";
 import type { MachineEnd } from "./machine-end.ts";
 import type { MachineEffect, MachineInput } from "./machine-state.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface MachineParts {
   readonly instanceId: string;
@@ -66,7 +67,7 @@ export function performEffect(parts: MachineParts, effect: MachineEffect): void 
       const { publishedPorts, readyPort } = parts.note;
       const port = publishedPorts.find(({ guestPort, protocol }) => protocol === "tcp" && guestPort === readyPort);
       const describeNetwork = async (): Promise<string> =>
-        String(await parts.link.execute("human-monitor-command", { "command-line": "info usernet" }));
+        query(parts.link.execute, "human-monitor-command", { "command-line": "info usernet" });
       return port && awaitSign("port", waitForPort({ port, clock, describeNetwork }, lifetime.signal));
     }
     case "watch_qemu_agent": {
@@ -96,9 +97,9 @@ async function watchFirmware({ clock, link, directory, lifetime, dispatch }: Mac
 
 /** The guest may have opened channels while no daemon was connected. */
 export async function findOpenChannels({ link, dispatch }: MachineParts): Promise<void> {
-  const devices = (await link.execute("query-chardev")) as readonly Readonly<Record<string, unknown>>[];
+  const devices = await query(link.execute, "query-chardev");
   for (const { label, "frontend-open": isOpen } of devices) {
-    if (isOpen === true) dispatch({ kind: "channel_opened", label });
+    if (isOpen) dispatch({ kind: "channel_opened", label });
   }
 }
 

@@ -6,6 +6,7 @@ import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { diskNode, QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
 import { thawFileSystems, whileFileSystemsFrozen } from "../guest/qemu-guest-agent.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface MachineSnapshots {
   /** All disks at one moment. If the guest has the QEMU guest agent, its file systems are complete on them. */
@@ -24,11 +25,6 @@ export interface MachineSnapshotsOptions {
   readonly lifetime: AbortSignal;
 }
 
-interface BlockNode {
-  readonly "node-name"?: string;
-  readonly image?: { readonly snapshots?: readonly { readonly name: string }[] };
-}
-
 export function createMachineSnapshots(options: MachineSnapshotsOptions): MachineSnapshots {
   const { execute, clock, lifetime } = options;
   const { disks } = options.note;
@@ -36,8 +32,8 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
 
   /** Otherwise, nobody would answer. */
   async function hasAgent(): Promise<boolean> {
-    const devices = (await execute("query-chardev")) as readonly Readonly<Record<string, unknown>>[];
-    return devices.some((device) => device["label"] === QEMU_AGENT_CHANNEL && device["frontend-open"] === true);
+    const devices = await query(execute, "query-chardev");
+    return devices.some((device) => device.label === QEMU_AGENT_CHANNEL && device["frontend-open"]);
   }
 
   return {
@@ -52,7 +48,7 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
       return "running";
     },
     async discard(tag) {
-      const nodes = (await execute("query-named-block-nodes", { flat: true })) as readonly BlockNode[];
+      const nodes = await query(execute, "query-named-block-nodes", { flat: true });
       for (const device of disks.map((_, index) => diskNode(index))) {
         const found = nodes.find((node) => node["node-name"] === device)?.image?.snapshots ?? [];
         if (!found.some(({ name }) => name === tag)) continue;

@@ -4,6 +4,7 @@ import { readProcessStat } from "#process/identity.ts";
 import type { DiskUsage, MachineUsage } from "../../runtime.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { isDiskNode } from "../plan/qemu-arguments.ts";
+import { type QmpReply, query } from "../monitor/qmp-query.ts";
 
 // USER_HZ, which is constant for programs, and the page size of x86-64.
 const TICKS_PER_SECOND = 100;
@@ -15,13 +16,13 @@ export async function readMachineUsage(
   disks: readonly string[],
   execute: Execute,
 ): Promise<Pick<MachineUsage, "cpuSeconds" | "memoryResidentBytes" | "disks">> {
-  const blockStats = disks.length === 0 ? [] : await execute("query-blockstats");
+  const blockStats = disks.length === 0 ? [] : await query(execute, "query-blockstats");
   const stat = pid === undefined ? undefined : readProcessStat(pid);
   if (stat === undefined) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the hypervisor is gone");
   return {
     cpuSeconds: { user: stat.userTicks / TICKS_PER_SECOND, system: stat.systemTicks / TICKS_PER_SECOND },
     memoryResidentBytes: stat.residentPages * PAGE_BYTES,
-    disks: parseBlockStats(blockStats, disks),
+    disks: usageOfDisks(blockStats, disks),
   };
 }
 
@@ -37,27 +38,16 @@ export function readResidentBytes(pid: number | undefined): number {
   return (stat?.residentPages ?? 0) * PAGE_BYTES;
 }
 
-/** Parses the reply to `query-blockstats`. */
-function parseBlockStats(answer: unknown, names: readonly string[]): DiskUsage[] {
-  const blocks: readonly unknown[] = Array.isArray(answer) ? answer : [];
+function usageOfDisks(blocks: QmpReply<"query-blockstats">, names: readonly string[]): DiskUsage[] {
   return names.flatMap((name, index) => {
-    const block = blocks.find((entry) => isDiskNode(asRecord(entry)["node-name"], index));
-    const stats = asRecord(asRecord(block)["stats"]);
-    if (block === undefined) return [];
+    const stats = blocks.find((block) => isDiskNode(block["node-name"], index))?.stats;
+    if (stats === undefined) return [];
     return {
       name,
-      readBytes: asCount(stats["rd_bytes"]),
-      writtenBytes: asCount(stats["wr_bytes"]),
-      readOperations: asCount(stats["rd_operations"]),
-      writeOperations: asCount(stats["wr_operations"]),
+      readBytes: stats.rd_bytes ?? 0,
+      writtenBytes: stats.wr_bytes ?? 0,
+      readOperations: stats.rd_operations ?? 0,
+      writeOperations: stats.wr_operations ?? 0,
     };
   });
-}
-
-function asRecord(value: unknown): Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null ? (value as Readonly<Record<string, unknown>>) : {};
-}
-
-function asCount(value: unknown): number {
-  return typeof value === "number" && value >= 0 ? value : 0;
 }

@@ -227,7 +227,10 @@ function createParts(
     session,
     onEvent({ name, data }) {
       if (name === "BLOCK_IO_ERROR" && data["action"] !== "stop") {
-        const cause = new BlixardError("HYPERVISOR_FAILED", String(data["reason"]).slice(0, 200));
+        const cause = new BlixardError(
+          "HYPERVISOR_FAILED",
+          typeof data["reason"] === "string" ? data["reason"].slice(0, 200) : "unknown error",
+        );
         logger.error("a disk read failed, and the guest got an I/O error", attributes, cause);
       }
       if (name === "VSERPORT_CHANGE" && data["open"] === true) dispatch({ kind: "channel_opened", label: data["id"] });

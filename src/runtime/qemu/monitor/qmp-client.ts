@@ -4,7 +4,9 @@
  * because a guest may control its QEMU.
  */
 import type { Duplex } from "node:stream";
+import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 
 export interface QmpEvent {
@@ -41,6 +43,17 @@ const SLOW_COMMANDS_MS: ReadonlyMap<string, number> = new Map([
 const MAXIMUM_LINE_BYTES = 4 * 1024 * 1024;
 const MAXIMUM_PENDING = 256;
 
+/** An event, or a reply with its result or its error. */
+const messageSchema = z.partial(
+  z.object({
+    event: z.string(),
+    data: z.record(z.string(), z.unknown()),
+    id: z.string(),
+    return: z.unknown(),
+    error: z.object({ desc: z.string() }),
+  }),
+);
+
 type Waiting = PromiseWithResolvers<unknown>;
 
 /** Ends the negotiation of the protocol, unless this was done before. */
@@ -49,25 +62,17 @@ export async function connectQmp(options: QmpClientOptions): Promise<QmpClient> 
   const waiting = new Map<string, Waiting>();
   let lastId = 0;
 
-  function handle(message: Readonly<Record<string, unknown>>): void {
-    if (typeof message["event"] === "string") {
-      onEvent({ name: message["event"], data: asRecord(message["data"]) });
-      return;
-    }
-    const id = message["id"];
-    const reply = typeof id === "string" ? waiting.get(id) : undefined;
-    if (message["error"] !== undefined) {
-      const { desc } = asRecord(message["error"]) as { desc?: unknown };
-      reply?.reject(new BlixardError("HYPERVISOR_FAILED", `QEMU refused: ${String(desc).slice(0, 500)}`));
-    } else {
-      reply?.resolve(message["return"]);
-    }
+  function handle({ event, data = {}, id = "", error, return: result }: z.output<typeof messageSchema>): void {
+    if (event !== undefined) return onEvent({ name: event, data });
+    const reply = waiting.get(id);
+    if (error === undefined) reply?.resolve(result);
+    else reply?.reject(new BlixardError("HYPERVISOR_FAILED", `QEMU refused: ${error.desc.slice(0, 500)}`));
   }
 
   const splitter = createLineSplitter({
     maximumBytes: MAXIMUM_LINE_BYTES,
     onLine: (line) => {
-      const message = parseMessage(line);
+      const message = matchJson(messageSchema, line);
       if (message !== undefined) handle(message);
     },
   });
@@ -102,19 +107,6 @@ export async function connectQmp(options: QmpClientOptions): Promise<QmpClient> 
     if (!(error instanceof BlixardError) || error.code !== "HYPERVISOR_FAILED") throw error;
   });
   return { execute };
-}
-
-function parseMessage(line: string): Readonly<Record<string, unknown>> | undefined {
-  try {
-    const value: unknown = JSON.parse(line);
-    return typeof value === "object" && value !== null ? (value as Readonly<Record<string, unknown>>) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-function asRecord(value: unknown): Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null ? (value as Readonly<Record<string, unknown>>) : {};
 }
 
 function unresponsive(message: string): BlixardError {

@@ -1,5 +1,6 @@
 /** QEMU's run states (`RunState` in its QAPI schema), and what each means for a guest. */
 import type { Execute } from "./qmp-client.ts";
+import { query } from "./qmp-query.ts";
 
 export type GuestActivity =
   /** The virtual CPUs have never run. */
@@ -40,6 +41,6 @@ export function activityOf(runState: string): GuestActivity {
 }
 
 export async function readActivity(execute: Execute): Promise<GuestActivity> {
-  const { status = "" } = (await execute("query-status")) as { readonly status?: string };
+  const { status } = await query(execute, "query-status");
   return activityOf(status);
 }

@@ -12,6 +12,7 @@ import type { GuestUser } from "../host/confinement.ts";
 import { listenToQemu } from "./qemu-socket.ts";
 import type { Execute } from "./qmp-client.ts";
 import { type GuestActivity, readActivity } from "./run-state.ts";
+import { query } from "./qmp-query.ts";
 
 interface StateOptions {
   readonly execute: Execute;
@@ -92,7 +93,7 @@ async function chooseMemory({ execute, hasMemoryFile }: StateOptions): Promise<v
 async function migrationEnd({ execute, clock, signal }: StateOptions): Promise<void> {
   for (;;) {
     signal.throwIfAborted();
-    const state = (await execute("query-migrate")) as { readonly status?: string; readonly "error-desc"?: string };
+    const state = await query(execute, "query-migrate");
     if (state.status === "completed") return;
     if (state.status === "failed" || state.status === "cancelled") {
       throw new BlixardError("HYPERVISOR_FAILED", state["error-desc"] ?? "QEMU could not transfer the guest's state");

@@ -38,6 +38,7 @@ import { findDifferences, planContinuation, savedMachineOf } from "../plan/machi
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
 import { createLooseTap } from "../network/vm-network.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface CaptureOptions {
   readonly machine: QemuMachine;
@@ -180,10 +181,7 @@ async function startDiskCopy(
   path: string,
   user: { uid: number; gid: number } | undefined,
 ): Promise<void> {
-  const nodes = (await execute("query-named-block-nodes", { flat: true })) as readonly {
-    readonly "node-name"?: string;
-    readonly image?: { readonly "virtual-size"?: number };
-  }[];
+  const nodes = await query(execute, "query-named-block-nodes", { flat: true });
   const sizeBytes = nodes.find((node) => node["node-name"] === diskNode(0))?.image?.["virtual-size"] ?? 0;
   await withStorageErrors(async () => {
     await using file = await open(path, "w", 0o600);

@@ -5,6 +5,7 @@
  */
 import { readdir, readFile } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
+import { parseJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { noSnapshots, type SnapshotGuest, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
@@ -18,6 +19,7 @@ import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { isSuspended } from "./suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { diskFileName, diskNameOf, withStorageErrors } from "../disks/vm-disks.ts";
+import { imageInfo, unreadable } from "../monitor/qmp-query.ts";
 
 export interface SnapshotDisksOptions {
   readonly vmId: string;
@@ -60,9 +62,8 @@ export function openSnapshotDisks({ vmId, directory, machine, host }: SnapshotDi
   }
 
   async function tagsOf(disk: string): Promise<readonly string[]> {
-    const { snapshots = [] } = JSON.parse(await qemuImg(["info", "--output=json"], disk)) as {
-      readonly snapshots?: readonly { readonly name: string }[];
-    };
+    const info = await qemuImg(["info", "--output=json"], disk);
+    const { snapshots = [] } = parseJson(imageInfo, info, (problem) => unreadable("qemu-img info", problem));
     return snapshots.map(({ name }) => name);
   }
 

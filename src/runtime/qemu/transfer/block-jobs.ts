@@ -5,6 +5,7 @@ import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
 import type { GuestPlace } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface BlockJobOptions {
   readonly execute: Execute;
@@ -12,12 +13,6 @@ export interface BlockJobOptions {
   readonly signal?: AbortSignal;
   /** Default: 50 ms. */
   readonly pollMs?: number;
-}
-
-interface Job {
-  readonly id?: string;
-  readonly status?: string;
-  readonly error?: string;
 }
 
 const POLL_MS = 50;
@@ -38,7 +33,7 @@ export async function awaitBlockJob(
 ): Promise<void> {
   for (;;) {
     signal?.throwIfAborted();
-    const job = ((await execute("query-jobs")) as readonly Job[]).find((each) => each.id === id);
+    const job = (await query(execute, "query-jobs")).find((each) => each.id === id);
     if (job === undefined || job.status === "concluded") {
       await execute("job-dismiss", { id }).catch(() => undefined);
       if (wanted === "concluded" && job?.error === undefined) return;

@@ -9,6 +9,7 @@ import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { finishArrival, openArrival } from "./receive-guest.ts";
 import { sendGuest } from "./send-guest.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface GuestMigrationOptions {
   readonly note: InstanceNote;
@@ -81,6 +82,6 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
 /** Without KVM, older versions lose writes of a guest that runs while its memory is sent. */
 async function losesWrites({ machine }: InstanceNote, execute: Execute): Promise<boolean> {
   if (machine?.saved.accelerator !== "tcg") return false;
-  const { qemu } = (await execute("query-version")) as { readonly qemu?: { readonly major?: number } };
-  return (qemu?.major ?? 0) < FIRST_SAFE_VERSION;
+  const { qemu } = await query(execute, "query-version");
+  return qemu.major < FIRST_SAFE_VERSION;
 }

@@ -16,6 +16,7 @@ import type { GuestPlace } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { syncModeOf } from "./block-jobs.ts";
 import { copiedDiskNode, diskNode } from "../plan/qemu-arguments.ts";
+import { type QmpReply, query } from "../monitor/qmp-query.ts";
 
 export interface DiskMirrorOptions {
   readonly place: GuestPlace;
@@ -26,11 +27,7 @@ export interface DiskMirrorOptions {
   readonly lifetime: AbortSignal;
 }
 
-interface CopyJob {
-  readonly id: string;
-  readonly status: string;
-  readonly error?: string;
-}
+type CopyJob = QmpReply<"query-jobs">[number];
 
 /** Job and block node of one disk. */
 const copyNode = (index: number, epoch: number): string => `copy${index}-${epoch}`;
@@ -63,7 +60,7 @@ export function createDiskMirror({ place, execute, diskCount, clock, lifetime }:
     const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
     for (;;) {
       try {
-        const all = (await execute("query-jobs")) as readonly CopyJob[];
+        const all = await query(execute, "query-jobs");
         return all.filter(({ id }) => /^copy\d+-\d+$/.test(id));
       } catch (error) {
         if (lifetime.aborted || clock.monotonicMs() > untilMs) throw error;

@@ -16,6 +16,7 @@ import type { HaltedWork } from "../guest/guest-pause.ts";
 import { cancelBlockJob, syncModeOf, awaitBlockJob } from "./block-jobs.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { diskNode } from "../plan/qemu-arguments.ts";
+import { query } from "../monitor/qmp-query.ts";
 
 export interface SendGuestOptions extends GuestPlace {
   readonly execute: Execute;
@@ -36,12 +37,6 @@ const MAXIMUM_SILENCE_MS = 5_000;
 const MAXIMUM_PASSES = 10;
 /** QEMU halts a guest when the rest of its memory takes no longer than this, times the number of passes. */
 const PAUSE_PER_PASS_MS = 30;
-
-interface MigrationState {
-  readonly status?: string;
-  readonly "error-desc"?: string;
-  readonly ram?: { readonly "dirty-sync-count"?: number };
-}
 
 /** Resolves with the time at which the guest was halted. @throws BlixardError HYPERVISOR_FAILED; the signal's reason */
 export async function sendGuest(options: SendGuestOptions): Promise<number> {
@@ -183,7 +178,7 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
     if (clock.monotonicMs() - Math.max(startMs, relay.lastDataMs) > MAXIMUM_SILENCE_MS) {
       relay.reset(`the other node has not answered for ${MAXIMUM_SILENCE_MS / 1000} s`);
     }
-    const state = (await execute("query-migrate")) as MigrationState;
+    const state = await query(execute, "query-migrate");
     if (state.status === "completed") return haltTimeMs ?? clock.now();
     if (state.status === "failed" || state.status === "cancelled") {
       const reason = state["error-desc"] ?? "the other host did not take it";

@@ -1,5 +1,7 @@
 /** Determines from the end of its log why a member exited. Pure. */
+import * as z from "zod/mini";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import type { ExitStatus } from "#process/spawn.ts";
 
 export type MemberEnd =
@@ -134,15 +136,11 @@ function shorten(line: string): string {
   return (readableLine(line) ?? line).slice(0, MAXIMUM_LINE_LENGTH);
 }
 
+const logRecord = z.object({ level: z.string(), msg: z.string(), error: z.catch(z.string(), "") });
+
 function readableLine(line: string): string | undefined {
-  try {
-    const record: unknown = JSON.parse(line);
-    if (typeof record !== "object" || record === null) return undefined;
-    const { level, msg, error } = record as Readonly<Record<string, unknown>>;
-    return [level, msg, error].filter((part) => typeof part === "string").join(": ");
-  } catch {
-    return undefined;
-  }
+  const record = matchJson(logRecord, line);
+  return record && [record.level, record.msg, record.error].filter((part) => part !== "").join(": ");
 }
 
 /** A member that was removed never runs again. Users see this only if the node knows no other server. */

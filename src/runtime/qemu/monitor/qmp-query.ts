@@ -1,0 +1,55 @@
+/** The commands of QEMU's monitor whose replies Blixard reads, with the fields that it uses. Source: QEMU's QMP reference. */
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { parseValue } from "#base/json.ts";
+import type { Execute } from "./qmp-client.ts";
+
+const text = z.optional(z.string());
+const count = z.optional(z.number().check(z.gte(0)));
+
+/** `qemu-img info` describes an image in the same way. */
+export const imageInfo = z.object({
+  "virtual-size": count,
+  snapshots: z.optional(z.array(z.object({ name: z.string() }))),
+});
+
+const replies = {
+  "human-monitor-command": z.string(),
+  "query-block": z.array(z.object({ "io-status": text, inserted: z.optional(z.object({ "node-name": text })) })),
+  "query-blockstats": z.array(
+    z.object({
+      "node-name": text,
+      stats: z.optional(z.object({ rd_bytes: count, wr_bytes: count, rd_operations: count, wr_operations: count })),
+    }),
+  ),
+  "query-chardev": z.array(z.object({ label: z.string(), "frontend-open": z.boolean() })),
+  "query-jobs": z.array(z.object({ id: z.string(), status: z.string(), error: text })),
+  "query-migrate": z.object({
+    status: text,
+    "error-desc": text,
+    ram: z.optional(z.object({ "dirty-sync-count": count })),
+  }),
+  "query-named-block-nodes": z.array(z.object({ "node-name": z.string(), image: z.optional(imageInfo) })),
+  "query-status": z.object({ status: z.string() }),
+  "query-version": z.object({ qemu: z.object({ major: z.number() }) }),
+};
+
+export type QmpReply<Command extends keyof typeof replies> = z.output<(typeof replies)[Command]>;
+
+/** @throws BlixardError HYPERVISOR_FAILED if the reply has other types; errors of `execute` */
+export async function query<Command extends keyof typeof replies>(
+  execute: Execute,
+  command: Command,
+  args?: Readonly<Record<string, unknown>>,
+): Promise<QmpReply<Command>> {
+  const reply = parseValue(replies[command], await execute(command, args), (problem) => unreadable(command, problem));
+  // The compiler cannot see that the schema belongs to the command.
+  return reply as QmpReply<Command>;
+}
+
+/** @param command of the monitor, or a tool of QEMU */
+export function unreadable(command: string, problem: string): BlixardError {
+  return new BlixardError("HYPERVISOR_FAILED", `QEMU's reply to ${command} cannot be read: ${problem}`, {
+    hint: "Check that Blixard supports this version of QEMU.",
+  });
+}
