@@ -30,6 +30,8 @@ export interface OptionDefinition<T = unknown> {
   /** Placeholder for the value in the help. Undefined for a flag. */
   readonly placeholder: string | undefined;
   readonly repeatable: boolean;
+  /** Only where another tool gives an empty value a meaning that users know. */
+  readonly mayBeEmpty?: boolean;
   readonly values?: readonly string[];
   readonly complete?: CompletionKind;
   /** Converts all given values, in order. None is empty, and only a repeatable option has several. @throws BlixardError USAGE */

@@ -40,9 +40,12 @@ test("an empty value is an error, for every argument and every option of every c
       words.flatMap(({ before, word }, index) => [...before, index === emptyIndex ? "" : word]);
     const lines = [
       ...words.map((_, index) => argumentsWith(index)),
-      ...options.flatMap(({ option }) =>
-        [[option, ""], [option, " "], [`${option}=`]].map((given) => [...given, ...argumentsWith()]),
-      ),
+      // As in Docker, an empty entrypoint has a meaning.
+      ...options
+        .filter(({ option }) => option !== "--entrypoint")
+        .flatMap(({ option }) =>
+          [[option, ""], [option, " "], [`${option}=`]].map((given) => [...given, ...argumentsWith()]),
+        ),
     ];
     assert.equal(parse(argumentsWith()).kind, "run");
     for (const argv of lines)

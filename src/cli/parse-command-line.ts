@@ -133,7 +133,7 @@ function readOption(
 ): unknown {
   const texts = given === undefined ? [] : given === true ? ["true"] : given;
   try {
-    if (texts.some(isEmpty)) usageError("the value is empty", EMPTY_HINT);
+    if (definition.mayBeEmpty !== true && texts.some(isEmpty)) usageError("the value is empty", EMPTY_HINT);
     if (definition.repeatable) return definition.parse(texts);
     if (new Set(texts).size > 1) usageError("it is given twice, with different values", "Give it once.");
     return definition.parse(texts.slice(0, 1));

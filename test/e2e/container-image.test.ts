@@ -1,5 +1,6 @@
 /** A container image from a registry runs in a VM like any other guest. */
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -8,6 +9,7 @@ import { hasCapability } from "#test/support/capability.ts";
 import { pushLayout, writeContainerImage } from "#test/support/container-image.ts";
 import { startDockerRegistry } from "#test/support/docker-registry.ts";
 import { imageTools } from "#test/support/image-files.ts";
+import { tarOf } from "#test/support/layer-image.ts";
 import { type CliResult, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -123,6 +125,31 @@ test("a VM shows the exit code or the signal of its program, and its restart pol
   await node.startDaemon();
   const { lastExit } = await ended("late");
   assert.deepEqual([lastExit?.cause, lastExit?.signal, lastExit?.exitCode], ["program_failed", "SIGSEGV", undefined]);
+});
+
+test("of an archive of Docker 25 with several images, the user imports one by its name", async (context) => {
+  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  await using node = await TestNode.start();
+  const layer = tarOf([{ name: "app", content: "program" }]);
+  const rootfs = { type: "layers", diff_ids: [`sha256:${hash("sha256", layer)}`] };
+  const images = { "team/app:v1": "amd64", "team/app:arm": "arm64" };
+  const manifest = Object.entries(images).map(([tag, Config]) => ({ Config, RepoTags: [tag], Layers: ["layer"] }));
+  const archive = join(node.directory, "all.tar");
+  await writeFile(
+    archive,
+    tarOf([
+      { name: "index.json", content: '{"schemaVersion":2,"manifests":null}' },
+      { name: "manifest.json", content: JSON.stringify(manifest) },
+      { name: "layer", content: layer },
+      ...Object.values(images).map((architecture) => ({
+        name: architecture,
+        content: JSON.stringify({ os: "linux", architecture, rootfs, config: { Cmd: ["/app"] } }),
+      })),
+    ]),
+  );
+  const { stderr } = await node.cli(["image", "import", "app", archive], { timeoutMs: 120_000 });
+  assert.match(stderr, /several images: team\/app:v1, team\/app:arm.*docker-archive:FILE:NAME/s);
+  await node.json(["image", "import", "app", `docker-archive:${archive}:team/app:v1`]);
 });
 
 interface VmJson {

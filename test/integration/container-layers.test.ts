@@ -33,11 +33,11 @@ after(async () => {
 });
 
 /** @returns the output of a command of debugfs on the image's disk */
-async function importLayers(archive: Buffer, containerImage = ""): Promise<(command: string) => Promise<string>> {
+async function importLayers(archive: Buffer): Promise<(command: string) => Promise<string>> {
   const kernel = aKernel(2048);
   const files = [
     { role: "kernel", sizeBytes: kernel.length },
-    { role: "disk", sizeBytes: archive.length, containerImage },
+    { role: "disk", sizeBytes: archive.length },
   ];
   using imported = await images.import(
     { name: "app", files, operationId: "op" },
@@ -257,11 +257,6 @@ test("damaged layers are refused, and nothing of them is left", async (context) 
     assert.equal(error.code, "IMAGE_INVALID", what);
     assert.match(String(error.cause), message, what);
   }
-});
-
-test("the node looks for the image that the caller has chosen", async (context) => {
-  if (!isRoot(context)) return;
-  await assert.rejects(importLayers(archiveOfLayers([layer(app)]), "web:v2"), { message: /has no image "web:v2"/ });
 });
 
 test("files that end with zeros keep their size, whatever the host's mke2fs.conf says", async (context) => {

@@ -92,7 +92,8 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
   const placeholder = "placeholder" in field ? field.placeholder : undefined;
   const hints = "short" in field ? { short: field.short } : {};
   const single = (definition: Options[string]): FieldOptions => ({
-    options: { [property]: definition },
+    // As in `docker run`, an empty entrypoint removes that of the image.
+    options: { [property]: name === "entrypoint" ? { ...definition, mayBeEmpty: true } : definition },
     read: (values) => values[property],
   });
   switch (field.kind) {

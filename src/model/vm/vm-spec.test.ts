@@ -55,6 +55,7 @@ describe("a VM's spec", () => {
     assert.equal(refusedField({ environment: ["A=1", "B"] }), "spec.environment[1]");
     assert.equal(refusedField({ command: ["a\u0000b"] }), "spec.command[0]");
     assert.equal(refusedField({ command: ["a".repeat(70_000)] }), "spec.command");
+    assert.equal(refusedField({ entrypoint: [""] }), "spec.entrypoint");
     assert.equal(refusedField({ user: "ada staff" }), "spec.user");
     assert.equal(refusedField({ restartPolicy: "sometimes" }), "spec.restartPolicy");
     assert.equal(refusedField({ labels: { "": "x" } }), "spec.labels");

@@ -236,7 +236,7 @@ function Properties({ vm }: { readonly vm: Vm }) {
     ["Disk copy", diskCopyText(vm)],
     ["Snapshots", status?.snapshots.join(" ") ?? ""],
     ["Last exit", exit === undefined ? "" : joined(exit.cause, exitText(exit), timestampText(exit.time))],
-    ["Last output", exit?.detail ?? ""],
+    ["Exit details", exit?.detail ?? ""],
     ["Restarts", status?.restarts ? String(status.restarts) : ""],
     ...specProperties(vm),
     ["Runs under", joined(status?.driver ?? "", status?.accelerator === "none" ? "" : (status?.accelerator ?? ""))],

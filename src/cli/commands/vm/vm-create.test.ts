@@ -296,7 +296,7 @@ test("vm create accepts variables, a user and a command for a container image, l
   const requests: CreateVmRequest[] = [];
   await using node = await acceptCreates(requests);
   const variables = ["-e", "A=1", "--env", "B=x=y", "-e", "TOKEN", "-e", "UNSET"];
-  const options = ["--image", "app", ...variables, "--user", "ada:staff"];
+  const options = ["--image", "app", ...variables, "--user", "ada:staff", "--entrypoint", ""];
   const environment = { TOKEN: "a=b", OTHER: "x" };
   await runOn(node, ["vm", "create", "web", ...options, "--", "serve", "--port", "80", "--", "-e"], { environment });
   const [{ name, spec } = {}] = requests;
@@ -304,6 +304,7 @@ test("vm create accepts variables, a user and a command for a container image, l
   assert.deepEqual(spec?.environment, ["A=1", "B=x=y", "TOKEN=a=b"]);
   assert.deepEqual(spec?.command, ["serve", "--port", "80", "--", "-e"]);
   assert.equal(spec?.user, "ada:staff");
+  assert.deepEqual(spec?.entrypoint, [""]);
 
   const folder = await mkdtemp(join(tmpdir(), "blixard-vm-"));
   try {

@@ -82,7 +82,7 @@ export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly 
     ["Reboots", String(status?.reboots ?? 0)],
     ["Next restart", timestampText(status?.nextRestartTime)],
     ["Last exit", exit === undefined ? "" : joined(exit.cause, exitText(exit), timestampText(exit.time))],
-    ["Last output", exit?.detail ?? ""],
+    ["Exit details", exit?.detail ?? ""],
     ["Created", timestampText(vm.createTime)],
     ["Started", timestampText(status?.startTime)],
     [
