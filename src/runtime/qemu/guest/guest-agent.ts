@@ -251,8 +251,8 @@ function readSlowly(stream: Duplex, take: (chunk: Buffer) => number): void {
 
 const seconds = z.number().check(z.gte(0), z.lte(MAXIMUM_SECONDS));
 const bytes = z.int().check(z.gte(0));
-/** A guest with an invalid trace context is still ready. */
-const context = z.catch(z.string(), "");
+/** A guest with a malformed trace context is still ready, so only its type is checked here. */
+const context = z.prefault(z.string(), "");
 
 const messageSchema = z.discriminatedUnion("type", [
   z.object({

@@ -136,7 +136,7 @@ function shorten(line: string): string {
   return (readableLine(line) ?? line).slice(0, MAXIMUM_LINE_LENGTH);
 }
 
-const logRecord = z.object({ level: z.string(), msg: z.string(), error: z.catch(z.string(), "") });
+const logRecord = z.object({ level: z.string(), msg: z.string(), error: z.prefault(z.string(), "") });
 
 function readableLine(line: string): string | undefined {
   const record = matchJson(logRecord, line);
