@@ -96,17 +96,22 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     const { copy, machine: target } = current;
     const attributes = { ...vmTelemetry.identify(current.assignment), "blixard.vm.target_node": copy.toNodeId };
     const name = current.assignment.vmName;
+    async function reportComplete(until: AbortSignal): Promise<void> {
+      if (!(await ask(target.vmId, { kind: "complete", epoch: copy.epoch }, until))) {
+        throw new BlixardError("VM_STATE_CONFLICT", "the copy is not needed any more");
+      }
+      const message = `${copy.toNodeId} has a complete copy of the disks of VM ${name}`;
+      telemetry.logger.event(vmDiskCopyComplete, message, attributes);
+    }
     try {
       const connect = peerNodes.connect(target.vmId, copy);
       await telemetry.tracing.span(vmCopy, { attributes, ...ownTrace(current.assignment) }, () =>
         target.diskCopy.begin(copy.epoch, connect, signal),
       );
-      if (!(await ask(target.vmId, { kind: "complete", epoch: copy.epoch }, signal))) {
-        throw new BlixardError("VM_STATE_CONFLICT", "the copy is not needed any more");
-      }
-      const message = `${copy.toNodeId} has a complete copy of the disks of VM ${name}`;
-      telemetry.logger.event(vmDiskCopyComplete, message, attributes);
-      await target.diskCopy.keep(signal);
+      // The limit for waiting writes also holds while the store does not accept the copy.
+      const failed = new AbortController();
+      const either = AbortSignal.any([signal, failed.signal]);
+      await Promise.all([target.diskCopy.keep(either), reportComplete(either)]).finally(() => failed.abort());
     } catch (error) {
       const reason = causeChain(error).join(": ");
       // If the signal is aborted, what follows decides about the jobs.

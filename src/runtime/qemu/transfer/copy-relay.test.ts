@@ -53,8 +53,10 @@ test("a write that the other host refuses is never reported to QEMU, and counts 
     await clock.advance(5_000);
     const second = await open();
     assert.ok(relay.waitingMs > 5_000, "a new connection alone is no success");
+    let seenByHost = Buffer.alloc(0);
+    hosts[1]?.on("data", (part: Buffer) => (seenByHost = Buffer.concat([seenByHost, part])));
     second.socket.write(FLUSH);
-    await waitFor("the request to arrive", () => hosts[1] !== undefined);
+    await waitFor("the request to arrive", () => seenByHost.includes(FLUSH));
     hosts[1]?.write(OK);
     await waitFor("the reply", () => second.seen() === OK.toString("hex"));
     assert.equal(relay.waitingMs, 0);

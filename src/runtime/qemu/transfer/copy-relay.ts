@@ -9,6 +9,7 @@ import { pause } from "#base/waiting.ts";
 import type { ConnectChannel } from "../../runtime.ts";
 import { type QemuDirectory, listenToQemu } from "../monitor/qemu-socket.ts";
 import { type NbdMessage, type NbdReader, readNbdClient, readNbdServer } from "./nbd-stream.ts";
+import { createWriteWait, type WriteWait } from "./write-wait.ts";
 
 export interface CopyRelay extends AsyncDisposable {
   /** For how long a write has been waiting for the other host. 0: none waits. */
@@ -26,50 +27,25 @@ const RETRY_MS = 250;
 /** Relative to QEMU's working directory. */
 export const copySocket = (channel: number): string => `copy-${channel}.sock`;
 
-/** What QEMU waits for on one connection after another. */
-interface Waiting {
-  sinceMs: number | undefined;
-  /** Requests without a reply. */
-  requests: number;
-  /** A connection broke before all replies had arrived. */
-  isRepeated: boolean;
-}
-
 export async function openCopyRelay({ connect, clock, diskCount, ...place }: CopyRelayOptions): Promise<CopyRelay> {
   const closed = new AbortController();
   const open = new Set<Duplex>();
-  const disks = Array.from({ length: diskCount }, (): Waiting => ({
-    sinceMs: undefined,
-    requests: 0,
-    isRepeated: false,
-  }));
+  const disks = Array.from({ length: diskCount }, createWriteWait);
 
-  async function carry(near: Duplex, channel: number, waiting: Waiting): Promise<void> {
+  async function carry(near: Duplex, channel: number, wait: WriteWait): Promise<void> {
     hold(near);
     near.pause();
-    waiting.sinceMs ??= clock.monotonicMs();
-    near.once("close", () => {
-      waiting.isRepeated ||= waiting.requests > 0;
-      waiting.requests = 0;
-      if (!waiting.isRepeated) waiting.sinceMs = undefined;
-    });
+    wait.connected(clock.monotonicMs());
+    near.once("close", () => wait.disconnected(clock.monotonicMs()));
     const far = await connectAgain(near, channel);
     if (far === undefined) return void near.destroy();
     hold(far);
     near.once("close", () => far.destroy());
     far.once("close", () => near.destroy());
     if (near.destroyed) return void far.destroy();
-    pass(near, far, readNbdClient(), (messages) => {
-      const requests = messages.filter((message) => message === "request").length;
-      waiting.requests += requests;
-      if (requests > 0) waiting.sinceMs ??= clock.monotonicMs();
-    });
-    pass(far, near, readNbdServer(), (messages) => {
-      const replies = messages.filter((message) => message === "reply").length;
-      waiting.requests -= replies;
-      if (replies > 0) waiting.isRepeated = false;
-      if (!waiting.isRepeated) waiting.sinceMs = waiting.requests > 0 ? clock.monotonicMs() : undefined;
-    });
+    const follow = (message: NbdMessage): void => wait.follow(message, clock.monotonicMs());
+    pass(near, far, readNbdClient(), follow);
+    pass(far, near, readNbdServer(), follow);
   }
 
   function hold(end: Duplex): void {
@@ -90,13 +66,12 @@ export async function openCopyRelay({ connect, clock, diskCount, ...place }: Cop
 
   const names = disks.map((_, index) => copySocket(index + 1));
   const listeners = await listenToQemu(place, names, (near, index) => {
-    const waiting = disks[index];
-    if (waiting !== undefined) void carry(near, index + 1, waiting);
+    const wait = disks[index];
+    if (wait !== undefined) void carry(near, index + 1, wait);
   });
   return {
     get waitingMs() {
-      const times = disks.flatMap(({ sinceMs }) => sinceMs ?? []);
-      return times.length === 0 ? 0 : clock.monotonicMs() - Math.min(...times);
+      return Math.max(0, ...disks.map((wait) => wait.waitingMs(clock.monotonicMs())));
     },
     async [Symbol.asyncDispose]() {
       closed.abort(new BlixardError("CANCELLED", "the copy has ended"));
@@ -107,11 +82,11 @@ export async function openCopyRelay({ connect, clock, diskCount, ...place }: Cop
 }
 
 /** A connection on which the other host refuses a request breaks before QEMU sees that. */
-function pass(from: Duplex, to: Duplex, read: NbdReader, follow: (messages: readonly NbdMessage[]) => void): void {
+function pass(from: Duplex, to: Duplex, read: NbdReader, follow: (message: NbdMessage) => void): void {
   from.on("data", (part: Buffer) => {
     const messages = readSafely(read, part);
-    if (messages.includes("refusal")) return void from.destroy();
-    follow(messages);
+    if (messages.some(({ kind }) => kind === "refusal")) return void from.destroy();
+    for (const message of messages) follow(message);
     if (to.write(part)) return;
     from.pause();
     to.once("drain", () => from.resume());
@@ -123,6 +98,6 @@ function readSafely(read: NbdReader, part: Buffer): readonly NbdMessage[] {
   try {
     return read(part);
   } catch {
-    return ["refusal"];
+    return [{ kind: "refusal" }];
   }
 }

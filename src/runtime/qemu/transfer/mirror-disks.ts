@@ -9,7 +9,7 @@
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { atMost, pause, succeeds } from "#base/waiting.ts";
+import { atMost, NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
 import type { ConnectChannel, MachineDiskCopy } from "../../runtime.ts";
 import { type CopyRelay, copySocket, openCopyRelay } from "./copy-relay.ts";
 import type { GuestPlace } from "../monitor/qemu-socket.ts";
@@ -69,20 +69,36 @@ export function createDiskMirror({ place, execute, diskCount, clock, lifetime }:
     }
   }
 
-  /** @returns whether all data is there. @throws if writes do not reach the other host */
+  /** @returns whether all data is there. @throws if QEMU has ended the copy */
   async function check(): Promise<boolean> {
     const own = (await jobs()).filter(({ id }) => id.endsWith(`-${currentEpoch}`));
     const broken = own.find(({ status }) => status === "concluded" || status === "aborting");
     if (broken !== undefined || own.length < diskCount) {
       throw new BlixardError("HYPERVISOR_FAILED", `a disk could not be copied: ${broken?.error ?? "the copy ended"}`);
     }
-    if ((relay?.waitingMs ?? 0) > MAXIMUM_WAIT_MS) {
-      throw new BlixardError("NODE_UNREACHABLE", `writes were not confirmed within ${MAXIMUM_WAIT_MS / 1000} s`);
-    }
     return own.every(({ status }) => status === "ready");
   }
 
-  async function addDisk(index: number, epoch: number): Promise<void> {
+  /** Rejects when a write has waited too long, whatever `work` waits for: the other host, or a monitor that is blocked. */
+  async function limitWaits<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const over = new AbortController();
+    const either = AbortSignal.any([signal, over.signal]);
+    async function watch(): Promise<void> {
+      while (await pause(clock, POLL_MS, either)) {
+        if ((relay?.waitingMs ?? 0) < MAXIMUM_WAIT_MS) continue;
+        const message = `writes were not confirmed within ${MAXIMUM_WAIT_MS / 1000} s`;
+        over.abort(new BlixardError("NODE_UNREACHABLE", message));
+      }
+    }
+    void watch();
+    try {
+      return await unlessAborted(work(either), either);
+    } finally {
+      over.abort(NOT_NEEDED);
+    }
+  }
+
+  async function addDisk(index: number, epoch: number, signal: AbortSignal): Promise<void> {
     const [device, target] = [diskNode(index), copyNode(index, epoch)];
     // An earlier daemon may have stopped between the two commands.
     await succeeds(execute("blockdev-del", { "node-name": target }));
@@ -94,11 +110,14 @@ export function createDiskMirror({ place, execute, diskCount, clock, lifetime }:
       "reconnect-delay": RECONNECT_SECONDS,
       discard: "unmap",
     });
+    const sync = await syncModeOf(index, place);
+    // `end` may have looked for jobs already.
+    if (signal.aborted) return void (await execute("blockdev-del", { "node-name": target }));
     await execute("blockdev-mirror", {
       "job-id": target,
       device,
       target,
-      sync: await syncModeOf(index, place),
+      sync,
       "filter-node-name": copiedDiskNode(index),
       "copy-mode": "write-blocking",
       "on-target-error": "report",
@@ -134,24 +153,27 @@ export function createDiskMirror({ place, execute, diskCount, clock, lifetime }:
       await closeRelay();
       relay = await openCopyRelay({ ...place, diskCount, connect, clock });
       if (lifetime.aborted) await closeRelay();
-      for (let index = 0; index < diskCount; index++) {
-        if (known.includes(copyNode(index, epoch))) continue;
-        // QEMU's monitor waits for the other host.
-        await awaitServer(connect, index + 1, clock, signal);
-        await addDisk(index, epoch);
-      }
-      while (!(await check())) {
-        signal.throwIfAborted();
-        await pause(clock, POLL_MS, signal);
-      }
+      await limitWaits(signal, async (either) => {
+        for (let index = 0; index < diskCount; index++) {
+          if (known.includes(copyNode(index, epoch))) continue;
+          // QEMU's monitor waits for the other host.
+          await awaitServer(connect, index + 1, clock, either);
+          await addDisk(index, epoch, either);
+        }
+        while (!(await check())) {
+          either.throwIfAborted();
+          await pause(clock, POLL_MS, either);
+        }
+      });
     },
-    async keep(signal) {
-      for (;;) {
-        signal.throwIfAborted();
-        await check();
-        await pause(clock, KEEP_POLL_MS, signal);
-      }
-    },
+    keep: (signal) =>
+      limitWaits(signal, async (either) => {
+        for (;;) {
+          either.throwIfAborted();
+          await check();
+          await pause(clock, KEEP_POLL_MS, either);
+        }
+      }),
     end,
   };
 }

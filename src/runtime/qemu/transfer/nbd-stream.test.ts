@@ -27,7 +27,7 @@ const refusals = [hex("67446698 0000001c 0000000000000001"), hex("668e33ef 0001 
 function readInParts(create: () => NbdReader, stream: Buffer): readonly (readonly string[])[] {
   return Array.from({ length: stream.length + 1 }, (_, position) => {
     const read = create();
-    return [...read(stream.subarray(0, position)), ...read(stream.subarray(position))];
+    return [...read(stream.subarray(0, position)), ...read(stream.subarray(position))].map(({ kind }) => kind);
   });
 }
 
@@ -36,7 +36,7 @@ test("requests and replies are counted, however the stream is split", () => {
     assert.deepEqual(messages, ["handshake", "handshake", "request", "request", "handshake"]);
   }
   for (const messages of readInParts(readNbdServer, Buffer.concat([greeting, reply, chunks, reply]))) {
-    assert.deepEqual(messages, ["handshake", "reply", "partial_reply", "reply", "reply", "reply"]);
+    assert.deepEqual(messages, ["established", "reply", "partial_reply", "reply", "reply", "reply"]);
   }
 });
 

@@ -6,7 +6,12 @@
  * The format: https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md
  */
 
-export type NbdMessage = "handshake" | "request" | "reply" | "partial_reply" | "refusal";
+export type NbdMessage =
+  /** `established`: the last message of the handshake. */
+  | { readonly kind: "handshake" | "established" | "partial_reply" | "refusal" }
+  /** A request that is repeated on another connection has a new `handle`, and the same `content`. */
+  | { readonly kind: "request"; readonly handle: bigint; readonly content: string }
+  | { readonly kind: "reply"; readonly handle: bigint };
 
 interface Frame {
   readonly message: NbdMessage;
@@ -20,6 +25,9 @@ export type NbdReader = (part: Buffer) => readonly NbdMessage[];
 const MAXIMUM_HEADER_BYTES = 32;
 const WRITE = 1;
 const DISCONNECT = 2;
+const OPTION_GO = 7;
+const OPTION_DONE = 1;
+const HANDSHAKE: NbdMessage = { kind: "handshake" };
 const LAST_CHUNK = 1;
 const ERROR_CHUNK = 0x8000;
 
@@ -57,16 +65,16 @@ function parseRequest(header: Buffer): Frame | undefined {
   switch (header.readUInt32BE(0)) {
     // "IHAVEOPT"
     case 0x49484156:
-      return header.length < 16 ? undefined : { message: "handshake", bytes: 16 + header.readUInt32BE(12) };
+      return header.length < 16 ? undefined : { message: HANDSHAKE, bytes: 16 + header.readUInt32BE(12) };
     case 0x25609513: {
       if (header.length < 28) return undefined;
       const type = header.readUInt16BE(6);
-      return { message: messageOf(type), bytes: 28 + (type === WRITE ? header.readUInt32BE(24) : 0) };
+      return { message: requestOf(header, 28), bytes: 28 + (type === WRITE ? header.readUInt32BE(24) : 0) };
     }
     case 0x21e41c71: {
       if (header.length < 32) return undefined;
       const type = header.readUInt16BE(6);
-      return { message: messageOf(type), bytes: 32 + (type === WRITE ? Number(header.readBigUInt64BE(24)) : 0) };
+      return { message: requestOf(header, 32), bytes: 32 + (type === WRITE ? Number(header.readBigUInt64BE(24)) : 0) };
     }
     default:
       throw new RangeError("this is no request of an NBD client");
@@ -74,17 +82,27 @@ function parseRequest(header: Buffer): Frame | undefined {
 }
 
 /** Only the last request has no reply. */
-function messageOf(type: number): NbdMessage {
-  return type === DISCONNECT ? "handshake" : "request";
+function requestOf(header: Buffer, headerBytes: number): NbdMessage {
+  const type = header.readUInt16BE(6);
+  if (type === DISCONNECT) return HANDSHAKE;
+  // Offset and length follow the handle.
+  return {
+    kind: "request",
+    handle: header.readBigUInt64BE(8),
+    content: `${type} ${header.toString("hex", 16, headerBytes)}`,
+  };
 }
 
 function parseReply(header: Buffer): Frame | undefined {
   switch (header.readUInt32BE(0)) {
-    case 0x0003e889:
-      return header.length < 20 ? undefined : { message: "handshake", bytes: 20 + header.readUInt32BE(16) };
+    case 0x0003e889: {
+      if (header.length < 20) return undefined;
+      const isLast = header.readUInt32BE(8) === OPTION_GO && header.readUInt32BE(12) === OPTION_DONE;
+      return { message: isLast ? { kind: "established" } : HANDSHAKE, bytes: 20 + header.readUInt32BE(16) };
+    }
     case 0x67446698:
       if (header.length < 16) return undefined;
-      return { message: header.readUInt32BE(4) === 0 ? "reply" : "refusal", bytes: 16 };
+      return { message: header.readUInt32BE(4) === 0 ? replyOf(header) : { kind: "refusal" }, bytes: 16 };
     case 0x668e33ef:
       return header.length < 20 ? undefined : { message: chunkOf(header), bytes: 20 + header.readUInt32BE(16) };
     case 0x6e8a278c:
@@ -96,6 +114,10 @@ function parseReply(header: Buffer): Frame | undefined {
 }
 
 function chunkOf(header: Buffer): NbdMessage {
-  if ((header.readUInt16BE(6) & ERROR_CHUNK) !== 0) return "refusal";
-  return (header.readUInt16BE(4) & LAST_CHUNK) === 0 ? "partial_reply" : "reply";
+  if ((header.readUInt16BE(6) & ERROR_CHUNK) !== 0) return { kind: "refusal" };
+  return (header.readUInt16BE(4) & LAST_CHUNK) === 0 ? { kind: "partial_reply" } : replyOf(header);
+}
+
+function replyOf(header: Buffer): NbdMessage {
+  return { kind: "reply", handle: header.readBigUInt64BE(8) };
 }
