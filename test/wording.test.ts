@@ -13,13 +13,26 @@ interface Text {
   readonly text: string;
 }
 
-test("every hint is made of full sentences", () => {
+function allHints(): readonly Text[] {
   const files = globSync("src/**/*.ts", { cwd: repositoryDir }).filter((file) => !/^src\/gen\/|\.test\.ts$/.test(file));
-  const hints = files.flatMap((file) =>
+  return files.flatMap((file) =>
     [...hintsIn(readFileSync(join(repositoryDir, file), "utf8"))].map((text) => ({ where: file, text })),
   );
+}
+
+test("every hint is made of full sentences", () => {
+  const hints = allHints();
   assert.ok(hints.length > 150, `only ${hints.length} hints were found: this test no longer recognizes them`);
   assertForm(hints, 240);
+});
+
+test("no hint advises to delete a VM or to create it again, which would lose its disks", () => {
+  const advice =
+    /blixard vm delete|delete (the|this|these|that) (other one|VMs?|orphan) (first|and)|create (it|the VM) again/i;
+  assert.deepEqual(
+    allHints().filter(({ text }) => advice.test(text)),
+    [],
+  );
 });
 
 test("the help of every command, argument and option is made of full sentences", async () => {

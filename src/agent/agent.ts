@@ -13,7 +13,6 @@ import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
-import { ownEpochOf } from "#model/vm/vm-log.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
 import { backoffMs, pause, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
@@ -83,6 +82,7 @@ export interface AgentVm {
   readonly status: VmStatus;
   readonly assignment: VmAssignment | undefined;
   readonly machine: Machine | undefined;
+  readonly olderDiskBytes?: number;
 }
 
 /** From image to hypervisor. */
@@ -221,7 +221,7 @@ export function createAgent(options: AgentOptions): Agent {
     },
     async *readLog(vmId, logOptions, signal) {
       const { assignment, status } = requireVm(vmId);
-      const epoch = assignment === undefined ? status.epoch : ownEpochOf(assignment);
+      const epoch = assignment?.epoch ?? status.epoch;
       // The VM is coming back, and this is still its earlier life here.
       if (logOptions.earlier?.some((stay) => stay.epoch === epoch) === true) throw notHere(vmId);
       await logs.trim(vmId);

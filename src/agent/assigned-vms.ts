@@ -69,7 +69,7 @@ export function createAssignedVms(environment: VmEnvironment): AssignedVms {
   function adopt(assignment: VmAssignment, status: VmStatus | undefined): void {
     const { vmId } = assignment;
     if (status !== undefined && isOutdated(status, assignment.epoch) && assignment.desiredState !== "deleted") {
-      // The VM has been on another node since. Its remains here are removed before it starts again.
+      // The VM has been on another node since. Its disks here are set aside before it starts again.
       adopt({ ...assignment, epoch: status.epoch, desiredState: "deleted", force: true }, status);
       assign(assignment, undefined);
       return;

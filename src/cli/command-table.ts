@@ -71,6 +71,14 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         summary: "Deletes a snapshot.",
         load: async () => (await import("./commands/vm/snapshot-delete.ts")).vmSnapshotDelete,
       },
+      "older-disks restore": {
+        summary: "Lets a VM continue from its older disks.",
+        load: async () => (await import("./commands/vm/older-disks.ts")).vmOlderDisksRestore,
+      },
+      "older-disks delete": {
+        summary: "Deletes older disks of a VM.",
+        load: async () => (await import("./commands/vm/older-disks.ts")).vmOlderDisksDelete,
+      },
       delete: {
         summary: "Deletes a VM and its disks.",
         load: async () => (await import("./commands/vm/delete.ts")).vmDelete,

@@ -12,12 +12,13 @@ import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { createAssignmentReconciler } from "./vm/assignment-reconciler.ts";
 import { createDeletionReconciler } from "./vm/deletion-reconciler.ts";
-import { createDiskCopyReconciler } from "./moves/disk-copy-reconciler.ts";
+import { createDiskCopyReconciler } from "./disks/disk-copy-reconciler.ts";
 import { createDrainReconciler } from "./moves/drain-reconciler.ts";
 import { createNodeHistoryReconciler } from "./cluster/node-history-reconciler.ts";
 import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
 import type { Reconciler } from "./loop/reconciler.ts";
+import { createOlderDisksReconciler } from "./disks/older-disks-reconciler.ts";
 
 export interface ReconcilersOptions {
   readonly store: KeyValueStore;
@@ -28,9 +29,11 @@ export interface ReconcilersOptions {
 
 export function createReconcilers({ store, ...options }: ReconcilersOptions): readonly Reconciler[] {
   const assignments = createAssignmentRepository(store);
+  const placements = createPlacementRepository(store);
   const migrations = createMigrationRepository(store);
   return [
-    createPlacementReconciler({ ...options, placements: createPlacementRepository(store) }),
+    createPlacementReconciler({ ...options, placements }),
+    createOlderDisksReconciler({ ...options, placements, assignments }),
     createAssignmentReconciler({ ...options, assignments, migrations }),
     createDeletionReconciler({ ...options, vms: createVmRepository(store) }),
     createDrainReconciler({ ...options, assignments, migrations, nodes: createNodeRepository(store) }),

@@ -13,7 +13,15 @@ import type { ImageFileRole, MaterializedImage, SavedGuest } from "#model/image/
 import type { TraceContext } from "#base/trace-context.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
-import type { Accelerator, KeptVm, ReadinessSource, RuntimeDriver, VmExit, VmSpec } from "#model/vm/vm.ts";
+import type {
+  Accelerator,
+  KeptVm,
+  ReadinessSource,
+  RuntimeDriver,
+  SetAsideDisks,
+  VmExit,
+  VmSpec,
+} from "#model/vm/vm.ts";
 import type { LogFiles } from "./log-files.ts";
 
 export interface RuntimeCapabilities {
@@ -79,11 +87,14 @@ export interface Runtime {
    * @throws BlixardError VM_NOT_ON_NODE
    */
   openCopy(vmId: string, channel: number): Promise<Duplex>;
+  /** What is wrong with the files of a copy. Undefined: nothing. A damaged copy accepts no more writes. */
+  checkCopy(vmId: string): Promise<string | undefined>;
+  readonly diskSets: DiskSets;
   /** IDs of the VMs that have data here, with or without a machine. */
   keptVmIds(): Promise<readonly string[]>;
   /** Description of a VM's data. Undefined: there is none. */
   describe(vmId: string): Promise<KeptVm | undefined>;
-  /** Removes all data of a VM: disks, its own log files and directories. The machine must have exited. Idempotent. */
+  /** Removes a VM's disks and own log files, but not what was set aside. The machine must have exited. Idempotent. */
   remove(vmId: string): Promise<void>;
   /**
    * Saves a running guest for a template. The guest is halted during this time.
@@ -118,6 +129,22 @@ export interface Runtime {
   setDeadline(uptimeMs: number | undefined): Promise<void>;
   /** Stops observing machines. Guests keep running. */
   stop(): Promise<void>;
+}
+
+/** Keeps the disks of a VM's lives on this host apart (`agent/vm/claim-disks.ts`). Every change is durable. */
+export interface DiskSets {
+  /** To which life the disks in the VM's directory belong. Undefined: they have no mark. */
+  readMark(vmId: string): Promise<SetAsideDisks | undefined>;
+  writeMark(vmId: string, mark: SetAsideDisks): Promise<void>;
+  /** Whether the VM's directory contains a disk. */
+  hasDisks(vmId: string): Promise<boolean>;
+  /** Moves the VM's directory away, under a number that is free. The VM must have no machine. */
+  setAside(vmId: string, epoch: number): Promise<void>;
+  /** Replaces the VM's directory, which must contain no disk. */
+  takeBack(vmId: string, epoch: number): Promise<void>;
+  list(vmId: string): Promise<readonly SetAsideDisks[]>;
+  /** Idempotent. */
+  remove(vmId: string, epoch: number): Promise<void>;
 }
 
 /** A saved guest. Disposing of it removes its temporary files. */

@@ -117,7 +117,7 @@ interface Trouble {
 }
 
 /** Undefined if nobody needs to look at the VM. */
-function troubleOf({ status, migration }: Vm): Trouble | undefined {
+function troubleOf({ status, migration, olderDisks }: Vm): Trouble | undefined {
   const reason = status?.message || status?.reason || status?.errorCode || "no reason is known";
   const trouble = (severity: Problem["severity"], one: string, many: string, why = reason): Trouble => ({
     severity,
@@ -131,6 +131,9 @@ function troubleOf({ status, migration }: Vm): Trouble | undefined {
     return trouble("warning", "waits for a node", "wait for a node");
   if (migration !== undefined && migration.failure !== "")
     return trouble("warning", `has not moved to ${migration.toNodeId}`, "have not moved", migration.failure);
+  const unknown = olderDisks.find((older) => older.unknown);
+  if (unknown !== undefined)
+    return trouble("warning", `has other disks on ${unknown.nodeId}`, "have other disks", unknown.reason);
   return undefined;
 }
 

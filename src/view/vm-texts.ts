@@ -1,5 +1,5 @@
 /** What people read about a VM, in the terminal and in the browser. */
-import { type PublishedPort, ReadinessSource, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type PublishedPort, ReadinessSource, type Vm, type VmOlderDisks, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { answersOnEveryNode } from "#model/vm/port-route.ts";
 import { approximateSize, formatDuration } from "#base/quantity.ts";
@@ -50,14 +50,15 @@ export function readinessText(readiness: ReadinessSource): string {
   }
 }
 
+const moveCauses: Readonly<Record<string, string>> = {
+  requested: "on request",
+  drained: "which was drained",
+  older_disks: "back to older disks",
+};
+
 export function moveText({ lastMove }: Vm): string {
   if (lastMove === undefined) return "";
-  const why =
-    lastMove.reason === "requested"
-      ? "on request"
-      : lastMove.reason === "drained"
-        ? "which was drained"
-        : "which was lost";
+  const why = moveCauses[lastMove.reason] ?? "which was lost";
   const trace = lastMove.trace === undefined ? "" : `, trace ${lastMove.trace.traceId}`;
   return `from ${lastMove.fromNodeId}, ${why}, ${timestampText(lastMove.time)}${trace}`;
 }
@@ -74,6 +75,20 @@ export function diskCopyText({ diskCopy, spec }: Vm): string {
   const { state, nodeId, time, reason } = diskCopy;
   if (state === "ended") return `none since ${timestampText(time)}: ${reason}`;
   return `${state === "complete" ? "complete" : "incomplete"} on ${nodeId} since ${timestampText(time)}`;
+}
+
+/** `number 3 on node-1, with the data until 2026-01-01T12:00:00.000Z (node-1 was lost)` */
+export function olderDisksText({ epoch, nodeId, time, reason, unknown }: VmOlderDisks): string {
+  return `number ${epoch} on ${nodeId}, ${unknown ? "found" : "with the data until"} ${timestampText(time)} (${reason})`;
+}
+
+/** What a user gives up when the VM continues from these disks. */
+export function restoreLossText({ name, spec, status }: Vm, { nodeId, time, reason, unknown }: VmOlderDisks): string {
+  const lost = unknown
+    ? `What only its disks on ${status?.nodeId} contain is lost.`
+    : `Everything that its guest wrote after ${timestampText(time)} is lost.`;
+  const proof = (spec?.diskCopies ?? 1) > 1 ? "has booted and its copy is complete" : "has booted";
+  return `${name} will boot from its older disks on ${nodeId} (${reason}). ${lost} Its disks on ${status?.nodeId} are deleted when it ${proof}.`;
 }
 
 /** The settings that apply, from the table of fields. */

@@ -29,10 +29,11 @@ export function assignmentFromMessage(
     operationTimeMs: timeFromMessage(message.operationTime),
     imageDigest: message.imageDigest,
     epoch: Number(message.epoch),
-    ...(message.endedEpoch > 0n && { endedEpoch: Number(message.endedEpoch) }),
     imageDiskBytes: Number(message.imageDiskBytes),
     ...(message.migration === undefined ? {} : { migration: migrationFromRecord(message.migration) }),
     ...(message.diskCopy === undefined ? {} : { diskCopy: diskCopyFromRecord(message.diskCopy) }),
+    ...(message.restoredEpoch === undefined ? {} : { restoredEpoch: Number(message.restoredEpoch) }),
+    ...(message.obsoleteDisks.length === 0 ? {} : { obsoleteDisks: message.obsoleteDisks.map(Number) }),
   };
 }
 
@@ -52,9 +53,10 @@ export function assignmentToMessage(assignment: VmAssignment): AssignmentRecord 
     operationTime: timeToMessage(assignment.operationTimeMs),
     imageDigest: assignment.imageDigest,
     epoch: BigInt(assignment.epoch),
-    endedEpoch: BigInt(assignment.endedEpoch ?? 0),
     imageDiskBytes: BigInt(assignment.imageDiskBytes),
     migration: assignment.migration && migrationToRecord(assignment.migration),
     diskCopy: assignment.diskCopy && diskCopyToRecord(assignment.diskCopy),
+    restoredEpoch: assignment.restoredEpoch === undefined ? undefined : BigInt(assignment.restoredEpoch),
+    obsoleteDisks: assignment.obsoleteDisks?.map(BigInt) ?? [],
   });
 }

@@ -17,6 +17,8 @@ import { moveToMessage } from "./vm-move-codec.ts";
 import { vmOperationToMessage } from "./vm-operation-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { olderDisksToMessage } from "./older-disks-codec.ts";
 
 export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
   const { move, migration, diskCopy } = placement ?? {};
@@ -37,6 +39,7 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
     imageDiskBytes: BigInt(intent.imageDiskBytes),
     migration: migration && migrationToMessage(migration),
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
+    olderDisks: olderDisksOf(placement).map(olderDisksToMessage),
   });
 }
 
@@ -68,6 +71,7 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
   bytes += 3 * (placement?.migration?.failure.length ?? 0);
+  for (const { nodeId, reason } of placement?.olderDisks ?? []) bytes += 32 + nodeId.length + 3 * reason.length;
   if (status.state === "pending") {
     for (const refusal of placement?.refusals ?? []) bytes += 64 + refusal.nodeId.length + 3 * refusal.message.length;
   }

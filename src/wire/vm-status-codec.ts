@@ -29,6 +29,7 @@ import { refusalToMessage } from "./refusal-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { publishedPortFromMessage, publishedPortToMessage } from "./vm-network-codec.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "./vm-spec-codec.ts";
+import { setAsideFromRecord, setAsideToRecord } from "./older-disks-codec.ts";
 
 /** Order of a node's reports: by the run of its daemon, then by number. */
 export interface ReportOrder {
@@ -57,6 +58,7 @@ export function vmStatusRecordFromMessage(record: VmStatusRecord): ReportedVmSta
     hasDisks,
     hasSavedMemory,
     ...exits,
+    ...(record.setAsideDisks.length === 0 ? {} : { setAsideDisks: record.setAsideDisks.map(setAsideFromRecord) }),
     ...orphan,
     ...order,
   };
@@ -69,6 +71,7 @@ export function vmStatusRecordToMessage(status: ReportedVmStatus): VmStatusRecor
     removed: status.removed,
     hasDisks: status.hasDisks,
     hasSavedMemory: status.hasSavedMemory,
+    setAsideDisks: status.setAsideDisks?.map(setAsideToRecord) ?? [],
     epoch: BigInt(status.epoch),
     orphan: status.orphan && keptVmToMessage(status.orphan),
     instanceId: status.order?.instanceId ?? "",

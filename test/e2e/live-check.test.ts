@@ -52,6 +52,7 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "span vm.migrate.pause": migration,
   "metric blixard.vm.migration.pause": migration,
   "span vm.copy": diskCopy,
+  "metric blixard.vm.older_disks": { why: "needs another node; test/simulation/older-disks.test.ts" },
   "metric blixard.vm.disk.copy.missing": diskCopy,
   "event blixard.vm.disk_copy_complete": diskCopy,
   "event blixard.vm.disk_copy_ended": diskCopy,

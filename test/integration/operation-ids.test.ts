@@ -33,6 +33,7 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type ApiFixture, noMachines, startApi } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
+import type { OlderDisks, VmState, VmStatus } from "#model/vm/vm.ts";
 
 const services = [
   ...[file_blixard_v1_access, file_blixard_v1_cluster, file_blixard_v1_explain, file_blixard_v1_image],
@@ -72,6 +73,7 @@ interface Change {
 const spec = { image: "demo" };
 const createWeb = ({ client }: Caller) => client(VmService).createVm({ name: "web", spec });
 const deleteWeb = ({ client }: Caller) => client(VmService).deleteVm({ vm: "web", force: true });
+const olderDisks = { vm: "web", node: "node-1", epoch: 7n };
 const role = CallerRole.OPERATOR;
 
 async function keepOrphan({ api }: Caller): Promise<void> {
@@ -143,6 +145,16 @@ const changes: Readonly<Record<string, Change>> = {
     call: ({ client }, operationId) => client(VmService).migrateVm({ vm: "web", operationId }),
     meanwhile: ({ client }) => client(VmService).stopVm({ vm: "web" }),
     other: ({ client }, operationId) => client(VmService).migrateVm({ vm: "web", node: "node-2", operationId }),
+  },
+  RestoreVmOlderDisks: {
+    before: (caller) => webWithOlderDisks(caller, "stopped"),
+    call: ({ client }, operationId) => client(VmService).restoreVmOlderDisks({ ...olderDisks, operationId }),
+    other: ({ client }, operationId) => client(VmService).deleteVmOlderDisks({ ...olderDisks, operationId }),
+  },
+  DeleteVmOlderDisks: {
+    before: (caller) => webWithOlderDisks(caller, "running"),
+    call: ({ client }, operationId) => client(VmService).deleteVmOlderDisks({ ...olderDisks, operationId }),
+    other: ({ client }, operationId) => client(VmService).deleteVmOlderDisks({ ...olderDisks, epoch: 8n, operationId }),
   },
   SuspendVm: {
     before: runningWeb,
@@ -305,13 +317,26 @@ async function snapshotOfWeb(caller: Caller): Promise<void> {
   await caller.client(VmService).createVmSnapshot({ vm: "web", name: "a" });
 }
 
-async function runningWeb({ api, client }: Caller): Promise<void> {
+function webWithOlderDisks(caller: Caller, state: VmState): Promise<void> {
+  const older = { nodeId: "node-1", epoch: 7, timeMs: 0, reason: "", isUnknown: true };
+  return placeWeb(caller, { state, observedGeneration: 1 }, [older]);
+}
+
+function runningWeb(caller: Caller): Promise<void> {
+  return placeWeb(caller, { state: "running" }, []);
+}
+
+async function placeWeb(
+  { api, client }: Caller,
+  reported: Partial<Pick<VmStatus, "state" | "observedGeneration">>,
+  older: readonly OlderDisks[],
+): Promise<void> {
   const { vm } = await client(VmService).createVm({ name: "web", spec });
   const vmId = vm?.id ?? "";
   const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
-  const value = placementCodec.encode({ ...placed, epoch: 1, move: undefined });
+  const value = placementCodec.encode({ ...placed, epoch: 1, move: undefined, olderDisks: older });
   await api.store.transact({ compare: [], success: [{ kind: "put", key: placementKey(vmId), value }] });
-  const status = aStatus({ vmId, state: "running" });
+  const status = aStatus({ vmId, ...reported });
   const revision = await createStatusRepository(api.store).report(status, aReportOrder());
   await api.cache.waitForRevision(revision ?? 0n);
 }

@@ -9,6 +9,7 @@ import type { DesiredVmState, Vm, VmState } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { ask, type ClusterMember, createSimulatedCluster, type SimulatedCluster } from "./support/cluster.ts";
 import type { SimulatedNode } from "./support/simulated-node.ts";
+import { expectsDisks } from "#model/vm/older-disks.ts";
 
 const SEEDS = 4;
 const ROUNDS = 40;
@@ -78,7 +79,9 @@ function* problemsOf({ intent, status, placement }: Vm): Generator<string> {
 /** VMs of which the host has something that it should not have. */
 function leftOn({ id, host }: ClusterMember, view: StoreView): readonly string[] {
   return [...host.keptVmIds].filter((vmId) => {
-    const placement = view.vm(vmId)?.placement;
+    const { placement, status } = view.vm(vmId) ?? {};
+    // A VM that has not run since it moved, or since its copy ended, still needs its older disks.
+    if (status?.state !== "running" && expectsDisks(placement, id)) return false;
     const copy = placement?.diskCopy?.state === "ended" ? undefined : placement?.diskCopy;
     return placement?.nodeId !== id && copy?.toNodeId !== id;
   });

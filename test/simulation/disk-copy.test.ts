@@ -2,42 +2,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
-import type { Vm } from "#model/vm/vm.ts";
-import { ask, type ClusterMember, createSimulatedCluster, type SimulatedCluster } from "./support/cluster.ts";
+import { ask } from "./support/cluster.ts";
+import { change, createVm, memberOf, startCluster, vmOf } from "./support/copied-vms.ts";
 
 const SEEDS = 2;
 const chosenSeed = process.env["BLIXARD_SIMULATION_SEED"];
-
-async function startCluster(t: { after(fn: () => Promise<void>): void }, seed = 1): Promise<SimulatedCluster> {
-  const cluster = await createSimulatedCluster({ seed, nodes: 3, lostAnswers: seed === 1 ? 0 : 0.05 });
-  t.after(() => cluster.end());
-  for (const member of cluster.members) member.start();
-  await cluster.pass(10_000);
-  return cluster;
-}
-
-async function createVm(cluster: SimulatedCluster, name: string): Promise<Vm> {
-  const disks = [{ name: "data", sizeBytes: 1 << 20, kind: "persistent" }];
-  const spec = { image: "demo", restartPolicy: "always", diskCopies: 2, disks };
-  const created = ask(cluster, ({ admission }) => admission.createVm({ name, operationId: `create-${name}`, spec }));
-  await cluster.pass(20_000);
-  await created;
-  return vmOf(cluster, name);
-}
-
-function vmOf(cluster: SimulatedCluster, name: string): Vm {
-  return cluster.serving()?.cache.snapshot().findVm(name) ?? assert.fail(`there is no VM ${name}`);
-}
-
-function memberOf(cluster: SimulatedCluster, nodeId: string | undefined): ClusterMember {
-  return cluster.members.find(({ id }) => id === nodeId) ?? assert.fail(`there is no node ${nodeId}`);
-}
-
-const change = async (cluster: SimulatedCluster, kind: "stop" | "start" | "delete", vm: string): Promise<void> => {
-  const asked = ask(cluster, ({ admission }) => admission.changeVm(kind, { vm }));
-  await cluster.pass(20_000);
-  await asked;
-};
 
 describe("a VM with two disk copies", () => {
   test("starts on the second node with its data when its node is lost, and gets another copy", async (t) => {
@@ -155,7 +124,7 @@ test("no VM starts without its last data, whatever happens to the nodes", async 
     chosenSeed === undefined ? Array.from({ length: SEEDS }, (_, index) => index + 2) : [Number(chosenSeed)];
   let moves = 0;
   for (const seed of seeds) {
-    const cluster = await startCluster(t, seed);
+    const cluster = await startCluster(t, { seed });
     const { random, members } = cluster;
     const names = ["ada", "bob"];
     for (const name of names) await createVm(cluster, name);

@@ -61,6 +61,8 @@ import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
+import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 
 export interface ApiFixture {
   readonly directory: string;
@@ -264,6 +266,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     nodeId: "node-1",
     admission: createVmAdmission({ ...writing, vms, images: manifests }),
     nodeAdmission: createNodeAdmission({ ...writing, nodes }),
+    olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
     migrations: createMigrations({ ...writing, repository: migrations, maximumVmsPerNode: 1000 }),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store) }),
     traceRules: createTraceRules({

@@ -15,7 +15,6 @@ import {
   type LogPart,
   type LogPiece,
   orderLogFiles,
-  ownEpochOf,
   partsOf,
   planAppend,
   planTrim,
@@ -74,8 +73,7 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
     orderLogFiles(await logFiles.list(vmId), ownEpoch);
 
   function epochHere(vmId: string): number | undefined {
-    const assignment = findVm(vmId)?.assignment;
-    return assignment && ownEpochOf(assignment);
+    return findVm(vmId)?.assignment?.epoch;
   }
 
   async function remove(vmId: string, files: readonly LogFile[]): Promise<void> {
@@ -181,7 +179,7 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
     async leave(assignment) {
       const { vmId, operationKind } = assignment;
       const close = async (): Promise<void> =>
-        operationKind === "delete" ? remove(vmId, await list(vmId)) : endOwnPart(vmId, ownEpochOf(assignment));
+        operationKind === "delete" ? remove(vmId, await list(vmId)) : endOwnPart(vmId, assignment.epoch);
       // A full disk must not keep the VM here.
       await changes(vmId, close).catch((error: unknown) => {
         logger.warn("could not keep the log of a VM that leaves this node", { "blixard.vm.id": vmId }, error);

@@ -128,7 +128,8 @@ export function usableShare(cpuAllocated: number, memoryAllocated: number): numb
 /** Resources of all VMs, in any state, until they are removed. */
 export function allocatedTo(vms: readonly AgentVm[]): NodeResources {
   let [vcpus, memoryBytes, diskBytes] = [0, 0, 0];
-  for (const { assignment } of vms) {
+  for (const { assignment, olderDiskBytes = 0 } of vms) {
+    diskBytes += olderDiskBytes;
     if (assignment === undefined) continue;
     const resources = resourcesOf(assignment);
     vcpus += resources.vcpus;

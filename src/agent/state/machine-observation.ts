@@ -24,7 +24,7 @@ export function launchBegan(
     errorCode: undefined,
     retryAtMs: undefined,
     failedSteps: 0,
-    keepsCopy: false,
+    copyCheckAtMs: undefined,
   };
 }
 

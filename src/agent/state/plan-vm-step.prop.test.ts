@@ -105,6 +105,7 @@ function play(goal: VmGoal, world: World): boolean {
       world.observed = machineResumed(acknowledge(observed, wanted), at(nowMs));
       return true;
     case "keep_copy":
+    case "delete_older_disks":
     case "migrate":
     case "receive":
     case "continue":

@@ -19,6 +19,7 @@ import type { VmAssignment } from "#model/vm/vm.ts";
 import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
 import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type VmObservation } from "./vm-observation.ts";
+import { COPY_DAMAGED } from "#model/vm/older-disks.ts";
 
 export type VmGoal =
   | { readonly kind: "assigned"; readonly assignment: VmAssignment }
@@ -41,7 +42,7 @@ export type VmAction =
   /** Saves the guest's memory, from which it continues at its next start, and ends the machine. */
   | { readonly kind: "suspend" }
   | { readonly kind: "resume" }
-  /** Prepares for a copy of the VM's disks, which another node writes. */
+  /** Prepares for a copy of the VM's disks, which another node writes, or checks its files. */
   | { readonly kind: "keep_copy" }
   /** Sends the guest to another node. */
   | { readonly kind: "migrate" }
@@ -51,12 +52,14 @@ export type VmAction =
   | { readonly kind: "continue" }
   /** The VM is in the assigned state. The node only has to report that, and the state if it is given. */
   | { readonly kind: "settle"; readonly state: "stopped" | undefined }
+  /** Deletes the VM, or sets its disks aside if it only leaves this node. */
   | { readonly kind: "remove" }
+  | { readonly kind: "delete_older_disks" }
   /** Finds out what data the node has of an orphan, and reports it. */
   | { readonly kind: "keep" };
 
 export function planVmStep(goal: VmGoal, observed: VmObservation, nowMs: number): VmStep {
-  const step = goal.kind === "orphaned" ? planOrphan(observed) : planAssignment(goal.assignment, observed, nowMs);
+  const step = goal.kind === "orphaned" ? planOrphan(observed) : planAssigned(goal.assignment, observed, nowMs);
   if (step.kind === "none" || step.kind === "wait") return step;
   const repeated = goal.kind === "orphaned" || goal.assignment.generation === observed.observedGeneration;
   if (repeated && observed.retryAtMs !== undefined && nowMs < observed.retryAtMs) {
@@ -85,12 +88,18 @@ function planOrphan(observed: VmObservation): VmStep {
   return isKept(observed) ? { kind: "none", reason: "kept until a user adopts or deletes it" } : { kind: "keep" };
 }
 
+/** Obsolete disks are deleted when there is nothing else to do. */
+function planAssigned(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
+  const step = planAssignment(assignment, observed, nowMs);
+  const isIdle = step.kind === "none" || step.kind === "wait";
+  const hasObsolete = observed.setAsideDisks.some(({ epoch }) => assignment.obsoleteDisks?.includes(epoch) === true);
+  return isIdle && hasObsolete ? { kind: "delete_older_disks" } : step;
+}
+
 function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
   if (assignment.desiredState === "deleted") return planDeletion(assignment, observed);
   if (isReceiver(assignment)) return planReceiver(observed);
-  if (diskCopyOfKeeper(assignment) !== undefined) {
-    return observed.keepsCopy ? { kind: "none", reason: "another node writes to the copy" } : { kind: "keep_copy" };
-  }
+  if (diskCopyOfKeeper(assignment) !== undefined) return planKeeper(observed, nowMs);
   if (observed.machine !== undefined) return planMachine(assignment, observed, observed.machine, nowMs);
   if (assignment.desiredState === "stopped") {
     return observed.state === "stopped" && observed.rest?.kind !== "waiting" && isSettled(assignment, observed)
@@ -98,6 +107,14 @@ function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs
       : { kind: "settle", state: "stopped" };
   }
   return planStart(assignment, observed, nowMs);
+}
+
+function planKeeper({ reason, copyCheckAtMs = 0, machine }: VmObservation, nowMs: number): VmStep {
+  if (machine !== undefined) return { kind: "none", reason: "a restored store has forgotten that the VM runs here" };
+  if (reason === COPY_DAMAGED) return { kind: "none", reason: "the copy is damaged" };
+  return nowMs < copyCheckAtMs
+    ? { kind: "wait", untilMs: copyCheckAtMs, reason: "another node writes to the copy" }
+    : { kind: "keep_copy" };
 }
 
 /** The other node still has the VM. */

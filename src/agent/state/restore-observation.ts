@@ -80,6 +80,7 @@ function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): Vm
     lastExit: status.lastExit,
     errorCode: status.errorCode,
     snapshots: status.snapshots,
+    setAsideDisks: status.setAsideDisks ?? [],
     rest: restOf(status, now),
     removed,
   };

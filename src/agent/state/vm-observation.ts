@@ -1,6 +1,6 @@
 /**
  * The state of one VM on a node, as a value, and how its assignment changes it. The changes by its machine are in
- * `machine-observation.ts`, `guest-end.ts` and `migration-observation.ts`. Pure.
+ * `machine-observation.ts`, `guest-end.ts`, `migration-observation.ts` and `copy-observation.ts`. Pure.
  *
  * A VM on a node either has a machine (booting, ready, paused or blocked) or has none: it waits for its next start, or
  * it stays stopped. `settledGeneration` is the last generation whose operation is complete. Work for a newer generation
@@ -11,7 +11,14 @@
  */
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import { transition } from "#model/vm/vm-transitions.ts";
-import { type ReadinessSource, SUSPENDED, type VmAssignment, type VmExit, type VmState } from "#model/vm/vm.ts";
+import {
+  type ReadinessSource,
+  type SetAsideDisks,
+  SUSPENDED,
+  type VmAssignment,
+  type VmExit,
+  type VmState,
+} from "#model/vm/vm.ts";
 
 export interface MachineObservation {
   readonly instanceId: string;
@@ -77,8 +84,10 @@ export interface VmObservation {
   readonly isOffered: boolean;
   /** Epoch of the last migration that failed. The assignment may still contain it for a moment. */
   readonly failedMigration: number;
-  /** The disks are a copy of those on another node, which runs the guest. */
-  readonly keepsCopy: boolean;
+  /** The disks are a copy of those on another node, and are checked again at this time. Undefined: they are not ready. */
+  readonly copyCheckAtMs: number | undefined;
+  /** Disks of the VM's earlier lives on this node. */
+  readonly setAsideDisks: readonly SetAsideDisks[];
   readonly removed: boolean;
 }
 
@@ -107,7 +116,8 @@ export function newObservation(nowMs: number): VmObservation {
     failedSteps: 0,
     isOffered: false,
     failedMigration: 0,
-    keepsCopy: false,
+    copyCheckAtMs: undefined,
+    setAsideDisks: [],
     removed: false,
   };
 }
@@ -144,13 +154,6 @@ export function requestsLost(observed: VmObservation, assignment: VmAssignment):
     settledGeneration: Math.min(observed.settledGeneration, generation),
     rest: rest !== undefined && rest.generation > generation ? undefined : rest,
   };
-}
-
-/** The node is ready to get a copy of the VM's disks. */
-export function copyKept(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
-  const message = `keeps a copy of its disks, which are on ${assignment.diskCopy?.fromNodeId}`;
-  const acknowledged = acknowledge(observed, assignment);
-  return { ...enterState(acknowledged, "scheduled", "disk_copy", message, nowMs), hasDisks: true, keepsCopy: true };
 }
 
 /** The VM has no machine and needs none. @param isSuspended its memory is saved */

@@ -12,10 +12,10 @@ import {
   machineResumed,
   stopBegan,
 } from "../state/machine-observation.ts";
-import { continueGuest, keepCopy, migrate, receive } from "./move-steps.ts";
+import { continueGuest, migrate, receive } from "./move-steps.ts";
 import type { VmAction } from "../state/plan-vm-step.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
-import { acknowledge, restStopped, settle, vmRemoved } from "../state/vm-observation.ts";
+import { acknowledge, restStopped, settle } from "../state/vm-observation.ts";
 import {
   launchMachine,
   pauseMachine,
@@ -24,6 +24,9 @@ import {
   stopMachine,
   suspendMachine,
 } from "./step-effects.ts";
+import { copyUnusable } from "../state/copy-observation.ts";
+import { markDisksAsRun } from "./claim-disks.ts";
+import { chooseDisks, deleteOlderDisks, keepCopy, removeVm } from "./disk-steps.ts";
 
 /** @param superseded aborted when the VM should do something else */
 export async function executeStep(
@@ -55,7 +58,9 @@ export async function executeStep(
     case "continue":
       return continueGuest(context, order);
     case "remove":
-      return remove(context, order);
+      return removeVm(context, order);
+    case "delete_older_disks":
+      return deleteOlderDisks(context, order);
     case "settle":
       return settleVm(context, order, step.state);
   }
@@ -71,7 +76,9 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
     if (signal.aborted) return;
     throw error;
   }
-  const { hasDisks } = vm.life.observed;
+  const damage = await chooseDisks(context, assignment);
+  if (damage !== undefined) return vm.observe(copyUnusable(vm.life.observed, assignment, damage, clock.now()));
+  const hasDisks = vm.life.observed.hasDisks || assignment.restoredEpoch !== undefined;
   // A restart gives up the saved memory. Otherwise, only the host knows whether an earlier start has used it.
   const mayContinue = hasDisks && assignment.operationKind !== "restart";
   const hasSavedMemory = mayContinue && (await unlessStopped(vm, runtime.isSuspended(vm.life.vmId)));
@@ -81,6 +88,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   const boot = signals.beginBoot({ ...order, ended, restarts: began.restarts, startTimeMs });
   vm.observe({ ...began, hasSavedMemory });
   try {
+    await markDisksAsRun(runtime.diskSets, assignment);
     const launched = await launchMachine(environment, order, { image, hasDisks }, { boot: boot.context }, signal);
     boot.launched(launched);
     const bootTimeoutMs = bootTimeoutOf(assignment, environment.capabilities.accelerator);
@@ -149,18 +157,6 @@ async function resume({ vm, environment }: StepContext, order: StepOrder): Promi
   const { observed } = vm.life;
   // The guest may have been halted again by a disk fault.
   if (observed.machine?.phase === "paused") vm.observe(machineResumed(observed, momentOf(environment.clock)));
-}
-
-async function remove({ vm, environment }: StepContext, { assignment, trace }: StepOrder): Promise<void> {
-  const { runtime, vmTelemetry } = environment;
-  const { tracing } = vmTelemetry.telemetry;
-  await unlessStopped(vm, environment.logs.leave(assignment));
-  // It is removed before it is reported. After a crash in between, removing it again has no effect.
-  await unlessStopped(
-    vm,
-    tracing.run(trace.parent ?? undefined, () => runtime.remove(vm.life.vmId)),
-  );
-  vm.observe(settle(vmRemoved(vm.life.observed), assignment));
 }
 
 async function settleVm(

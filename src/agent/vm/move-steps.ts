@@ -1,4 +1,4 @@
-/** Steps by which guests move between nodes, and by which the disks of one follow those on another node. */
+/** Steps by which guests move between nodes. */
 import { momentOf } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
@@ -14,19 +14,9 @@ import {
   migrationCalledOff,
 } from "../state/migration-observation.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
-import { copyKept } from "../state/vm-observation.ts";
 import { continueMachine, publishPorts, receiveMachine, type StepOrder } from "./step-effects.ts";
-
-export async function keepCopy(context: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
-  const { vm, environment, image } = context;
-  const { assignment, trace } = order;
-  const { vmId, vmName, spec, epoch } = assignment;
-  const { hasDisks } = vm.life.observed;
-  const files = await image.materialize(assignment, trace, signal);
-  const request = { vmId, vmName, spec, image: files, hasDisks, epoch };
-  await unlessAborted(environment.runtime.keepCopy(request, signal), signal);
-  vm.observe(copyKept(vm.life.observed, assignment, environment.clock.now()));
-}
+import { claimEmptyDisks, markDisksAsRun } from "./claim-disks.ts";
+import { readSetAsideDisks } from "./disk-steps.ts";
 
 /** Sends the guest to another node. It continues here if that fails. */
 export async function migrate({ vm, environment }: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
@@ -35,7 +25,7 @@ export async function migrate({ vm, environment }: StepContext, order: StepOrder
   const target = machineOf(vm);
   const mayMove = vm.life.observed.machine?.phase === "ready";
   vm.observe(mayMove ? migrationBegan(vm.life.observed, assignment, clock.now()) : vm.life.observed);
-  const sent = await vm.copier.without("the VM moves to another node", () =>
+  const sent = await vm.copier.without("a migration began", () =>
     sendGuest(environment, order, target, mayMove, signal),
   );
   const exit = vm.machine === target ? undefined : vm.life.observed.lastExit;
@@ -46,7 +36,7 @@ export async function migrate({ vm, environment }: StepContext, order: StepOrder
       : sent;
   if (end.kind === "arrived") vm.observe(guestSent(vm.life.observed, assignment, clock.now()));
   if (!(await endMigration(environment, assignment, end, vm.stopped))) {
-    // The other node has the VM. This one is about to be told to delete its copy.
+    // The other node has the VM. This one is about to be told to give it up.
     await unlessAborted(new Promise(() => undefined), signal).catch(() => undefined);
     return;
   }
@@ -62,6 +52,7 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
   const { offer } = vm;
   if (offer === undefined) throw new BlixardError("INTERNAL", "no node has offered a guest");
   try {
+    await claimEmptyDisks(environment.runtime.diskSets, order.assignment, false);
     const arriving = await receiveMachine(environment, order, image, offer.state, signal);
     const bootTimeoutMs = bootTimeoutOf(order.assignment, environment.capabilities.accelerator);
     const timeMs = environment.clock.now();
@@ -75,7 +66,8 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
 }
 
 /** The guest has arrived, and belongs to this node from now on. */
-export async function continueGuest({ vm, environment }: StepContext, order: StepOrder): Promise<void> {
+export async function continueGuest(context: StepContext, order: StepOrder): Promise<void> {
+  const { vm, environment } = context;
   const arrived = machineOf(vm);
   try {
     await unlessStopped(vm, continueMachine(environment, order, arrived));
@@ -88,4 +80,6 @@ export async function continueGuest({ vm, environment }: StepContext, order: Ste
   }
   vm.observe(guestArrived(vm.life.observed, order.assignment, momentOf(environment.clock)));
   await unlessStopped(vm, publishPorts(environment, arrived));
+  await markDisksAsRun(environment.runtime.diskSets, order.assignment);
+  await readSetAsideDisks(context);
 }

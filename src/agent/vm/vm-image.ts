@@ -21,7 +21,7 @@ export function createVmImage(environment: VmEnvironment): VmImage {
     const manifest = await environment.resolveImage(spec.image);
     if (manifest.digest !== imageDigest) {
       throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one the VM was created with`, {
-        hint: `Import the image with digest ${imageDigest} again, or create the VM again.`,
+        hint: `Import the image with digest ${imageDigest} again. The VM keeps its disks meanwhile.`,
       });
     }
     known = manifest;

@@ -4,6 +4,7 @@ import type { Accelerator, KeptVm, RuntimeDriver, VmStatus } from "#model/vm/vm.
 import type { VmGoal } from "../state/plan-vm-step.ts";
 import { isKept, type VmObservation } from "../state/vm-observation.ts";
 import type { VmIdentity } from "./vm-telemetry.ts";
+import { resourcesOf } from "#model/cluster/vm-resources.ts";
 
 export interface VmLife {
   readonly vmId: string;
@@ -21,6 +22,11 @@ export interface ReportingNode {
 
 export function identityOf({ vmId, goal, orphan }: VmLife): VmIdentity {
   return { vmId, vmName: goal.assignment?.vmName ?? orphan?.description?.vmName ?? vmId };
+}
+
+/** Each set counts with the size of the VM's disks, as for the scheduler. */
+export function olderDiskBytesOf({ goal: { assignment }, observed }: VmLife): number {
+  return assignment === undefined ? 0 : observed.setAsideDisks.length * resourcesOf(assignment).diskBytes;
 }
 
 export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan }: VmLife): VmStatus {
@@ -48,6 +54,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan }: 
     errorCode: observed.errorCode,
     snapshots: observed.snapshots,
     removed: observed.removed,
+    setAsideDisks: observed.setAsideDisks.length === 0 ? undefined : observed.setAsideDisks,
     ...(isOrphan && orphan !== undefined ? { orphan } : {}),
   };
 }

@@ -38,8 +38,9 @@ import { ownTrace } from "./vm-operation.ts";
 import type { StepContext, SupervisedVm } from "./step-context.ts";
 import { createVmImage } from "./vm-image.ts";
 import { createVmSignals } from "./vm-signals.ts";
-import { identityOf, statusOf, type VmLife } from "./vm-status.ts";
+import { identityOf, olderDiskBytesOf, statusOf, type VmLife } from "./vm-status.ts";
 import { adoptMachine } from "./step-effects.ts";
+import { readSetAsideDisks } from "./disk-steps.ts";
 
 export interface VmSupervisor {
   readonly vmId: string;
@@ -49,6 +50,8 @@ export interface VmSupervisor {
   readonly machine: Machine | undefined;
   /** Assignment whose resources the VM uses on this node. Undefined if it uses none. */
   readonly assignment: VmAssignment | undefined;
+  /** Space of the disks that were set aside, as the cluster counts it. */
+  readonly olderDiskBytes: number;
   /**
    * Ignores older and equal generations.
    * @returns false if the VM is being deleted here or has been on another node since. It then needs a new supervisor,
@@ -166,18 +169,11 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     }
   }
 
-  async function readSnapshots(): Promise<readonly VmSnapshot[]> {
-    const found = await runtime.listSnapshots(vmId);
-    const snapshots = found.map(({ name }) => name);
-    const isNews = !isDeepStrictEqual(snapshots, life.observed.snapshots);
-    if (isNews && !stopped.signal.aborted) observe({ ...life.observed, snapshots });
-    return found;
-  }
-
   async function run(): Promise<void> {
     // An earlier daemon may have crashed before it reported them.
-    void succeeds(readSnapshots());
+    void succeeds(readSnapshots(context));
     if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
+    await succeeds(readSetAsideDisks(context));
     while (!stopped.signal.aborted) {
       const { goal, observed } = life;
       if (observed.removed && (isRemoving || goal.kind === "orphaned")) break;
@@ -208,7 +204,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
 
   function retryLater(step: VmAction, failure: BlixardError): void {
     const { goal, observed } = life;
-    const message = `cannot ${step.kind.replace("_", " ")} VM ${identityOf(life).vmName} now`;
+    const message = `cannot ${step.kind.replaceAll("_", " ")} VM ${identityOf(life).vmName} now`;
     signals.inCurrentTrace(() => telemetry.logger.warn(message, { "blixard.vm.id": vmId }, failure));
     const retryAtMs = clock.monotonicMs() + backoffMs(observed.failedSteps, STEP_RETRY);
     const acknowledged = goal.kind === "assigned" ? acknowledge(observed, goal.assignment) : observed;
@@ -252,6 +248,9 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     get assignment() {
       return life.observed.removed ? undefined : life.goal.assignment;
     },
+    get olderDiskBytes() {
+      return olderDiskBytesOf(life);
+    },
     assign(assignment) {
       const { goal, observed } = life;
       const isOver = observed.removed || isRemoving;
@@ -263,7 +262,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
       return true;
     },
     receive: offers.receive,
-    readSnapshots,
+    readSnapshots: () => readSnapshots(context),
     withoutDiskCopy: copier.without,
     compare({ assignment, status }) {
       const { goal } = life;
@@ -311,6 +310,14 @@ async function takeOver(
   await adoptMachine(environment, { assignment, trace: ownTrace(assignment) }, found, observed.state);
 }
 
+async function readSnapshots({ vm, environment }: StepContext): Promise<readonly VmSnapshot[]> {
+  const found = await environment.runtime.listSnapshots(vm.life.vmId);
+  const snapshots = found.map(({ name }) => name);
+  const hasChanged = !isDeepStrictEqual(snapshots, vm.life.observed.snapshots);
+  if (hasChanged && !vm.stopped.aborted) vm.observe({ ...vm.life.observed, snapshots });
+  return found;
+}
+
 function observeEnd({ goal, observed }: VmLife, exit: VmExit, now: Moment): VmObservation {
   const isAsWanted = observed.state === "stopping" || goal.kind === "orphaned";
   return isAsWanted ? machineStopped(observed, exit) : guestEnded(observed, goal.assignment, exit, now);
@@ -350,6 +357,7 @@ function isNews(assignment: VmAssignment, before: VmAssignment): boolean {
   if (assignment.generation === before.generation) {
     if (!isDeepStrictEqual(assignment.migration, before.migration)) return true;
     if (!isDeepStrictEqual(assignment.diskCopy, before.diskCopy)) return true;
+    if (!isDeepStrictEqual(assignment.obsoleteDisks, before.obsoleteDisks)) return true;
     return assignment.desiredState === "deleted" && before.desiredState !== "deleted";
   }
   return assignment.generation > before.generation;

@@ -129,16 +129,19 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
     telemetry,
     identify,
     appeared(vm, observed) {
+      // A VM that has left may stay known for long, because of its older disks.
+      if (observed.removed) return;
       count(observed.state, 1);
-      if (vm !== undefined && !observed.removed) beginSeries(vm, observed);
+      if (vm !== undefined) beginSeries(vm, observed);
     },
     disappeared(vmId, observed) {
-      count(observed.state, -1);
+      if (!observed.removed) count(observed.state, -1);
       endSeries(vmId);
     },
     changed(vm, before, after) {
       followSeries(vm, before, after);
-      if (before.state === after.state) return;
+      if (after.removed && !before.removed) count(before.state, -1);
+      if (after.removed || before.state === after.state) return;
       count(before.state, -1);
       count(after.state, 1);
       const change = {

@@ -39,7 +39,7 @@ export function createImageHandler(options: ImageHandlerOptions): ServiceImpl<ty
     const user = view.orphans().find(({ orphan }) => orphan?.description?.imageDigest === digest);
     if (user === undefined || digest === undefined) return;
     throw new BlixardError("IMAGE_IN_USE", `image ${name} is used by an orphan, VM ${user.vmId}`, {
-      hint: "Adopt or delete the orphan first; `blixard orphan list` shows it.",
+      hint: "Its disks need the image. `blixard orphan list` shows the orphan, and `blixard orphan adopt` makes it a VM again.",
     });
   }
 

@@ -54,7 +54,7 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
       const base = cache.snapshot().images.get(spec.image)?.value;
       if (base === undefined || base.digest !== imageDigest) {
         throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one that VM ${vm} was created with`, {
-          hint: "Import the same image again, or create the VM again.",
+          hint: "Import the same image again, or make the template from a new VM.",
         });
       }
       await using saved = await machines.saveGuest(id, signal);

@@ -22,10 +22,12 @@ import { followVmLog, readStoredLog } from "./follow-vm-log.ts";
 import { type Page, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
 import { parseVmFilter, type VmFilter } from "./vm-filter.ts";
 import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
+import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 
 export interface VmHandlerOptions {
   readonly admission: VmAdmission;
   readonly migrations: Migrations;
+  readonly olderDisks: OlderDisksRequests;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
   readonly machines: Machines;
   readonly clock: Clock;
@@ -35,6 +37,7 @@ export interface VmHandlerOptions {
 export function createVmHandler({
   admission,
   migrations,
+  olderDisks,
   cache,
   machines,
   clock,
@@ -100,6 +103,12 @@ export function createVmHandler({
     suspendVm: change("suspend"),
     async migrateVm({ vm, node, operationId }, { signal }) {
       return { vm: vmToMessage(await migrations.migrate({ vm, node }, { operationId, signal })) };
+    },
+    async restoreVmOlderDisks({ vm, node, epoch, operationId }, { signal }) {
+      return { vm: vmToMessage(await olderDisks.restore({ vm, node, epoch: Number(epoch) }, { operationId, signal })) };
+    },
+    async deleteVmOlderDisks({ vm, node, epoch, operationId }, { signal }) {
+      return { vm: vmToMessage(await olderDisks.delete({ vm, node, epoch: Number(epoch) }, { operationId, signal })) };
     },
     async updateVm({ vm, spec, removedLabels, operationId, expectedNetwork: expected }, context) {
       const caller = callerOf(context.values);

@@ -9,6 +9,10 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { OperationSource, Request } from "../request.ts";
+import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 
 export interface SetNodeCordonedInput extends ChangeNodeInput {
   readonly cordoned: boolean;
@@ -75,10 +79,11 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
       });
     }
     const count = view.vmIdsOnNode(nodeId).size;
-    if (count === 0 || force) return;
+    if (force) return;
+    if (count === 0) return checkDisksOn(view, nodeId);
     throw new BlixardError("NODE_IN_USE", `${count} ${count === 1 ? "VM is" : "VMs are"} left on node ${nodeId}`, {
       field: "node",
-      hint: "If the machine will not come back, add --force. VMs that may start elsewhere do so; the disks of other VMs are lost.",
+      hint: "If the machine will not come back, add --force. VMs that may start elsewhere do so. The others cannot run without the disks on this machine.",
     });
   }
 
@@ -90,4 +95,18 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
       return changeNode("remove", input, signal, () => checkRemoval(nodeId, input.force));
     },
   };
+}
+
+/** The node may have the only good disks of a VM on another node. */
+function checkDisksOn(view: StoreView, nodeId: string): void {
+  const needs = ({ placement, status }: Vm): boolean =>
+    olderDisksOf(placement).some((older) => older.nodeId === nodeId) ||
+    (status.state === "lost" && completeDiskCopy(placement)?.toNodeId === nodeId);
+  const vms = [...view.assignmentsOf(nodeId).keys()].flatMap((vmId) => view.vm(vmId) ?? []);
+  const name = vms.find(needs)?.intent.name;
+  if (name === undefined) return;
+  throw new BlixardError("NODE_IN_USE", `node ${nodeId} has disks that VM ${name} may need`, {
+    field: "node",
+    hint: `Keep the machine until \`blixard vm get ${name}\` shows that the VM runs, and has no older disks. If the machine is destroyed, add --force.`,
+  });
 }

@@ -11,6 +11,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { creationOf } from "../scheduler/plan-assignment.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
 
 export type VmHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "status">;
 
@@ -29,6 +30,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
       ...failedMigration(vm),
       ...exitEntries(view, vm, placements),
       ...diskCopyEntry(vm),
+      ...olderDisksEntries(vm),
       ...currentState(view, vm),
     ]),
   };
@@ -109,6 +111,18 @@ function diskCopyEntry({ intent: { name }, placement }: Vm): readonly TimelineEn
   }
 }
 
+function olderDisksEntries({ intent: { name, spec }, placement }: Vm): readonly TimelineEntry[] {
+  const proof = spec.diskCopies > 1 ? "has booted and its copy is complete" : "has booted";
+  return olderDisksOf(placement).map(({ nodeId, timeMs, reason, isUnknown }) => ({
+    timeMs,
+    kind: "older_disks",
+    actor: `node ${nodeId}`,
+    message: `keeps older disks of ${name}`,
+    reasons: [reason, isUnknown ? "only a user deletes them" : `they are deleted when the VM ${proof}`],
+    trace: undefined,
+  }));
+}
+
 function whyThere({ nodeId, move, choiceCount }: PlacementEvent, placement: "spread" | "pack"): readonly string[] {
   if (nodeId === undefined) return [];
   const cause = move === undefined ? [] : [moveCauses[move.reason](move.fromNodeId)];
@@ -124,6 +138,7 @@ const moveCauses: Readonly<Record<VmMoveReason, (nodeId: string) => string>> = {
   node_lost: (nodeId) => `${nodeId} was lost`,
   drained: (nodeId) => `${nodeId} was drained`,
   requested: () => "it was asked for",
+  older_disks: () => "it went back to older disks",
 };
 
 /** @param placements oldest first */

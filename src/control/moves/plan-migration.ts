@@ -42,16 +42,17 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
   if (intent === undefined || placement === undefined || sender === undefined) throw notReady(vm);
   const { reason, timeMs, trace } = request;
   const epoch = nextEpoch(placement.value);
-  const left = { kind: "ended", epoch: placement.value.epoch, reason: `the VM moved to ${to.id}` } as const;
+  const left = { kind: "ended", epoch: placement.value.epoch, reason: `a migration to ${to.id} began` } as const;
+  const withoutCopy = changeDiskCopy(placement.value, left, timeMs);
   const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
   return {
     vm: intent,
-    placement,
+    placement: { ...placement, value: withoutCopy },
     toNodeId: to.id,
     sender,
-    // It may have a copy of the disks, which it deletes first.
+    // It may have a copy of the disks, which it sets aside first.
     receiverRevision: view.assignment(to.id, id)?.modRevision ?? 0n,
-    diskCopy: changeDiskCopy(placement.value, left, timeMs).diskCopy,
+    diskCopy: withoutCopy.diskCopy,
     // Releases without migrations only see a VM that must not run.
     receiver: { ...planAssignment(intent.value, trace, epoch), desiredState: "stopped" },
     migration: { ...route, epoch, reason, timeMs, trace, failure: "" },

@@ -18,7 +18,7 @@ import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { flatMapInTurns } from "#base/turns.ts";
-import type { VmDiskCopy, VmStatus, VmIntent, VmPlacement } from "#model/vm/vm.ts";
+import type { VmDiskCopy, VmStatus, VmIntent, VmMove, VmPlacement } from "#model/vm/vm.ts";
 import { nextEpoch } from "#model/vm/vm-migration.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "#model/vm/vm-history.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
@@ -32,6 +32,7 @@ import { newestOperation, planAssignment } from "./plan-assignment.ts";
 import { type PlannedMove, planMoves } from "./plan-moves.ts";
 import { joinOutcomes, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 import type { PlacementDecision } from "./plan-placements.ts";
+import { leaveDisks } from "#model/vm/older-disks.ts";
 
 export interface PlacementReconcilerOptions {
   readonly placements: PlacementRepository;
@@ -300,13 +301,26 @@ function beginAttempt(
         }),
         exits: addExits(previous?.value.exits ?? [], exitsOf(left)),
         counts: addCounts(previous?.value.counts, left),
-        // The assignments still contain them, so they must be ended, not forgotten.
-        ...(nodeId === undefined && { migration: previous?.value.migration, diskCopy: previous?.value.diskCopy }),
+        ...carriedOver(previous?.value, intent, nodeId, moved),
       },
       lostNodeId: move?.reason === "node_lost" ? move.fromNodeId : undefined,
       assignment: nodeId === undefined ? undefined : planAssignment(intent, span.context, epoch),
     },
   };
+}
+
+/** @param move the VM's last one. If it gets a node now and had one before, this is that move */
+function carriedOver(
+  previous: VmPlacement | undefined,
+  { spec }: VmIntent,
+  nodeId: string | undefined,
+  move: VmMove | undefined,
+): Partial<VmPlacement> {
+  if (previous?.nodeId === undefined) return {};
+  if (nodeId !== undefined && move !== undefined) return leaveDisks(previous, spec, move, nodeId);
+  // The assignments still contain the migration and the copy, so they must be ended, not forgotten.
+  const { migration, diskCopy, olderDisks, earlierEpochs, restoredEpoch } = previous;
+  return { migration, diskCopy, olderDisks, earlierEpochs, restoredEpoch };
 }
 
 function linksOfMove({ origin }: VmIntent, loss: TraceContext | undefined): readonly SpanLink[] {

@@ -69,6 +69,9 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
   // Only a VM that had a node before can have left a copy on one.
   const isFirst = (placement?.epoch ?? 0) === 0;
   const reservedNodeId = currentDiskCopy(placement)?.toNodeId;
+  // Older disks are set aside, so their node can get the VM or a copy. Otherwise, two nodes would wait for each other.
+  const isLeaving = (nodeId: string): boolean =>
+    nodeId !== reservedNodeId && (nodeId === placement?.nodeId || !view.hasRemoved(nodeId, intent.id));
   return {
     ...publisherOf(intent),
     ...resourcesOf(intent),
@@ -76,7 +79,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     rules: intent.spec,
     addresses: requiredAddressesOf(intent.spec.network),
     reservedNodeId,
-    leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter((nodeId) => nodeId !== reservedNodeId),
+    leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter(isLeaving),
   };
 }
 

@@ -54,7 +54,7 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
     case "cordoned":
       return `${room.id} is cordoned`;
     case "leaving":
-      return `${room.id} still deletes its old copy of this VM`;
+      return `${room.id} still has earlier files of this VM`;
     case "constraint":
       return `${room.id} does not meet the constraint ${term}`;
     case "missing_address":

@@ -2,8 +2,8 @@
  * Keeps assignments in line with users' requests. An assignment that is older than its intent is written again, in the
  * trace of the operation that changed it.
  *
- * A node deletes a VM only if its assignment says `deleted`. So when a VM has moved, its old node gets such an
- * assignment, which stays until the node reports that it has deleted everything.
+ * A node gives a VM up only if its assignment says `deleted`. So when a VM has moved, its old node gets such an
+ * assignment, which stays until the node has nothing left of it, not even older disks (`older-disks.ts`).
  *
  * While a guest moves to another node, that node has an assignment too. If a user wants something else or one of the
  * nodes is lost, the migration is called off here.
@@ -13,7 +13,7 @@ import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { keptDisk } from "#model/vm/vm-spec.ts";
+import { expectsDisks, hasLastingData } from "#model/vm/older-disks.ts";
 import type {
   AssignmentRepository,
   AssignmentWithdrawal,
@@ -26,7 +26,6 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { newestOperation, planAssignment } from "../scheduler/plan-assignment.ts";
 import {
   joinOutcomes,
-  nothingDone,
   outcomeOf,
   outcomeOfBatch,
   type PassOutcome,
@@ -54,9 +53,8 @@ export function createAssignmentReconciler(options: AssignmentReconcilerOptions)
 
   /** Tells nodes to remove what they have of VMs that were placed elsewhere. */
   async function recall(pass: ReconcilePass, leftOvers: readonly AssignmentWithdrawal[]): Promise<PassOutcome> {
-    if (pass.vmIds !== undefined) return nothingDone;
     const writes = await flatMapInTurns(leftOvers, pass.turns, (leftOver) => planRecall(pass.view(), leftOver));
-    const forgotten = recallForgotten(pass.view());
+    const forgotten = pass.vmIds === undefined ? recallForgotten(pass.view()) : [];
     return outcomeOfBatch("recalled", await assignments.apply(pass.term, [...writes, ...forgotten]));
   }
 
@@ -100,7 +98,8 @@ function planRewrite(view: StoreView, vmId: string): readonly AssignmentWrite[] 
   if (previous?.value.desiredState === "deleted" && view.node(nodeId)?.draining === true) return [];
   if (previous !== undefined && !isBehind(previous, vm)) return [];
   const assignment = planAssignment(vm.value, newestOperation(vm.value).trace, placement.epoch);
-  return [{ nodeId, vm, previous, assignment: { ...assignment, diskCopy: placement.diskCopy } }];
+  const { diskCopy, restoredEpoch } = placement;
+  return [{ nodeId, vm, previous, assignment: { ...assignment, diskCopy, restoredEpoch } }];
 }
 
 function isBehind({ value }: Versioned<VmAssignment>, vm: Versioned<VmIntent>): boolean {
@@ -149,15 +148,18 @@ function planRecall(view: StoreView, { nodeId, previous }: AssignmentWithdrawal)
 
 /**
  * The store was restored from before these VMs moved to their nodes, so it has placed them elsewhere, and they would run
- * twice. VMs with persistent disks are left to the user: only these nodes have their latest data.
+ * twice. VMs with persistent disks are left to the user: only these nodes may have their latest data. The exception
+ * is a removed node that returns with older disks, which it then sets aside.
  */
 function recallForgotten(view: StoreView): readonly AssignmentWrite[] {
   return view
     .orphans()
     .flatMap(({ vmId, nodeId }): readonly AssignmentWrite[] => {
       const vm = view.intents.get(vmId);
-      if (vm === undefined || nodeId === undefined || keptDisk(vm.value.spec) !== undefined) return [];
-      const epoch = view.placements.get(vmId)?.value.epoch ?? 0;
+      const placement = view.placements.get(vmId)?.value;
+      if (vm === undefined || nodeId === undefined) return [];
+      if (hasLastingData(vm.value.spec) && !expectsDisks(placement, nodeId)) return [];
+      const epoch = placement?.epoch ?? 0;
       const assignment = planAssignment(vm.value, newestOperation(vm.value).trace, epoch);
       return [{ nodeId, vm, previous: undefined, assignment: { ...assignment, desiredState: "deleted", force: true } }];
     })
@@ -171,5 +173,5 @@ function isOver(view: StoreView, { nodeId, previous }: AssignmentWithdrawal): bo
   const node = view.node(nodeId);
   // Do not wait for a node that was removed.
   if (node?.removed === true && !node.alive) return true;
-  return view.hasRemoved(nodeId, vmId);
+  return view.hasNothingOf(nodeId, vmId);
 }

@@ -48,7 +48,7 @@ function settledNodes(view: StoreView, vmId: string): readonly string[] {
   const placedOn = view.placements.get(vmId)?.value.nodeId;
   return view.nodeIdsHolding(vmId).filter((nodeId) => {
     const isRecalled = view.assignment(nodeId, vmId)?.value.desiredState === "deleted";
-    const isWaitedFor = isRecalled && !view.hasRemoved(nodeId, vmId);
+    const isWaitedFor = isRecalled && !view.hasNothingOf(nodeId, vmId);
     const isGone = view.node(nodeId)?.removed ?? true;
     const isOrphan = view.status(nodeId, vmId)?.value.orphan !== undefined;
     return nodeId === placedOn || isGone || !(isWaitedFor || isOrphan);
@@ -66,5 +66,5 @@ function isDue(view: StoreView, vmId: string): boolean {
   // A removed node will not report any more.
   const node = view.node(nodeId);
   if (node === undefined || (node.removed && !node.alive)) return true;
-  return view.hasRemoved(nodeId, vmId);
+  return view.hasNothingOf(nodeId, vmId);
 }

@@ -252,11 +252,17 @@ describe("a store that was restored from before a VM moved", () => {
       node.orphans.list().map(({ nodeId, orphan }) => [nodeId, orphan.description?.vmName]),
       [["node-2", "web"]],
     );
-    await assert.rejects(node.orphans.adopt({ vm: "web" }), /VM web on node-1, as it was before it moved to node-2/);
-    await node.admission.changeVm("delete", { vm: "web" });
+    const hint = /`blixard vm stop web --wait`, then `blixard vm older-disks restore web`/;
+    await assert.rejects(node.orphans.adopt({ vm: "web" }), { hint });
+    await node.admission.changeVm("stop", { vm: "web" });
     await clock.advance(30_000);
-    await node.orphans.adopt({ vm: "web" });
+    const [older = assert.fail("they are shown")] = node.cache.snapshot().findVm("web")?.placement?.olderDisks ?? [];
+    await node.olderDisks.restore({ vm: "web", node: older.nodeId, epoch: older.epoch });
+    await clock.advance(30_000);
+    const [newest] = hosts[1].disksOf(vmId);
+    await node.admission.changeVm("start", { vm: "web" });
     await clock.advance(10_000);
+    assert.equal(hosts[1].disksOf(vmId)[0], newest);
     const { status } = node.cache.snapshot().findVm("web") ?? assert.fail("it was adopted");
     assert.deepEqual([status.nodeId, status.state], ["node-2", "running"]);
     assert.deepEqual([...hosts[1].keptVmIds], [vmId]);

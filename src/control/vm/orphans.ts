@@ -66,10 +66,10 @@ export function createOrphans(options: OrphansOptions): Orphans {
       const { name } = known.intent;
       throw new BlixardError(
         "VM_STATE_CONFLICT",
-        `the cluster has VM ${name} on ${known.placement?.nodeId ?? "no node"}, as it was before it moved to ${nodeId}`,
+        `the cluster has VM ${name} on ${known.placement?.nodeId ?? "no node"}, and no record of its disks on ${nodeId}`,
         {
           field: "vm",
-          hint: `To continue with the disks on ${nodeId}, delete the other one first: \`blixard vm delete ${name} --wait\`. To delete the disks on ${nodeId}: \`blixard orphan delete ${vmId}\`.`,
+          hint: `These disks may be newer or older than the VM's. To continue from them: \`blixard vm stop ${name} --wait\`, then \`blixard vm older-disks restore ${name}\`.`,
         },
       );
     }
@@ -78,7 +78,7 @@ export function createOrphans(options: OrphansOptions): Orphans {
         "VM_STATE_CONFLICT",
         `the specification of VM ${vmId} is missing, so it cannot be adopted`,
         {
-          hint: `Its disks are on node ${nodeId}, in vms/${vmId}/guest below the data directory. Copy what you need, then: \`blixard orphan delete ${vmId}\`.`,
+          hint: `Its disks are on node ${nodeId}, in vms/${vmId}/guest or vms/${vmId}.older below the data directory. They may be the only ones with this data, so copy them before you delete the orphan.`,
         },
       );
     }

@@ -56,6 +56,8 @@ import { type NodeStore, type ServerLifecycles, startStore } from "./start-store
 import { takeLeadership, useOtherMembers } from "./start-store-relay.ts";
 import { type ServerTrust, startTrust } from "./start-trust.ts";
 import { createCardinalityReader } from "../telemetry/telemetry-inspection.ts";
+import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 
 export interface ServerOptions extends ServerLifecycles {
   readonly link: ClusterLink;
@@ -179,6 +181,7 @@ function createServices(
       repository: createMigrationRepository(store),
       maximumVmsPerNode: config.node.maxVms,
     }),
+    olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store) }),
     traceRules: createTraceRules({
       ...writing,

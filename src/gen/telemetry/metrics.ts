@@ -1443,6 +1443,21 @@ export const vmDiskCopyMissing = {
   seriesLimit: 50000,
 } as const;
 
+/** Sets of older disks that nodes keep for a VM until their successor has proved good. Without any, there is no series. Only the leader reports it. */
+export const vmOlderDisks = {
+  name: "blixard.vm.older_disks",
+  prometheusName: "blixard_vm_older_disks",
+  instrument: "gauge",
+  unit: "{set}",
+  valueType: "int",
+  brief: "Sets of older disks that nodes keep for a VM until their successor has proved good. Without any, there is no series. Only the leader reports it.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
 /** CPU time of the VM's hypervisor. */
 export const vmCpuTime = {
   name: "blixard.vm.cpu.time",

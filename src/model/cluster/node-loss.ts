@@ -5,6 +5,7 @@
  * run: either the node had set its fencing deadline, or an operator has declared that the machine will not return.
  */
 import { completeDiskCopy, currentDiskCopy } from "../vm/disk-copy.ts";
+import { olderDisksOf } from "../vm/older-disks.ts";
 import type { Node } from "./node.ts";
 import type { VmPlacement, VmSpec } from "../vm/vm.ts";
 
@@ -23,15 +24,24 @@ export function judgeLostVm(
 ): LostVmVerdict {
   const copy = completeDiskCopy(placement);
   if (spec.onNodeLoss === "hold" && copy === undefined) {
+    const elsewhere = olderDisksOf(placement).findLast(({ nodeId }) => nodeId !== id);
+    const older =
+      elsewhere === undefined
+        ? ""
+        : `. ${elsewhere.nodeId} has older disks; \`blixard vm older-disks restore\` says what they lack`;
     if (removed) {
-      return { mayMove: false, reason: "disks_lost", message: `${id} was removed together with the VM's disks` };
+      return {
+        mayMove: false,
+        reason: "disks_lost",
+        message: `${id} was removed together with the VM's disks${older}`,
+      };
     }
     if (spec.diskCopies === 1) {
-      const message = `${id} does not answer. The VM waits for it: its disks are there`;
+      const message = `${id} does not answer. The VM waits for it: its disks are there${older}`;
       return { mayMove: false, reason: "waits_for_node", message };
     }
     const why = currentDiskCopy(placement) === undefined ? "they have no copy" : "their copy is incomplete";
-    const message = `${id} does not answer. The VM waits for it: its disks are there, and ${why}`;
+    const message = `${id} does not answer. The VM waits for it: its disks are there, and ${why}${older}`;
     return { mayMove: false, reason: "copy_incomplete", message };
   }
   if (fenced || removed) {

@@ -7,8 +7,10 @@
  *
  * A copy that the store calls complete is always complete. So before a guest may write without it (when it boots, and
  * when the second node does not answer), its node must know that the store no longer calls it complete. Each copy has
- * its own epoch, and an ended one never continues, so late requests have no effect on others.
+ * its own epoch, and an ended one never continues, so late requests have no effect on others. A complete copy that ends is
+ * kept until the next one is complete (`older-disks.ts`).
  */
+import { addOlderDisks } from "./older-disks.ts";
 import type { VmAssignment, VmDiskCopy, VmPlacement, VmSpec } from "./vm.ts";
 
 /** What the first node reports. */
@@ -43,7 +45,10 @@ export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, t
   if (copy === undefined) return placement;
   if (change.kind === "ended") {
     const reason = change.reason.slice(0, MAXIMUM_REASON_LENGTH);
-    return { ...placement, diskCopy: { ...copy, state: "ended", timeMs, reason } };
+    const ended: VmPlacement = { ...placement, diskCopy: { ...copy, state: "ended", timeMs, reason } };
+    if (copy.state !== "complete") return ended;
+    const older = { nodeId: copy.toNodeId, epoch: copy.epoch, timeMs, reason: `the copy ended: ${reason}` };
+    return { ...ended, olderDisks: addOlderDisks(placement.olderDisks, { ...older, isUnknown: false }) };
   }
   if (copy.epoch !== change.epoch || copy.state === "complete") return placement;
   return { ...placement, diskCopy: { ...copy, state: "complete", timeMs } };

@@ -132,11 +132,6 @@ export function planTrim(files: readonly LogFile[]): readonly LogFile[] {
   });
 }
 
-/** Of the part that the VM's guests write, or have written, on the node of this assignment. */
-export function ownEpochOf({ epoch, endedEpoch }: VmAssignment): number {
-  return endedEpoch ?? epoch;
-}
-
 /** Address of the node on which the VM may continue at any moment: by a migration, or from the copy of its disks. */
 export function successorAddressOf(assignment: VmAssignment): string | undefined {
   const { migration, diskCopy, epoch, desiredState } = assignment;

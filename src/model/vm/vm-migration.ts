@@ -9,8 +9,9 @@
  * and never runs on B. After A has asked for that transaction, it runs the guest again only when the store has said
  * that the VM stays: the answer may be lost, or the request may still be on its way.
  */
+import { leaveDisks } from "./older-disks.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
-import type { VmAssignment, VmMigration, VmPlacement, VmStatus } from "./vm.ts";
+import type { VmAssignment, VmMigration, VmPlacement, VmSpec, VmStatus } from "./vm.ts";
 
 /** What node A says about its guest. */
 export type MigrationEnd =
@@ -43,12 +44,17 @@ export function nextEpoch(placement: Pick<VmPlacement, "epoch" | "migration" | "
 /**
  * The placement after the end. Undefined: this migration is over already.
  * @param status on the node that the VM leaves
+ * @param spec says whether its disks there are kept
  */
 export function endMigration(
   placement: VmPlacement,
   epoch: number,
   end: MigrationEnd,
-  { timeMs, status }: { readonly timeMs: number; readonly status?: VmStatus | undefined },
+  {
+    timeMs,
+    status,
+    spec,
+  }: { readonly timeMs: number; readonly status?: VmStatus | undefined; readonly spec?: VmSpec | undefined },
 ): VmPlacement | undefined {
   const migration = currentMigration(placement);
   if (migration?.epoch !== epoch) return undefined;
@@ -61,6 +67,8 @@ export function endMigration(
   const event = { timeMs, nodeId, epoch, choiceCount: 1, refusals: [], move };
   return {
     ...placement,
+    ...(spec && leaveDisks(placement, spec, move, nodeId)),
+    restoredEpoch: undefined,
     nodeId,
     epoch,
     timeMs,
@@ -78,7 +86,7 @@ export interface MigratingAssignments {
   readonly receiver: VmAssignment;
 }
 
-/** The node that has the VM gets the current request. The other one deletes its copy. */
+/** The node that has the VM gets the current request. The other one gives it up. */
 export function endAssignments(
   { sender, receiver }: MigratingAssignments,
   migration: VmMigration,
@@ -92,9 +100,10 @@ export function endAssignments(
   });
   if (end.kind === "called_off") return { sender: { ...sender, migration: undefined }, receiver: leave(receiver) };
   const { haltTimeMs } = end;
+  const { restoredEpoch: _restored, obsoleteDisks: _obsolete, ...request } = sender;
   return {
     sender: leave(sender),
-    receiver: { ...sender, epoch: migration.epoch, migration: { ...migration, haltTimeMs } },
+    receiver: { ...request, epoch: migration.epoch, migration: { ...migration, haltTimeMs } },
   };
 }
 

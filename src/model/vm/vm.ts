@@ -102,6 +102,32 @@ export interface VmPlacement {
   readonly migration?: VmMigration | undefined;
   /** On a second node, or ended. See `disk-copy.ts`. */
   readonly diskCopy?: VmDiskCopy | undefined;
+  /** Kept until their successor has proved good. See `older-disks.ts`. */
+  readonly olderDisks?: readonly OlderDisks[] | undefined;
+  /** Of its earlier placements, newest first. A guest has run on disks with other epochs only if the store forgot it. */
+  readonly earlierEpochs?: readonly number[] | undefined;
+  /** The VM continues from the older disks with this epoch on its node. */
+  readonly restoredEpoch?: number | undefined;
+}
+
+/** All disks of a VM on one node, which get no more writes. */
+export interface OlderDisks {
+  readonly nodeId: string;
+  /** Of the placement or the copy that they belonged to. */
+  readonly epoch: number;
+  /** They lack what was written after this time. If they are unknown: when they were found. */
+  readonly timeMs: number;
+  /** Why they get no more writes. */
+  readonly reason: string;
+  /** The store has no record of them, so only a user deletes them. */
+  readonly isUnknown: boolean;
+}
+
+/** Disks of an earlier life of the VM, as their node finds them. */
+export interface SetAsideDisks {
+  readonly epoch: number;
+  /** A guest was started on them. Otherwise they are a copy, which may be incomplete. */
+  readonly hasRun: boolean;
 }
 
 export type VmCounts = Pick<VmStatus, "restarts" | "reboots">;
@@ -159,7 +185,7 @@ export interface PlacementEvent {
   readonly move: VmMove | undefined;
 }
 
-export const vmMoveReasons = ["node_lost", "drained", "requested"] as const;
+export const vmMoveReasons = ["node_lost", "drained", "requested", "older_disks"] as const;
 export type VmMoveReason = (typeof vmMoveReasons)[number];
 
 export interface VmMove {
@@ -213,12 +239,14 @@ export interface VmAssignment {
   readonly imageDiskBytes: number;
   /** Epoch of the placement. Older ones are outdated. */
   readonly epoch: number;
-  /** Of the placement that has ended on this node, if `epoch` is that of the next one. */
-  readonly endedEpoch?: number | undefined;
   /** The node sends the guest, or receives it. The desired state of the receiver is `stopped`. */
   readonly migration?: VmMigration | undefined;
   /** The node sends the writes of the guest to a second node, or keeps the copy there. */
   readonly diskCopy?: VmDiskCopy | undefined;
+  /** As in the placement. */
+  readonly restoredEpoch?: number | undefined;
+  /** Epochs of the disks that the node has set aside, and may delete now. */
+  readonly obsoleteDisks?: readonly number[] | undefined;
 }
 
 export const vmExitCauses = [
@@ -300,8 +328,10 @@ export interface VmStatus {
   readonly errorCode: string | undefined;
   /** Names of the snapshots of its disks, oldest first. */
   readonly snapshots: readonly string[];
-  /** The node has deleted everything of this VM. */
+  /** The VM has left the node, which has nothing of it but `setAsideDisks`. */
   readonly removed: boolean;
+  /** Absent: there are none. */
+  readonly setAsideDisks?: readonly SetAsideDisks[] | undefined;
   /** Set if the cluster has no record of the VM: the node's own description of it. */
   readonly orphan?: KeptVm;
 }

@@ -40,6 +40,7 @@ import { isSuspended, suspendGuest } from "./saved/suspended-guest.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
+import { createDiskSets } from "./disks/disk-sets.ts";
 
 export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir"> {
   /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */
@@ -118,6 +119,8 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       ),
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
     openCopy: async (vmId, channel) => parts().copies.open(vmId, channel),
+    checkCopy: async (vmId) => parts().copies.check(vmId),
+    diskSets: createDiskSets(vmsDir, async (vmId) => parts().copies.end(vmId)),
     keptVmIds: () => listKeptVmIds(vmsDir),
     describe: (vmId) => readKeptVm(directoryOf(vmId)),
     remove: (vmId) => inOrder(vmId, () => remove(parts(), vmId)),

@@ -27,6 +27,7 @@ import type {
   Runtime,
 } from "../runtime.ts";
 import { createVmQueues } from "../vm-queues.ts";
+import { createSimulatedDiskSets } from "./simulated-disk-sets.ts";
 
 export interface SimulatedRuntimeOptions {
   readonly clock: Clock;
@@ -57,8 +58,9 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
   const machines = new Map<string, SimulatedMachine>();
   /** VMs that were launched here and not removed. */
   const kept = new Map<string, VmDescription>();
-  /** VMs of other hosts with a copy of their disks here. */
-  const copies = new Set<string>();
+  /** VMs with disks here, also with a copy of those on another host. */
+  const disks = new Map<string, true>();
+  const diskSets = createSimulatedDiskSets(disks);
   const snapshots = new Map<string, SnapshotRecord>();
   const suspended = new Set<string>();
   const logFiles = createMemoryLogFiles();
@@ -108,7 +110,7 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
         throw new BlixardError("HYPERVISOR_FAILED", `a simulated machine of ${request.vmName} runs already`);
       }
       if (mayStartElsewhere(request.spec) && isPastDeadline()) throw refuseFenced(request.vmName);
-      copies.delete(request.vmId);
+      disks.set(request.vmId, true);
       suspended.delete(request.vmId);
       kept.set(request.vmId, {
         vmName: request.vmName,
@@ -134,10 +136,12 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
       return machine;
     },
     async keepCopy({ vmId }) {
-      copies.add(vmId);
+      disks.set(vmId, true);
     },
+    checkCopy: async () => undefined,
+    diskSets,
     openCopy: () => Promise.reject(notSimulated("disks that another host could copy")),
-    keptVmIds: async () => [...kept.keys(), ...copies],
+    keptVmIds: async () => [...new Set([...kept.keys(), ...disks.keys(), ...diskSets.older.keys()])],
     async describe(vmId) {
       const description = kept.get(vmId);
       return description === undefined ? undefined : { description, diskBytes: 0 };
@@ -145,7 +149,7 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
     async remove(vmId) {
       if (machines.has(vmId)) throw new BlixardError("INTERNAL", "a machine that runs cannot be removed");
       kept.delete(vmId);
-      copies.delete(vmId);
+      diskSets.forget(vmId);
       logFiles.removeOwn(vmId);
       snapshots.delete(vmId);
       suspended.delete(vmId);

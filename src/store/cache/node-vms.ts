@@ -10,7 +10,10 @@ import type { Versioned } from "../records/record-codec.ts";
 import { vmStatusCodec } from "../records/vm-status-codec.ts";
 import type { StoreView } from "./store-view.ts";
 
-export type NodeVmsView = Pick<StoreView, "assignment" | "assignmentsOf" | "status" | "hasRemoved" | "nodeIdsHolding">;
+export type NodeVmsView = Pick<
+  StoreView,
+  "assignment" | "assignmentsOf" | "status" | "hasRemoved" | "hasNothingOf" | "nodeIdsHolding"
+>;
 
 export interface NodeVms {
   readonly view: NodeVmsView;
@@ -58,16 +61,20 @@ export function createNodeVms(decodeSpec: DecodeVmSpec): NodeVms {
     else holders.set(vmId, next);
   }
 
+  function hasRemoved(nodeId: string, vmId: string): boolean {
+    const status = statuses.get(nodeId)?.get(vmId)?.value;
+    const epoch = assignments.get(nodeId)?.get(vmId)?.value.epoch ?? 0;
+    return status?.removed === true && !isOutdated(status, epoch);
+  }
+
   return {
     view: {
       assignment: (nodeId, vmId) => assignments.get(nodeId)?.get(vmId),
       assignmentsOf: (nodeId) => assignments.get(nodeId) ?? noRecords,
       status: (nodeId, vmId) => statuses.get(nodeId)?.get(vmId),
-      hasRemoved(nodeId, vmId) {
-        const status = statuses.get(nodeId)?.get(vmId)?.value;
-        const epoch = assignments.get(nodeId)?.get(vmId)?.value.epoch ?? 0;
-        return status?.removed === true && !isOutdated(status, epoch);
-      },
+      hasRemoved,
+      hasNothingOf: (nodeId, vmId) =>
+        hasRemoved(nodeId, vmId) && statuses.get(nodeId)?.get(vmId)?.value.setAsideDisks === undefined,
       nodeIdsHolding: (vmId) => holders.get(vmId) ?? [],
     },
     orphans,

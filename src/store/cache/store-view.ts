@@ -76,8 +76,10 @@ export interface StoreView {
   /** By VM id. */
   assignmentsOf(nodeId: string): ReadonlyMap<string, Versioned<VmAssignment>>;
   status(nodeId: string, vmId: string): Versioned<ReportedVmStatus> | undefined;
-  /** Whether the node has reported that it removed its copy of the VM, since the last request to do so. */
+  /** Whether the node has reported that the VM has left it, since the last request. It may keep older disks. */
   hasRemoved(nodeId: string, vmId: string): boolean;
+  /** The same, and it keeps none. */
+  hasNothingOf(nodeId: string, vmId: string): boolean;
   /** Reports of VMs on nodes without a record in the store. */
   orphans(): IteratorObject<VmStatus>;
   /** Nodes with an assignment or a status of the VM, for `VmRepository.remove`. */
@@ -95,7 +97,7 @@ export interface StoreView {
   nodesToLeave(): readonly Node[];
   /** `host:port` of all servers. */
   serverAddresses(): readonly string[];
-  /** Sum over all VMs placed there, in any state, because a VM keeps its resources until it is deleted. */
+  /** Sum over all VMs placed there, in any state, because a VM keeps its resources until it is deleted. Includes older disks. */
   allocation(nodeId: string): NodeAllocation;
 
   readonly images: ReadonlyMap<string, Versioned<ImageManifest>>;

@@ -11,6 +11,7 @@ import type { Versioned } from "../records/record-codec.ts";
 import { createNeighbourIndex, type Neighbour } from "./neighbour-index.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
 
 export type VmView = Pick<
   StoreView,
@@ -70,6 +71,7 @@ export function createVmIndex(): VmIndex {
     if (startingStates.has(vm.status.state)) starting.add(id);
     if (fixedPortsOf(vm.intent.spec.network).length > 0) publishing.add(id);
     for (const id of nodesOf(vm)) allocate(id, vm, 1);
+    allocateOlderDisks(vm, 1);
   }
 
   function subtract(vmId: string): void {
@@ -86,6 +88,7 @@ export function createVmIndex(): VmIndex {
     idsByNode.get(nodeId)?.delete(vmId);
     if (idsByNode.get(nodeId)?.size === 0) idsByNode.delete(nodeId);
     for (const id of nodesOf(vm)) allocate(id, vm, -1);
+    allocateOlderDisks(vm, -1);
   }
 
   /** Most changes only concern the state. */
@@ -107,7 +110,8 @@ export function createVmIndex(): VmIndex {
 
   function noteMove(before: Vm | undefined, after: Vm | undefined): void {
     const [targets, next] = [before, after].map((vm) => nodesOf(vm).slice(1).join());
-    if (targets !== next || hasOtherNeeds(before, after)) roomRevision++;
+    const hasFreedDisks = olderDisksOf(after?.placement).length < olderDisksOf(before?.placement).length;
+    if (targets !== next || hasFreedDisks || hasOtherNeeds(before, after)) roomRevision++;
     const left = neighbourOf(before);
     const arrived = neighbourOf(after);
     if (left?.nodeId === arrived?.nodeId && left?.labels === arrived?.labels) return;
@@ -120,8 +124,20 @@ export function createVmIndex(): VmIndex {
   function allocate(nodeId: string, { intent, status }: Vm, sign: 1 | -1): void {
     const before = allocations.get(nodeId) ?? nothingAllocated;
     const stopped = status.state === "stopped" ? addShare(before.stopped, intent, sign) : before.stopped;
-    const after = { ...addShare(before, intent, sign), stopped };
-    if (after.vmCount === 0) allocations.delete(nodeId);
+    setAllocation(nodeId, { ...addShare(before, intent, sign), stopped });
+  }
+
+  /** They take only disk space. */
+  function allocateOlderDisks({ intent, placement }: Vm, sign: 1 | -1): void {
+    if (placement?.olderDisks === undefined) return;
+    for (const { nodeId } of olderDisksOf(placement)) {
+      const before = allocations.get(nodeId) ?? nothingAllocated;
+      setAllocation(nodeId, { ...before, diskBytes: before.diskBytes + sign * resourcesOf(intent).diskBytes });
+    }
+  }
+
+  function setAllocation(nodeId: string, after: NodeAllocation): void {
+    if (after.vmCount === 0 && after.diskBytes === 0) allocations.delete(nodeId);
     else allocations.set(nodeId, after);
   }
 

@@ -17,6 +17,7 @@ import { migrationFromRecord, migrationToRecord } from "#wire/vm-migration-codec
 import { moveFromMessage, moveToMessage } from "#wire/vm-move-codec.ts";
 import { exitFromMessage, exitToMessage } from "#wire/vm-status-codec.ts";
 import { createRecordCodec } from "./record-codec.ts";
+import { olderDisksFromMessage, olderDisksToMessage } from "#wire/older-disks-codec.ts";
 
 export const placementCodec = createRecordCodec(PlacementRecordSchema, placementFromMessage, placementToMessage);
 export const assignmentCodec = createRecordCodec(AssignmentRecordSchema, assignmentFromMessage, assignmentToMessage);
@@ -35,6 +36,9 @@ export function placementFromMessage(message: PlacementRecord): VmPlacement {
     ...(message.restarts + message.reboots > 0 && { counts: { restarts: message.restarts, reboots: message.reboots } }),
     ...(message.migration === undefined ? {} : { migration: migrationFromRecord(message.migration) }),
     ...(message.diskCopy === undefined ? {} : { diskCopy: diskCopyFromRecord(message.diskCopy) }),
+    ...(message.olderDisks.length === 0 ? {} : { olderDisks: message.olderDisks.map(olderDisksFromMessage) }),
+    ...(message.earlierEpochs.length === 0 ? {} : { earlierEpochs: message.earlierEpochs.map(Number) }),
+    ...(message.restoredEpoch === undefined ? {} : { restoredEpoch: Number(message.restoredEpoch) }),
   };
 }
 
@@ -52,6 +56,9 @@ export function placementToMessage(placement: VmPlacement): PlacementRecord {
     ...placement.counts,
     migration: placement.migration && migrationToRecord(placement.migration),
     diskCopy: placement.diskCopy && diskCopyToRecord(placement.diskCopy),
+    olderDisks: placement.olderDisks?.map(olderDisksToMessage) ?? [],
+    earlierEpochs: placement.earlierEpochs?.map(BigInt) ?? [],
+    restoredEpoch: placement.restoredEpoch === undefined ? undefined : BigInt(placement.restoredEpoch),
   });
 }
 

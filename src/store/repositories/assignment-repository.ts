@@ -11,8 +11,8 @@ import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts"
 
 export interface AssignmentWrite {
   readonly nodeId: string;
-  /** The intent on which this version of the assignment is based. */
-  readonly vm: Versioned<VmIntent>;
+  /** The intent on which this version of the assignment is based. Undefined: the VM no longer exists. */
+  readonly vm: Versioned<VmIntent> | undefined;
   /** Previous assignment when this was decided. Undefined if there was none. */
   readonly previous: Versioned<VmAssignment> | undefined;
   readonly assignment: VmAssignment;

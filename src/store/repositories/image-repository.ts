@@ -236,6 +236,6 @@ function imageInUse(name: string, vmNames: readonly string[]): BlixardError {
   const shown = vmNames.slice(0, USERS_IN_MESSAGE).join(", ");
   const more = vmNames.length > USERS_IN_MESSAGE ? " and others" : "";
   return new BlixardError("IMAGE_IN_USE", `image ${name} is used by VM ${shown}${more}`, {
-    hint: "Delete these VMs first. `blixard image list` shows them all.",
+    hint: "They cannot start without it, so it stays for as long as they exist. `blixard image list` shows them all.",
   });
 }

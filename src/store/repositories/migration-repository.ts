@@ -9,8 +9,7 @@ import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../wri
 import { assignmentKey, placementKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
-import { type Operation, operationIdReused, settleOnce } from "../writes/operations.ts";
-import { vmAnswerCodec } from "../records/operation-codec.ts";
+import { applyVmRequest, type VmRequest, type VmRequestDone } from "../writes/vm-request.ts";
 import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 import { toTwoNodeWrite, type TwoNodes } from "../writes/two-node-write.ts";
 import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
@@ -32,21 +31,16 @@ export interface EndedMigration {
   readonly senderId?: string;
 }
 
-export interface MigrationBegun {
-  readonly vm: Vm;
-  readonly revision: bigint;
-}
-
 export interface MigrationRepository {
   /**
    * On request of a user. `plan` decides on the current state, and may throw to refuse.
    * @throws BlixardError OPERATION_ID_REUSED, STORE_*
    */
   begin(
-    operation: Operation & { readonly vm: string },
+    operation: VmRequest,
     plan: () => PlannedMigration & { readonly answer: Vm },
     options?: CallOptions,
-  ): Promise<MigrationBegun>;
+  ): Promise<VmRequestDone>;
   /** By the leader. @throws BlixardError NOT_LEADER, STORE_* */
   apply(term: LeaderTerm, planned: readonly PlannedMigration[]): Promise<BatchOutcome>;
   /**
@@ -59,44 +53,28 @@ export interface MigrationRepository {
 
 export function createMigrationRepository(store: KeyValueStore): MigrationRepository {
   return {
-    begin: (operation, plan, options) =>
-      settleOnce<Vm, MigrationBegun>(
-        store,
-        {
-          what: `migrate VM ${operation.vm}`,
-          operation,
-          codec: vmAnswerCodec,
-          async attempt(once) {
-            const { answer, ...planned } = plan();
-            const { compare, operations } = toControlWrite(planned);
-            const result = await store.transact(
-              { compare: [once.compare, ...compare], success: [...operations, once.record(answer)] },
-              options,
-            );
-            return result.succeeded ? { value: { vm: answer, revision: result.revision } } : undefined;
-          },
-          repeat(vm, revision) {
-            const { id, name } = vm.intent;
-            if (operation.vm === id || operation.vm === name) return { vm, revision };
-            throw operationIdReused(operation.operationId, `migrate VM ${name}`);
-          },
-        },
-        options,
-      ),
+    begin(operation, plan, options) {
+      const decide = (): { readonly write: ControlWrite; readonly answer: Vm } => {
+        const { answer, ...planned } = plan();
+        return { answer, write: toControlWrite(planned) };
+      };
+      return applyVmRequest(store, "migrate", operation, decide, options);
+    },
     apply: (term, planned) => applyControlWrites(store, term, planned.values().map(toControlWrite)),
     end: ({ vmId, epoch, end, timeMs, status, senderId }, options) =>
       settle(`end the migration of VM ${vmId}`, async () => {
         const read = await readRecord(store, placementKey(vmId), placementCodec, options);
         if (read === undefined) return { value: undefined };
         const { value: placement } = read;
-        const next = endMigration(placement, epoch, end, { timeMs, status });
         const { migration } = placement;
         const mayEnd = senderId === undefined || senderId === migration?.fromNodeId;
-        if (next === undefined || migration === undefined || !mayEnd) return { value: placement };
+        if (migration === undefined || !mayEnd) return { value: placement };
         const [from, to] = [assignmentKey(migration.fromNodeId, vmId), assignmentKey(migration.toNodeId, vmId)];
         const [sender, receiver] = await Promise.all(
           [from, to].map((key) => readRecord(store, key, assignmentCodec, options)),
         );
+        const next = endMigration(placement, epoch, end, { timeMs, status, spec: (sender ?? receiver)?.value.spec });
+        if (next === undefined) return { value: placement };
         const compare = [unchanged(placementKey(vmId), read), unchanged(from, sender), unchanged(to, receiver)];
         const success = [putRecord(placementKey(vmId), placementCodec, next)];
         if (sender !== undefined && receiver !== undefined) {

@@ -264,7 +264,7 @@ function explainFailedCreate(request: CreateVm, { gets }: TransactionResult): vo
   if (nameEntry !== undefined) {
     throw new BlixardError("VM_NAME_TAKEN", `a VM named ${request.name} already exists`, {
       field: "name",
-      hint: `Choose another name, or delete the VM first: \`blixard vm delete ${request.name}\`.`,
+      hint: `Choose another name. \`blixard vm get ${request.name}\` shows the existing VM, and \`blixard vm update\` changes its settings.`,
     });
   }
   if (imageEntry === undefined) {

@@ -221,6 +221,19 @@ groups:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
 
+  - id: metric.blixard.vm.older_disks
+    type: metric
+    metric_name: blixard.vm.older_disks
+    stability: development
+    brief: Sets of older disks that nodes keep for a VM until their successor has proved good. Without any, there is no series. Only the leader reports it.
+    instrument: gauge
+    unit: "{set}"
+    annotations:
+      blixard: { per_vm: true }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.name, requirement_level: required }
+
   - id: metric.blixard.vm.cpu.time
     type: metric
     metric_name: blixard.vm.cpu.time

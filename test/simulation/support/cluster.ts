@@ -16,6 +16,7 @@ import { createFakeHost, type FakeHost } from "./fake-host.ts";
 import { createFaultyStore, type StoreFaults } from "./faulty-store.ts";
 import { createSimulatedDaemon } from "./simulated-daemon.ts";
 import { createSimulatedNode, type SimulatedNode, type SimulatedNodeOptions } from "./simulated-node.ts";
+import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 
 const STEP_MS = 100;
 /** Shorter than any lease. */
@@ -28,6 +29,9 @@ export interface SimulatedCluster {
   readonly members: readonly ClusterMember[];
   /** Violations. Empty if the run was correct. */
   readonly violations: readonly string[];
+  /** By VM: the number of its guest's last write. Hosts report a start without it. */
+  readonly writes: Map<string, number>;
+  readonly store: KeyValueStore;
   /** Advances the time, and checks every step. */
   pass(durationMs: number): Promise<void>;
   /** The store gets a new leader. */
@@ -165,6 +169,8 @@ export async function createSimulatedCluster(options: {
     random,
     telemetry,
     members,
+    writes,
+    store,
     get violations() {
       return [...violations];
     },

@@ -12,6 +12,13 @@ import type { LaunchRequest, RecoveredMachine, Runtime } from "#runtime/runtime.
 import { HostGuest, type World } from "./host-guest.ts";
 import { machineOf } from "./host-machine.ts";
 import type { Life } from "./life.ts";
+import { createSimulatedDiskSets } from "#runtime/simulated/simulated-disk-sets.ts";
+
+interface HostDisks {
+  /** The last of the VM's writes that they contain. */
+  lastWrite: number | undefined;
+  isDamaged: boolean;
+}
 
 export interface FakeHost {
   readonly violations: readonly string[];
@@ -20,6 +27,10 @@ export interface FakeHost {
   /** VMs with files on disk. */
   readonly keptVmIds: ReadonlySet<string>;
   readonly logFiles: MemoryLogFiles;
+  /** The current ones first, then those that were set aside. */
+  disksOf(vmId: string): readonly Readonly<HostDisks>[];
+  /** Somebody deletes a file of the VM's current disks. */
+  damageDisks(vmId: string): void;
   readonly launches: number;
   /** VMs with a snapshot. */
   readonly snapshotVmIds: Set<string>;
@@ -39,8 +50,9 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
   const guests = new Map<string, HostGuest>();
   const ended = new Map<string, { readonly instanceId: string; readonly exit: VmExit }>();
   const kept = new Map<string, VmDescription>();
-  /** By VM: the last of these writes that is on this host. */
-  const contents = new Map<string, number>();
+  const disks = new Map<string, HostDisks>();
+  const diskSets = createSimulatedDiskSets(disks);
+  const disksOf = (vmId: string): HostDisks => disks.getOrInsert(vmId, { lastWrite: undefined, isDamaged: false });
   const snapshotVmIds = new Set<string>();
   const suspendedVmIds = new Set<string>();
   const unusableMemoryVmIds = new Set<string>();
@@ -65,18 +77,20 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
     if (unusableMemoryVmIds.has(request.vmId) && !request.forgetsMemory) {
       throw new BlixardError("SAVED_STATE_UNUSABLE", "the VM was suspended on another machine");
     }
+    if (disks.get(request.vmId)?.isDamaged === true) throw new BlixardError("DISK_MISSING", "a disk is missing");
     launches++;
     const { vmId, vmName, spec, arriving } = request;
-    const isStale = spec.diskCopies > 1 && contents.get(vmId) !== world.writes.get(vmId);
+    const own = disksOf(vmId);
+    const isStale = spec.diskCopies > 1 && own.lastWrite !== world.writes.get(vmId);
     if (isStale && arriving === undefined) violations.push(`VM ${vmName} starts without its last data`);
     if (guests.has(request.vmId)) violations.push(`VM ${request.vmName} got a second machine`);
     const write = (): void => {
       const next = (world.writes.get(vmId) ?? 0) + 1;
       world.writes.set(vmId, next);
-      contents.set(vmId, next);
+      own.lastWrite = next;
     };
     if (arriving === undefined) write();
-    const receive = (lastWrite: number): void => void contents.set(vmId, lastWrite);
+    const receive = (lastWrite: number): void => void (own.lastWrite = lastWrite);
     const guest = new HostGuest(request, { ...world, write, receive }, (exit) => {
       guests.delete(request.vmId);
       ended.set(request.vmId, { instanceId: request.instanceId, exit });
@@ -103,7 +117,14 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
     },
     isPaused: (vmId) => guests.get(vmId)?.isPaused === true,
     get keptVmIds() {
-      return new Set(kept.keys());
+      return new Set([...kept.keys(), ...diskSets.older.keys()]);
+    },
+    disksOf: (vmId) =>
+      [disks.get(vmId), ...[...(diskSets.older.get(vmId)?.values() ?? [])].map((set) => set.disks)].filter(
+        (set) => set !== undefined,
+      ),
+    damageDisks(vmId) {
+      Object.assign(disksOf(vmId), { lastWrite: undefined, isDamaged: true });
     },
     get launches() {
       return launches;
@@ -145,16 +166,20 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
           }
           return machineOf(guest, world, life);
         },
-        async keepCopy({ vmId, spec, image, hasDisks }, signal) {
+        async keepCopy({ vmId, spec, image }, signal) {
           await clock.delay(world.random.between(0, 50), signal);
-          if (!hasDisks) contents.delete(vmId);
+          disksOf(vmId);
           kept.set(vmId, { vmName: vmId, spec, imageDigest: image.digest });
         },
         openCopy: async (vmId) => {
-          if (!kept.has(vmId) || guests.has(vmId)) throw new BlixardError("VM_NOT_ON_NODE", "there is no copy");
-          return new PassThrough().on("data", (count: Buffer) => contents.set(vmId, Number(count)));
+          const copy = disks.get(vmId);
+          if (copy?.isDamaged !== false || guests.has(vmId))
+            throw new BlixardError("VM_NOT_ON_NODE", "there is no copy");
+          return new PassThrough().on("data", (count: Buffer) => (copy.lastWrite = Number(count)));
         },
-        keptVmIds: async () => [...kept.keys()],
+        checkCopy: async (vmId) => (disks.get(vmId)?.isDamaged === false ? undefined : "a disk is missing"),
+        diskSets,
+        keptVmIds: async () => [...new Set([...kept.keys(), ...diskSets.older.keys()])],
         describe: async (vmId) => (kept.has(vmId) ? { description: kept.get(vmId), diskBytes: 0 } : undefined),
         save: async () => {
           throw new Error("not asked for here");
@@ -174,7 +199,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
           if (guests.has(vmId)) violations.push(`VM ${vmId} was removed while its machine ran`);
           kept.delete(vmId);
           logFiles.removeOwn(vmId);
-          contents.delete(vmId);
+          diskSets.forget(vmId);
           ended.delete(vmId);
           suspendedVmIds.delete(vmId);
           await clock.delay(world.random.between(0, 20));

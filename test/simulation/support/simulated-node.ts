@@ -29,6 +29,8 @@ import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { noPeerNodes } from "#test/support/agent-fixtures.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
+import { createOlderDisksRequests, type OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 
 export interface SimulatedNodeOptions {
   readonly nodeId: string;
@@ -50,6 +52,7 @@ export interface SimulatedNode {
   readonly agent: Agent;
   readonly admission: VmAdmission & NodeAdmission;
   readonly migrations: Migrations;
+  readonly olderDisks: OlderDisksRequests;
   readonly orphans: Orphans;
   readonly cache: WatchCache;
   start(): Promise<void>;
@@ -129,6 +132,13 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
       clock,
       newOperationId: fresh("operation"),
       maximumVmsPerNode: 1000,
+      telemetry,
+    }),
+    olderDisks: createOlderDisksRequests({
+      repository: createPlacementRepository(store),
+      cache,
+      clock,
+      newOperationId: fresh("operation"),
       telemetry,
     }),
     orphans: createOrphans({

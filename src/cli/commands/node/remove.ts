@@ -8,11 +8,11 @@ import { nodeArgument } from "./node-argument.ts";
 
 export const nodeRemove = defineCommand({
   description:
-    "Use this for a node that is down for good. VMs that may start elsewhere do so. VMs with persistent disks on the node stay in the state `lost` until you delete them; then the cluster removes its record of the node.",
+    "Use this for a node that is down for good. VMs that may start elsewhere do so. VMs with persistent disks on the node stay in the state `lost`, and continue if the node returns after all. Nothing on the machine is deleted. The cluster removes its record of the node when no VM is left there.",
   arguments: { node: nodeArgument },
   options: {
     force: flag(
-      "Remove the node even if it has VMs. Make sure that the machine is off: otherwise its VMs can run twice.",
+      "Remove the node even if it has VMs, or disks that they may need. Make sure that the machine is off: otherwise its VMs can run twice.",
       {
         short: "f",
       },

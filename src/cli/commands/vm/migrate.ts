@@ -6,7 +6,7 @@ import { changeVms, operationOptions, vmsArgument } from "./vm-operation.ts";
 
 export const vmMigrate = defineCommand({
   description:
-    "The guest keeps its memory and its disks, and is halted only for a moment. If it cannot move, it runs on where it is. Open connections to published ports end.",
+    "The guest keeps its memory and its disks, and is halted only for a moment. If it cannot move, it runs on where it is. Open connections to published ports end. A copy of its disks ends when the move begins, and a new one is made afterwards.",
   arguments: { vm: vmsArgument },
   options: {
     to: option("NODE", "ID of the new node (default: the node on which the VM fits best).", anyText, {

@@ -3,11 +3,11 @@
  * It is written before the first disk is created.
  */
 import { readdir, readFile, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import type { KeptVm, VmDescription } from "#model/vm/vm.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import { isVmId, type VmDirectory } from "../host/vm-directory.ts";
+import { isVmId, OLDER_SUFFIX, type VmDirectory } from "../host/vm-directory.ts";
 
 const SCHEMA_VERSION = 1;
 
@@ -24,8 +24,13 @@ export async function writeVmDescription(path: string, description: VmDescriptio
 
 /** Undefined if the node has no data of the VM. */
 export async function readKeptVm(directory: VmDirectory): Promise<KeptVm | undefined> {
-  if ((await stat(directory.root, { throwIfNoEntry: false })) === undefined) return undefined;
-  return { description: await readVmDescription(directory.description), diskBytes: await usedBytes(directory.guest) };
+  const older = (await readdir(directory.older).catch(() => [])).map((name) => join(directory.older, name, "guest"));
+  if (older.length === 0 && (await stat(directory.root, { throwIfNoEntry: false })) === undefined) return undefined;
+  const sizes = await Promise.all([directory.guest, ...older].map(usedBytes));
+  return {
+    description: await readVmDescription(directory.description),
+    diskBytes: sizes.reduce((sum, bytes) => sum + bytes),
+  };
 }
 
 /** Undefined if it is missing or damaged. */
@@ -36,7 +41,8 @@ export async function readVmDescription(path: string): Promise<VmDescription | u
 
 export async function listKeptVmIds(vmsDir: string): Promise<readonly string[]> {
   const entries = await readdir(vmsDir, { withFileTypes: true });
-  return entries.filter((entry) => entry.isDirectory() && isVmId(entry.name)).map((entry) => entry.name);
+  const names = entries.filter((entry) => entry.isDirectory()).map(({ name }) => basename(name, OLDER_SUFFIX));
+  return [...new Set(names.filter(isVmId))];
 }
 
 function parseVmDescription(text: string): VmDescription | undefined {

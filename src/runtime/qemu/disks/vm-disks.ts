@@ -128,7 +128,7 @@ async function exists(path: string): Promise<boolean> {
 
 function diskMissing(name: string, path: string): BlixardError {
   return new BlixardError("DISK_MISSING", `disk ${name} of this VM is missing: ${path}`, {
-    hint: "Restore the file, or mount its file system again; the VM then starts by itself. If the data is lost for good, delete the VM and create it again.",
+    hint: "Restore the file, or mount its file system again; the VM then starts by itself. `blixard vm get` shows whether a node has older disks of this VM, from which it can continue.",
   });
 }
 
@@ -163,7 +163,7 @@ async function createDisk(
 }
 
 // In the qcow2 header: the magic number "QFI\xfb", and the disk's size at byte 24, big-endian.
-const QCOW2_MAGIC = 0x514649fb;
+export const QCOW2_MAGIC = 0x514649fb;
 
 async function readVirtualSize(path: string, format: "raw" | "qcow2"): Promise<number> {
   const file = await open(path, "r");

@@ -31,7 +31,15 @@ export interface VmDirectory {
   readonly description: string;
   /** The same for the copy of disks whose VM is on another node. Without the store, such a copy is not a VM. */
   readonly copyDescription: string;
+  /** Which files the copy consists of. */
+  readonly copyFiles: string;
+  /** Beside `root`. Contains the directories of the VM's earlier lives here, by their epochs. */
+  readonly older: string;
 }
+
+/** In `root`. Says to which life of the VM the disks belong. */
+export const MARK_FILE = "life.json";
+export const OLDER_SUFFIX = ".older";
 
 const VM_ID = /^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$/;
 
@@ -58,6 +66,8 @@ export function vmDirectoryOf(vmsDir: string, vmId: string): VmDirectory {
     snapshots: join(root, "snapshots.json"),
     description: join(root, "vm.json"),
     copyDescription: join(root, "copy.json"),
+    copyFiles: join(root, "copy-files.json"),
+    older: `${root}${OLDER_SUFFIX}`,
   };
 }
 

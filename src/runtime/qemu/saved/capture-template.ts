@@ -171,7 +171,7 @@ function explainAgent(vmName: string, error: unknown): unknown {
     return error;
   return new BlixardError("TEMPLATE_UNSUPPORTED", `the agent of VM ${vmName} cannot prepare its guest for a template`, {
     cause: error,
-    hint: "Import the image again with this version of Blixard, and create the VM again.",
+    hint: "Import the image again with this version of Blixard, and make the template from a new VM.",
   });
 }
 

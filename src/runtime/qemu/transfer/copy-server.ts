@@ -17,12 +17,15 @@ import type { Confinement } from "../host/confinement.ts";
 import type { QemuDisk } from "../plan/qemu-arguments.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 import { ensureDisks, withStorageErrors } from "../disks/vm-disks.ts";
+import { checkCopy, recordCopy } from "../disks/check-copy.ts";
 
 export interface CopyServer {
   /** As `Runtime.keepCopy`. */
   keep(request: CopyRequest, signal: AbortSignal): Promise<void>;
   /** As `Runtime.openCopy`. */
   open(vmId: string, channel: number): Promise<Duplex>;
+  /** As `Runtime.checkCopy`. */
+  check(vmId: string): Promise<string | undefined>;
   /** Nobody writes to the copy any more. Its disks remain. */
   end(vmId: string): Promise<void>;
   stop(): Promise<void>;
@@ -76,6 +79,8 @@ export function createCopyServer(vmsDir: string, host: () => CopyHost): CopyServ
         findQemuImg: () => findTool("qemu-img", tools),
         signal,
       });
+      const names = disks.map(({ fileName }) => fileName);
+      await withStorageErrors(() => recordCopy(directory, names));
       copies.set(vmId, { request, disks, servers: new Map() });
     },
     async open(vmId, channel) {
@@ -94,6 +99,11 @@ export function createCopyServer(vmsDir: string, host: () => CopyHost): CopyServ
       copy.servers.set(channel, server);
       server.catch(connected.reject);
       return connected.promise;
+    },
+    async check(vmId) {
+      const damage = await checkCopy(vmDirectoryOf(vmsDir, vmId));
+      if (damage !== undefined) await end(vmId);
+      return damage;
     },
     end,
     async stop() {

@@ -18,7 +18,7 @@ import type { MetricsEndpoint, NodeResources } from "../../../../api/blixard/v1/
 import { file_blixard_v1_node } from "../../../../api/blixard/v1/node_pb.ts";
 import type { SavedMachine } from "../../../../api/blixard/v1/template_pb.ts";
 import { file_blixard_v1_template } from "../../../../api/blixard/v1/template_pb.ts";
-import type { DesiredVmState, PlacementRefusal, VmExit, VmMove, VmOperation, VmSpec, VmStatus } from "../../../../api/blixard/v1/vm_pb.ts";
+import type { DesiredVmState, PlacementRefusal, VmExit, VmMove, VmOlderDisks, VmOperation, VmSpec, VmStatus } from "../../../../api/blixard/v1/vm_pb.ts";
 import { file_blixard_v1_vm } from "../../../../api/blixard/v1/vm_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
@@ -28,7 +28,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/store/v1/records.proto.
  */
 export const file_blixard_store_v1_records: GenFile = /*@__PURE__*/
-  fileDesc("Ch5ibGl4YXJkL3N0b3JlL3YxL3JlY29yZHMucHJvdG8SEGJsaXhhcmQuc3RvcmUudjEiegoNQ2x1c3RlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRISCgpjbHVzdGVyX2lkGAIgASgJEgwKBG5hbWUYAyABKAkSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIswDCghWbVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEgwKBHNwZWMYBCABKAwSMQoNZGVzaXJlZF9zdGF0ZRgFIAEoDjIaLmJsaXhhcmQudjEuRGVzaXJlZFZtU3RhdGUSEgoKZ2VuZXJhdGlvbhgGIAEoBBIaChJyZXN0YXJ0X2dlbmVyYXRpb24YByABKAQSDQoFZm9yY2UYCCABKAgSLwoLY3JlYXRlX3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEigKBm9yaWdpbhgKIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EisKCm9wZXJhdGlvbnMYCyADKAsyFy5ibGl4YXJkLnYxLlZtT3BlcmF0aW9uEhsKE2NyZWF0ZV9vcGVyYXRpb25faWQYDSABKAkSFAoMaW1hZ2VfZGlnZXN0GA4gASgJEhgKEGltYWdlX2Rpc2tfYnl0ZXMYDyABKAQSHAoUaXNfbm9kZV9sb3NzX2RlZmF1bHQYECABKAhKBAgMEA1SFWNyZWF0ZV9yZXF1ZXN0X2RpZ2VzdCI1CgxWbU5hbWVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkilQEKD09wZXJhdGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgR3aGF0GAMgASgJEhYKDnJlcXVlc3RfZGlnZXN0GAQgASgMEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFuc3dlchgGIAEoDCK4AQoOVm1BbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SJgoCdm0YAiABKAsyGi5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkEjQKCXBsYWNlbWVudBgDIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50UmVjb3JkEjAKBnN0YXR1cxgEIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQiKwoRRW1wdHlBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0iigEKEE5vZGVBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKgoEbm9kZRgCIAEoCzIcLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZBIyCgZwb2xpY3kYAyABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLk5vZGVQb2xpY3lSZWNvcmQilwEKEVRva2VuQW5zd2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjIKBXRva2VuGAIgASgLMiMuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblJlY29yZBIqCgR1c2VyGAQgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Vc2VyUmVjb3JkSgQIAxAEUgR0ZXh0ItADCg9QbGFjZW1lbnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSDwoHbm9kZV9pZBgDIAEoCRIuCghyZWZ1c2FscxgEIAMoCzIcLmJsaXhhcmQudjEuUGxhY2VtZW50UmVmdXNhbBIoCgR0aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgGIAEoDRINCgVlcG9jaBgHIAEoBBIgCgRtb3ZlGAggASgLMhIuYmxpeGFyZC52MS5WbU1vdmUSNwoHaGlzdG9yeRgJIAMoCzImLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50RXZlbnRSZWNvcmQSIQoFZXhpdHMYCiADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBI0CgltaWdyYXRpb24YCyABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLk1pZ3JhdGlvblJlY29yZBIzCglkaXNrX2NvcHkYDCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkRpc2tDb3B5UmVjb3JkEhAKCHJlc3RhcnRzGBAgASgNEg8KB3JlYm9vdHMYESABKA0ipgEKDkRpc2tDb3B5UmVjb3JkEhQKDGZyb21fbm9kZV9pZBgBIAEoCRISCgp0b19ub2RlX2lkGAIgASgJEhIKCnRvX2FkZHJlc3MYAyABKAkSDQoFZXBvY2gYBCABKAQSDQoFc3RhdGUYBSABKAkSKAoEdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGcmVhc29uGAcgASgJIs0CCg9NaWdyYXRpb25SZWNvcmQSFAoMZnJvbV9ub2RlX2lkGAEgASgJEhIKCnRvX25vZGVfaWQYAiABKAkSEgoKdG9fYWRkcmVzcxgDIAEoCRINCgVlcG9jaBgEIAEoBBIOCgZyZWFzb24YBSABKAkSKAoEdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJwoFdHJhY2UYByABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIPCgdmYWlsdXJlGAggASgJEi0KCWhhbHRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASGAoQZWFybGllcl9mYWlsdXJlcxgKIAEoDRIwCgxmYWlsdXJlX3RpbWUYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIsgBChRQbGFjZW1lbnRFdmVudFJlY29yZBIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdub2RlX2lkGAIgASgJEhQKDGNob2ljZV9jb3VudBgDIAEoDRIuCghyZWZ1c2FscxgEIAMoCzIcLmJsaXhhcmQudjEuUGxhY2VtZW50UmVmdXNhbBIgCgRtb3ZlGAUgASgLMhIuYmxpeGFyZC52MS5WbU1vdmUSDQoFZXBvY2gYBiABKAQivgQKEEFzc2lnbm1lbnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSDwoHdm1fbmFtZRgDIAEoCRIMCgRzcGVjGAQgASgMEjEKDWRlc2lyZWRfc3RhdGUYBSABKA4yGi5ibGl4YXJkLnYxLkRlc2lyZWRWbVN0YXRlEhIKCmdlbmVyYXRpb24YBiABKAQSGgoScmVzdGFydF9nZW5lcmF0aW9uGAcgASgEEg0KBWZvcmNlGAggASgIEicKBWNhdXNlGAkgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSKAoGb3JpZ2luGAogASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSFAoMb3BlcmF0aW9uX2lkGAsgASgJEhYKDm9wZXJhdGlvbl9raW5kGAwgASgJEhQKDGltYWdlX2RpZ2VzdBgNIAEoCRIyCg5vcGVyYXRpb25fdGltZRgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASGAoQaW1hZ2VfZGlza19ieXRlcxgPIAEoBBINCgVlcG9jaBgQIAEoBBI0CgltaWdyYXRpb24YESABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLk1pZ3JhdGlvblJlY29yZBIzCglkaXNrX2NvcHkYEiABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkRpc2tDb3B5UmVjb3JkEhMKC2VuZGVkX2Vwb2NoGBUgASgEIqwCCg5WbVN0YXR1c1JlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCRIkCgZzdGF0dXMYAyABKAsyFC5ibGl4YXJkLnYxLlZtU3RhdHVzEg8KB3JlbW92ZWQYBCABKAgSLgoGb3JwaGFuGAUgASgLMh4uYmxpeGFyZC5zdG9yZS52MS5LZXB0Vm1SZWNvcmQSEwoLaW5zdGFuY2VfaWQYBiABKAkSEAoIc2VxdWVuY2UYByABKAQSKQoNZWFybGllcl9leGl0cxgIIAMoCzISLmJsaXhhcmQudjEuVm1FeGl0Eg0KBWVwb2NoGAkgASgEEhEKCWhhc19kaXNrcxgKIAEoCBIYChBoYXNfc2F2ZWRfbWVtb3J5GAsgASgIImsKDEtlcHRWbVJlY29yZBIPCgd2bV9uYW1lGAEgASgJEiAKBHNwZWMYAiABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIUCgxpbWFnZV9kaWdlc3QYAyABKAkSEgoKZGlza19ieXRlcxgEIAEoBCKDBAoKTm9kZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIrCghjYXBhY2l0eRgDIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIPCgd2ZXJzaW9uGAQgASgJEg4KBmRyaXZlchgFIAEoCRITCgthY2NlbGVyYXRvchgGIAEoCRIaChJhY2NlbGVyYXRvcl9yZWFzb24YByABKAkSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAggASgJEi4KCnN0YXJ0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnNlcnZlchgKIAEoCBIsCgdtZXRyaWNzGAsgASgLMhsuYmxpeGFyZC52MS5NZXRyaWNzRW5kcG9pbnQSDgoGZmVuY2VkGAwgASgIEhAKCHBlZXJfdXJsGA0gASgJEhMKC2FwaV9hZGRyZXNzGA4gASgJEjgKBmxhYmVscxgPIAMoCzIoLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZC5MYWJlbHNFbnRyeRIQCghsb2NhdGlvbhgQIAEoCRIWCg5ob3N0X2FkZHJlc3NlcxgRIAMoCRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIrcBChBOb2RlUG9saWN5UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEhAKCGNvcmRvbmVkGAIgASgIEh0KFWJhcnJlZF9mcm9tX2NvbnNlbnN1cxgDIAEoCBIQCghkcmFpbmluZxgEIAEoCBIPCgdyZW1vdmVkGAUgASgIEjcKBmV2ZW50cxgGIAMoCzInLmJsaXhhcmQuc3RvcmUudjEuTm9kZVBvbGljeUV2ZW50UmVjb3JkIooBChVOb2RlUG9saWN5RXZlbnRSZWNvcmQSDgoGY2hhbmdlGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmNhbGxlchgDIAEoCRInCgV0cmFjZRgEIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0IsIBChFOb2RlSGlzdG9yeVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIPCgdub2RlX2lkGAIgASgJEjUKBmV2ZW50cxgDIAMoCzIlLmJsaXhhcmQuc3RvcmUudjEuTm9kZUxpZmVFdmVudFJlY29yZBINCgVhbGl2ZRgEIAEoCBIOCgZzZXJ2ZXIYBSABKAgSLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiTQoTTm9kZUxpZmVFdmVudFJlY29yZBIMCgRraW5kGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIsYBChBTZXJ2ZXJQYXJ0UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEQoJbWVtYmVyX2lkGAMgASgJEhAKCHBlZXJfdXJsGAQgASgJEjMKB21lbWJlcnMYBSADKAsyIi5ibGl4YXJkLnN0b3JlLnYxLlBlZXJNZW1iZXJSZWNvcmQSLwoLY2hhbmdlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjIKEFBlZXJNZW1iZXJSZWNvcmQSDAoEbmFtZRgBIAEoCRIQCghwZWVyX3VybBgCIAEoCSL7AQoSTWVtYmVyUmVwb3J0UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEQoJbWVtYmVyX2lkGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSEQoJcmFmdF90ZXJtGAUgASgEEhIKCnJhZnRfaW5kZXgYBiABKAQSGgoScmFmdF9hcHBsaWVkX2luZGV4GAcgASgEEhsKE2RhdGFiYXNlX3NpemVfYnl0ZXMYCCABKAQSDgoGYWxhcm1zGAkgAygJEigKBHRpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wImgKDkxpdmVuZXNzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEwoLaW5zdGFuY2VfaWQYAyABKAkSGAoQc2lsZW5jZV9saW1pdF9tcxgEIAEoDSKaAgoLSW1hZ2VSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDAoEbmFtZRgCIAEoCRIOCgZkaWdlc3QYAyABKAkSMAoFZmlsZXMYBCADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlRmlsZVJlY29yZBIUCgxjb21tYW5kX2xpbmUYBSABKAkSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2d1ZXN0X2FnZW50GAcgASgIEhQKDG9wZXJhdGlvbl9pZBgIIAEoCRIxCgVndWVzdBgJIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuU2F2ZWRHdWVzdFJlY29yZCKEAQoQU2F2ZWRHdWVzdFJlY29yZBIgCgRzcGVjGAEgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKQoHbWFjaGluZRgCIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEg8KB2Jvb3RfbXMYAyABKA0SEgoKZnJvbV9pbWFnZRgEIAEoCCKDAgoPSW1hZ2VGaWxlUmVjb3JkEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBBIOCgZzaGEyNTYYAyABKAwSKwoLZGlza19mb3JtYXQYBCABKA4yFi5ibGl4YXJkLnYxLkRpc2tGb3JtYXQSGAoQY2h1bmtfc2l6ZV9ieXRlcxgFIAEoDRIUCgxjaHVua19zaGEyNTYYBiADKAwSGgoSdmlydHVhbF9zaXplX2J5dGVzGAcgASgEEioKCGZpcm13YXJlGAggASgOMhguYmxpeGFyZC52MS5EaXNrRmlybXdhcmUiyQEKD1RyYWNlUnVsZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRINCgV2bV9pZBgDIAEoCRIPCgd2bV9uYW1lGAQgASgJEi8KC2NyZWF0ZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIdHJhY2VfaWQYByABKAkiVwoTSW1hZ2VEZWxldGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI4Cg9JbWFnZVVzZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkijwEKEUF1dGhvcml0aWVzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjAKBW5vZGVzGAIgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5BdXRob3JpdHlSZWNvcmQSMAoFcGVlcnMYAyADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkF1dGhvcml0eVJlY29yZCJvCg9BdXRob3JpdHlSZWNvcmQSEwoLY2VydGlmaWNhdGUYASABKAkSEwoLcHJpdmF0ZV9rZXkYAiABKAkSMgoOc2lnbl9mcm9tX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIsoCChFBY2Nlc3NUb2tlblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRITCgtzZWNyZXRfaGFzaBgDIAEoCRIkCgRyb2xlGAQgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYBSABKAkSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIyCghub2RlX3VzZRgIIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuQWNjZXNzVG9rZW5Vc2USMgoIdXNlcl91c2UYCSABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkFjY2Vzc1Rva2VuVXNlImEKDkFjY2Vzc1Rva2VuVXNlEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBG5hbWUYAiABKAkSFwoPa2V5X2ZpbmdlcnByaW50GAMgASgJIrcBCgpVc2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgwKBG5hbWUYAiABKAkSJAoEcm9sZRgDIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoEa2V5cxgFIAMoCzIeLmJsaXhhcmQuc3RvcmUudjEuQ2VydGlmaWVkS2V5ImcKDk5vZGVLZXlzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSLAoEa2V5cxgDIAMoCzIeLmJsaXhhcmQuc3RvcmUudjEuQ2VydGlmaWVkS2V5IlQKDENlcnRpZmllZEtleRITCgtmaW5nZXJwcmludBgBIAEoCRIvCgtleHBpcmVfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_template, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("Ch5ibGl4YXJkL3N0b3JlL3YxL3JlY29yZHMucHJvdG8SEGJsaXhhcmQuc3RvcmUudjEiegoNQ2x1c3RlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRISCgpjbHVzdGVyX2lkGAIgASgJEgwKBG5hbWUYAyABKAkSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIswDCghWbVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEgwKBHNwZWMYBCABKAwSMQoNZGVzaXJlZF9zdGF0ZRgFIAEoDjIaLmJsaXhhcmQudjEuRGVzaXJlZFZtU3RhdGUSEgoKZ2VuZXJhdGlvbhgGIAEoBBIaChJyZXN0YXJ0X2dlbmVyYXRpb24YByABKAQSDQoFZm9yY2UYCCABKAgSLwoLY3JlYXRlX3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEigKBm9yaWdpbhgKIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EisKCm9wZXJhdGlvbnMYCyADKAsyFy5ibGl4YXJkLnYxLlZtT3BlcmF0aW9uEhsKE2NyZWF0ZV9vcGVyYXRpb25faWQYDSABKAkSFAoMaW1hZ2VfZGlnZXN0GA4gASgJEhgKEGltYWdlX2Rpc2tfYnl0ZXMYDyABKAQSHAoUaXNfbm9kZV9sb3NzX2RlZmF1bHQYECABKAhKBAgMEA1SFWNyZWF0ZV9yZXF1ZXN0X2RpZ2VzdCI1CgxWbU5hbWVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkilQEKD09wZXJhdGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgR3aGF0GAMgASgJEhYKDnJlcXVlc3RfZGlnZXN0GAQgASgMEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFuc3dlchgGIAEoDCK4AQoOVm1BbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SJgoCdm0YAiABKAsyGi5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkEjQKCXBsYWNlbWVudBgDIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50UmVjb3JkEjAKBnN0YXR1cxgEIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQiKwoRRW1wdHlBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0iigEKEE5vZGVBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKgoEbm9kZRgCIAEoCzIcLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZBIyCgZwb2xpY3kYAyABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLk5vZGVQb2xpY3lSZWNvcmQilwEKEVRva2VuQW5zd2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjIKBXRva2VuGAIgASgLMiMuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblJlY29yZBIqCgR1c2VyGAQgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Vc2VyUmVjb3JkSgQIAxAEUgR0ZXh0IscECg9QbGFjZW1lbnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSDwoHbm9kZV9pZBgDIAEoCRIuCghyZWZ1c2FscxgEIAMoCzIcLmJsaXhhcmQudjEuUGxhY2VtZW50UmVmdXNhbBIoCgR0aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgGIAEoDRINCgVlcG9jaBgHIAEoBBIgCgRtb3ZlGAggASgLMhIuYmxpeGFyZC52MS5WbU1vdmUSNwoHaGlzdG9yeRgJIAMoCzImLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50RXZlbnRSZWNvcmQSIQoFZXhpdHMYCiADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBI0CgltaWdyYXRpb24YCyABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLk1pZ3JhdGlvblJlY29yZBIzCglkaXNrX2NvcHkYDCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkRpc2tDb3B5UmVjb3JkEi0KC29sZGVyX2Rpc2tzGA0gAygLMhguYmxpeGFyZC52MS5WbU9sZGVyRGlza3MSFgoOZWFybGllcl9lcG9jaHMYDiADKAQSGwoOcmVzdG9yZWRfZXBvY2gYDyABKARIAIgBARIQCghyZXN0YXJ0cxgQIAEoDRIPCgdyZWJvb3RzGBEgASgNQhEKD19yZXN0b3JlZF9lcG9jaCKmAQoORGlza0NvcHlSZWNvcmQSFAoMZnJvbV9ub2RlX2lkGAEgASgJEhIKCnRvX25vZGVfaWQYAiABKAkSEgoKdG9fYWRkcmVzcxgDIAEoCRINCgVlcG9jaBgEIAEoBBINCgVzdGF0ZRgFIAEoCRIoCgR0aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZyZWFzb24YByABKAkizQIKD01pZ3JhdGlvblJlY29yZBIUCgxmcm9tX25vZGVfaWQYASABKAkSEgoKdG9fbm9kZV9pZBgCIAEoCRISCgp0b19hZGRyZXNzGAMgASgJEg0KBWVwb2NoGAQgASgEEg4KBnJlYXNvbhgFIAEoCRIoCgR0aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBInCgV0cmFjZRgHIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0Eg8KB2ZhaWx1cmUYCCABKAkSLQoJaGFsdF90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIYChBlYXJsaWVyX2ZhaWx1cmVzGAogASgNEjAKDGZhaWx1cmVfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiyAEKFFBsYWNlbWVudEV2ZW50UmVjb3JkEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB25vZGVfaWQYAiABKAkSFAoMY2hvaWNlX2NvdW50GAMgASgNEi4KCHJlZnVzYWxzGAQgAygLMhwuYmxpeGFyZC52MS5QbGFjZW1lbnRSZWZ1c2FsEiAKBG1vdmUYBSABKAsyEi5ibGl4YXJkLnYxLlZtTW92ZRINCgVlcG9jaBgGIAEoBCLxBAoQQXNzaWdubWVudFJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCRIPCgd2bV9uYW1lGAMgASgJEgwKBHNwZWMYBCABKAwSMQoNZGVzaXJlZF9zdGF0ZRgFIAEoDjIaLmJsaXhhcmQudjEuRGVzaXJlZFZtU3RhdGUSEgoKZ2VuZXJhdGlvbhgGIAEoBBIaChJyZXN0YXJ0X2dlbmVyYXRpb24YByABKAQSDQoFZm9yY2UYCCABKAgSJwoFY2F1c2UYCSABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIoCgZvcmlnaW4YCiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIUCgxvcGVyYXRpb25faWQYCyABKAkSFgoOb3BlcmF0aW9uX2tpbmQYDCABKAkSFAoMaW1hZ2VfZGlnZXN0GA0gASgJEjIKDm9wZXJhdGlvbl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIYChBpbWFnZV9kaXNrX2J5dGVzGA8gASgEEg0KBWVwb2NoGBAgASgEEjQKCW1pZ3JhdGlvbhgRIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuTWlncmF0aW9uUmVjb3JkEjMKCWRpc2tfY29weRgSIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuRGlza0NvcHlSZWNvcmQSGwoOcmVzdG9yZWRfZXBvY2gYEyABKARIAIgBARIWCg5vYnNvbGV0ZV9kaXNrcxgUIAMoBEIRCg9fcmVzdG9yZWRfZXBvY2gi7AIKDlZtU3RhdHVzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJEiQKBnN0YXR1cxgDIAEoCzIULmJsaXhhcmQudjEuVm1TdGF0dXMSDwoHcmVtb3ZlZBgEIAEoCBIuCgZvcnBoYW4YBSABKAsyHi5ibGl4YXJkLnN0b3JlLnYxLktlcHRWbVJlY29yZBITCgtpbnN0YW5jZV9pZBgGIAEoCRIQCghzZXF1ZW5jZRgHIAEoBBIpCg1lYXJsaWVyX2V4aXRzGAggAygLMhIuYmxpeGFyZC52MS5WbUV4aXQSDQoFZXBvY2gYCSABKAQSEQoJaGFzX2Rpc2tzGAogASgIEhgKEGhhc19zYXZlZF9tZW1vcnkYCyABKAgSPgoPc2V0X2FzaWRlX2Rpc2tzGAwgAygLMiUuYmxpeGFyZC5zdG9yZS52MS5TZXRBc2lkZURpc2tzUmVjb3JkIjUKE1NldEFzaWRlRGlza3NSZWNvcmQSDQoFZXBvY2gYASABKAQSDwoHaGFzX3J1bhgCIAEoCCJrCgxLZXB0Vm1SZWNvcmQSDwoHdm1fbmFtZRgBIAEoCRIgCgRzcGVjGAIgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSFAoMaW1hZ2VfZGlnZXN0GAMgASgJEhIKCmRpc2tfYnl0ZXMYBCABKAQigwQKCk5vZGVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SCgoCaWQYAiABKAkSKwoIY2FwYWNpdHkYAyABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgEIAEoCRIOCgZkcml2ZXIYBSABKAkSEwoLYWNjZWxlcmF0b3IYBiABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAcgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgIIAEoCRIuCgpzdGFydF90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYCiABKAgSLAoHbWV0cmljcxgLIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50Eg4KBmZlbmNlZBgMIAEoCBIQCghwZWVyX3VybBgNIAEoCRITCgthcGlfYWRkcmVzcxgOIAEoCRI4CgZsYWJlbHMYDyADKAsyKC5ibGl4YXJkLnN0b3JlLnYxLk5vZGVSZWNvcmQuTGFiZWxzRW50cnkSEAoIbG9jYXRpb24YECABKAkSFgoOaG9zdF9hZGRyZXNzZXMYESADKAkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASK3AQoQTm9kZVBvbGljeVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIQCghjb3Jkb25lZBgCIAEoCBIdChViYXJyZWRfZnJvbV9jb25zZW5zdXMYAyABKAgSEAoIZHJhaW5pbmcYBCABKAgSDwoHcmVtb3ZlZBgFIAEoCBI3CgZldmVudHMYBiADKAsyJy5ibGl4YXJkLnN0b3JlLnYxLk5vZGVQb2xpY3lFdmVudFJlY29yZCKKAQoVTm9kZVBvbGljeUV2ZW50UmVjb3JkEg4KBmNoYW5nZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZjYWxsZXIYAyABKAkSJwoFdHJhY2UYBCABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dCLCAQoRTm9kZUhpc3RvcnlSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRI1CgZldmVudHMYAyADKAsyJS5ibGl4YXJkLnN0b3JlLnYxLk5vZGVMaWZlRXZlbnRSZWNvcmQSDQoFYWxpdmUYBCABKAgSDgoGc2VydmVyGAUgASgIEi4KCnN0YXJ0X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIk0KE05vZGVMaWZlRXZlbnRSZWNvcmQSDAoEa2luZBgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLGAQoQU2VydmVyUGFydFJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIPCgdub2RlX2lkGAIgASgJEhEKCW1lbWJlcl9pZBgDIAEoCRIQCghwZWVyX3VybBgEIAEoCRIzCgdtZW1iZXJzGAUgAygLMiIuYmxpeGFyZC5zdG9yZS52MS5QZWVyTWVtYmVyUmVjb3JkEi8KC2NoYW5nZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCIyChBQZWVyTWVtYmVyUmVjb3JkEgwKBG5hbWUYASABKAkSEAoIcGVlcl91cmwYAiABKAki+wEKEk1lbWJlclJlcG9ydFJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIPCgdub2RlX2lkGAIgASgJEhEKCW1lbWJlcl9pZBgDIAEoCRIPCgd2ZXJzaW9uGAQgASgJEhEKCXJhZnRfdGVybRgFIAEoBBISCgpyYWZ0X2luZGV4GAYgASgEEhoKEnJhZnRfYXBwbGllZF9pbmRleBgHIAEoBBIbChNkYXRhYmFzZV9zaXplX2J5dGVzGAggASgEEg4KBmFsYXJtcxgJIAMoCRIoCgR0aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJoCg5MaXZlbmVzc1JlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIPCgdub2RlX2lkGAIgASgJEhMKC2luc3RhbmNlX2lkGAMgASgJEhgKEHNpbGVuY2VfbGltaXRfbXMYBCABKA0imgIKC0ltYWdlUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgwKBG5hbWUYAiABKAkSDgoGZGlnZXN0GAMgASgJEjAKBWZpbGVzGAQgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5JbWFnZUZpbGVSZWNvcmQSFAoMY29tbWFuZF9saW5lGAUgASgJEi8KC2NyZWF0ZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBITCgtndWVzdF9hZ2VudBgHIAEoCBIUCgxvcGVyYXRpb25faWQYCCABKAkSMQoFZ3Vlc3QYCSABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLlNhdmVkR3Vlc3RSZWNvcmQihAEKEFNhdmVkR3Vlc3RSZWNvcmQSIAoEc3BlYxgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEikKB21hY2hpbmUYAiABKAsyGC5ibGl4YXJkLnYxLlNhdmVkTWFjaGluZRIPCgdib290X21zGAMgASgNEhIKCmZyb21faW1hZ2UYBCABKAgigwIKD0ltYWdlRmlsZVJlY29yZBInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGc2hhMjU2GAMgASgMEisKC2Rpc2tfZm9ybWF0GAQgASgOMhYuYmxpeGFyZC52MS5EaXNrRm9ybWF0EhgKEGNodW5rX3NpemVfYnl0ZXMYBSABKA0SFAoMY2h1bmtfc2hhMjU2GAYgAygMEhoKEnZpcnR1YWxfc2l6ZV9ieXRlcxgHIAEoBBIqCghmaXJtd2FyZRgIIAEoDjIYLmJsaXhhcmQudjEuRGlza0Zpcm13YXJlIskBCg9UcmFjZVJ1bGVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SCgoCaWQYAiABKAkSDQoFdm1faWQYAyABKAkSDwoHdm1fbmFtZRgEIAEoCRIvCgtjcmVhdGVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZXhwaXJlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHRyYWNlX2lkGAcgASgJIlcKE0ltYWdlRGVsZXRpb25SZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiOAoPSW1hZ2VVc2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJIo8BChFBdXRob3JpdGllc1JlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIwCgVub2RlcxgCIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXV0aG9yaXR5UmVjb3JkEjAKBXBlZXJzGAMgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5BdXRob3JpdHlSZWNvcmQibwoPQXV0aG9yaXR5UmVjb3JkEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC3ByaXZhdGVfa2V5GAIgASgJEjIKDnNpZ25fZnJvbV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLKAgoRQWNjZXNzVG9rZW5SZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SCgoCaWQYAiABKAkSEwoLc2VjcmV0X2hhc2gYAyABKAkSJAoEcm9sZRgEIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAUgASgJEi8KC2NyZWF0ZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMgoIbm9kZV91c2UYCCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkFjY2Vzc1Rva2VuVXNlEjIKCHVzZXJfdXNlGAkgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblVzZSJhCg5BY2Nlc3NUb2tlblVzZRIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRuYW1lGAIgASgJEhcKD2tleV9maW5nZXJwcmludBgDIAEoCSK3AQoKVXNlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIMCgRuYW1lGAIgASgJEiQKBHJvbGUYAyABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGUSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKBGtleXMYBSADKAsyHi5ibGl4YXJkLnN0b3JlLnYxLkNlcnRpZmllZEtleSJnCg5Ob2RlS2V5c1JlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIPCgdub2RlX2lkGAIgASgJEiwKBGtleXMYAyADKAsyHi5ibGl4YXJkLnN0b3JlLnYxLkNlcnRpZmllZEtleSJUCgxDZXJ0aWZpZWRLZXkSEwoLZmluZ2VycHJpbnQYASABKAkSLwoLZXhwaXJlX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wYgZwcm90bzM", [file_blixard_v1_common, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_template, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * cluster
@@ -435,6 +435,27 @@ export type PlacementRecord = Message<"blixard.store.v1.PlacementRecord"> & {
   diskCopy?: DiskCopyRecord | undefined;
 
   /**
+   * Kept until their successor has proved good.
+   *
+   * @generated from field: repeated blixard.v1.VmOlderDisks older_disks = 13;
+   */
+  olderDisks: VmOlderDisks[];
+
+  /**
+   * Of its earlier placements, newest first, at most 32.
+   *
+   * @generated from field: repeated uint64 earlier_epochs = 14;
+   */
+  earlierEpochs: bigint[];
+
+  /**
+   * The VM continues from the older disks with this epoch on its node.
+   *
+   * @generated from field: optional uint64 restored_epoch = 15;
+   */
+  restoredEpoch?: bigint | undefined;
+
+  /**
    * Restarts and reboots of its guest on earlier nodes.
    *
    * @generated from field: uint32 restarts = 16;
@@ -751,11 +772,18 @@ export type AssignmentRecord = Message<"blixard.store.v1.AssignmentRecord"> & {
   diskCopy?: DiskCopyRecord | undefined;
 
   /**
-   * Of the placement that has ended on this node, if `epoch` is that of the next one. Otherwise 0.
+   * As in PlacementRecord.
    *
-   * @generated from field: uint64 ended_epoch = 21;
+   * @generated from field: optional uint64 restored_epoch = 19;
    */
-  endedEpoch: bigint;
+  restoredEpoch?: bigint | undefined;
+
+  /**
+   * Epochs of the disks that the node has set aside, and may delete now.
+   *
+   * @generated from field: repeated uint64 obsolete_disks = 20;
+   */
+  obsoleteDisks: bigint[];
 };
 
 /**
@@ -787,7 +815,7 @@ export type VmStatusRecord = Message<"blixard.store.v1.VmStatusRecord"> & {
   status?: VmStatus | undefined;
 
   /**
-   * The node has removed everything it had of this VM.
+   * The VM has left the node, which has nothing of it but the disks that it has set aside.
    *
    * @generated from field: bool removed = 4;
    */
@@ -839,6 +867,11 @@ export type VmStatusRecord = Message<"blixard.store.v1.VmStatusRecord"> & {
    * @generated from field: bool has_saved_memory = 11;
    */
   hasSavedMemory: boolean;
+
+  /**
+   * @generated from field: repeated blixard.store.v1.SetAsideDisksRecord set_aside_disks = 12;
+   */
+  setAsideDisks: SetAsideDisksRecord[];
 };
 
 /**
@@ -847,6 +880,32 @@ export type VmStatusRecord = Message<"blixard.store.v1.VmStatusRecord"> & {
  */
 export const VmStatusRecordSchema: GenMessage<VmStatusRecord> = /*@__PURE__*/
   messageDesc(file_blixard_store_v1_records, 13);
+
+/**
+ * Disks of an earlier placement or copy of the VM, as their node finds them.
+ *
+ * @generated from message blixard.store.v1.SetAsideDisksRecord
+ */
+export type SetAsideDisksRecord = Message<"blixard.store.v1.SetAsideDisksRecord"> & {
+  /**
+   * @generated from field: uint64 epoch = 1;
+   */
+  epoch: bigint;
+
+  /**
+   * A guest was started on them.
+   *
+   * @generated from field: bool has_run = 2;
+   */
+  hasRun: boolean;
+};
+
+/**
+ * Describes the message blixard.store.v1.SetAsideDisksRecord.
+ * Use `create(SetAsideDisksRecordSchema)` to create a new message.
+ */
+export const SetAsideDisksRecordSchema: GenMessage<SetAsideDisksRecord> = /*@__PURE__*/
+  messageDesc(file_blixard_store_v1_records, 14);
 
 /**
  * What a node keeps of a VM. Without a spec the description beside the disks is missing.
@@ -880,7 +939,7 @@ export type KeptVmRecord = Message<"blixard.store.v1.KeptVmRecord"> & {
  * Use `create(KeptVmRecordSchema)` to create a new message.
  */
 export const KeptVmRecordSchema: GenMessage<KeptVmRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 14);
+  messageDesc(file_blixard_store_v1_records, 15);
 
 /**
  * nodes/<node>
@@ -992,7 +1051,7 @@ export type NodeRecord = Message<"blixard.store.v1.NodeRecord"> & {
  * Use `create(NodeRecordSchema)` to create a new message.
  */
 export const NodeRecordSchema: GenMessage<NodeRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 15);
+  messageDesc(file_blixard_store_v1_records, 16);
 
 /**
  * node-policies/<node>: written by the API.
@@ -1044,7 +1103,7 @@ export type NodePolicyRecord = Message<"blixard.store.v1.NodePolicyRecord"> & {
  * Use `create(NodePolicyRecordSchema)` to create a new message.
  */
 export const NodePolicyRecordSchema: GenMessage<NodePolicyRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 16);
+  messageDesc(file_blixard_store_v1_records, 17);
 
 /**
  * @generated from message blixard.store.v1.NodePolicyEventRecord
@@ -1080,7 +1139,7 @@ export type NodePolicyEventRecord = Message<"blixard.store.v1.NodePolicyEventRec
  * Use `create(NodePolicyEventRecordSchema)` to create a new message.
  */
 export const NodePolicyEventRecordSchema: GenMessage<NodePolicyEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 17);
+  messageDesc(file_blixard_store_v1_records, 18);
 
 /**
  * node-history/<node>: what the leader saw of it, for `blixard explain`.
@@ -1128,7 +1187,7 @@ export type NodeHistoryRecord = Message<"blixard.store.v1.NodeHistoryRecord"> & 
  * Use `create(NodeHistoryRecordSchema)` to create a new message.
  */
 export const NodeHistoryRecordSchema: GenMessage<NodeHistoryRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 18);
+  messageDesc(file_blixard_store_v1_records, 19);
 
 /**
  * @generated from message blixard.store.v1.NodeLifeEventRecord
@@ -1152,7 +1211,7 @@ export type NodeLifeEventRecord = Message<"blixard.store.v1.NodeLifeEventRecord"
  * Use `create(NodeLifeEventRecordSchema)` to create a new message.
  */
 export const NodeLifeEventRecordSchema: GenMessage<NodeLifeEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 19);
+  messageDesc(file_blixard_store_v1_records, 20);
 
 /**
  * servers/<node>: the part that a node is to have in the consensus. Written by the leader.
@@ -1200,7 +1259,7 @@ export type ServerPartRecord = Message<"blixard.store.v1.ServerPartRecord"> & {
  * Use `create(ServerPartRecordSchema)` to create a new message.
  */
 export const ServerPartRecordSchema: GenMessage<ServerPartRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 20);
+  messageDesc(file_blixard_store_v1_records, 21);
 
 /**
  * @generated from message blixard.store.v1.PeerMemberRecord
@@ -1222,7 +1281,7 @@ export type PeerMemberRecord = Message<"blixard.store.v1.PeerMemberRecord"> & {
  * Use `create(PeerMemberRecordSchema)` to create a new message.
  */
 export const PeerMemberRecordSchema: GenMessage<PeerMemberRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 21);
+  messageDesc(file_blixard_store_v1_records, 22);
 
 /**
  * members/<node>: what a node's consensus member says of itself. Written by that node, every few seconds.
@@ -1288,7 +1347,7 @@ export type MemberReportRecord = Message<"blixard.store.v1.MemberReportRecord"> 
  * Use `create(MemberReportRecordSchema)` to create a new message.
  */
 export const MemberReportRecordSchema: GenMessage<MemberReportRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 22);
+  messageDesc(file_blixard_store_v1_records, 23);
 
 /**
  * live/<node>, under the node's lease.
@@ -1326,7 +1385,7 @@ export type LivenessRecord = Message<"blixard.store.v1.LivenessRecord"> & {
  * Use `create(LivenessRecordSchema)` to create a new message.
  */
 export const LivenessRecordSchema: GenMessage<LivenessRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 23);
+  messageDesc(file_blixard_store_v1_records, 24);
 
 /**
  * images/<name>
@@ -1387,7 +1446,7 @@ export type ImageRecord = Message<"blixard.store.v1.ImageRecord"> & {
  * Use `create(ImageRecordSchema)` to create a new message.
  */
 export const ImageRecordSchema: GenMessage<ImageRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 24);
+  messageDesc(file_blixard_store_v1_records, 25);
 
 /**
  * @generated from message blixard.store.v1.SavedGuestRecord
@@ -1421,7 +1480,7 @@ export type SavedGuestRecord = Message<"blixard.store.v1.SavedGuestRecord"> & {
  * Use `create(SavedGuestRecordSchema)` to create a new message.
  */
 export const SavedGuestRecordSchema: GenMessage<SavedGuestRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 25);
+  messageDesc(file_blixard_store_v1_records, 26);
 
 /**
  * @generated from message blixard.store.v1.ImageFileRecord
@@ -1479,7 +1538,7 @@ export type ImageFileRecord = Message<"blixard.store.v1.ImageFileRecord"> & {
  * Use `create(ImageFileRecordSchema)` to create a new message.
  */
 export const ImageFileRecordSchema: GenMessage<ImageFileRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 26);
+  messageDesc(file_blixard_store_v1_records, 27);
 
 /**
  * trace-rules/<id>, under a lease of its own: it goes when the rule ends.
@@ -1530,7 +1589,7 @@ export type TraceRuleRecord = Message<"blixard.store.v1.TraceRuleRecord"> & {
  * Use `create(TraceRuleRecordSchema)` to create a new message.
  */
 export const TraceRuleRecordSchema: GenMessage<TraceRuleRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 27);
+  messageDesc(file_blixard_store_v1_records, 28);
 
 /**
  * image-deletions/<name>/<digest>: tells nodes that were away to remove the image's bytes. Goes after 90 days.
@@ -1554,7 +1613,7 @@ export type ImageDeletionRecord = Message<"blixard.store.v1.ImageDeletionRecord"
  * Use `create(ImageDeletionRecordSchema)` to create a new message.
  */
 export const ImageDeletionRecordSchema: GenMessage<ImageDeletionRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 28);
+  messageDesc(file_blixard_store_v1_records, 29);
 
 /**
  * image-users/<image>/<vm>: created with the VM, deleted with it; keeps the image from being deleted.
@@ -1578,7 +1637,7 @@ export type ImageUserRecord = Message<"blixard.store.v1.ImageUserRecord"> & {
  * Use `create(ImageUserRecordSchema)` to create a new message.
  */
 export const ImageUserRecordSchema: GenMessage<ImageUserRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 29);
+  messageDesc(file_blixard_store_v1_records, 30);
 
 /**
  * authorities: who signs certificates. Only servers read it.
@@ -1609,7 +1668,7 @@ export type AuthoritiesRecord = Message<"blixard.store.v1.AuthoritiesRecord"> & 
  * Use `create(AuthoritiesRecordSchema)` to create a new message.
  */
 export const AuthoritiesRecordSchema: GenMessage<AuthoritiesRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 30);
+  messageDesc(file_blixard_store_v1_records, 31);
 
 /**
  * @generated from message blixard.store.v1.AuthorityRecord
@@ -1638,7 +1697,7 @@ export type AuthorityRecord = Message<"blixard.store.v1.AuthorityRecord"> & {
  * Use `create(AuthorityRecordSchema)` to create a new message.
  */
 export const AuthorityRecordSchema: GenMessage<AuthorityRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 31);
+  messageDesc(file_blixard_store_v1_records, 32);
 
 /**
  * tokens/<id>, under a lease: it goes when the token expires.
@@ -1705,7 +1764,7 @@ export type AccessTokenRecord = Message<"blixard.store.v1.AccessTokenRecord"> & 
  * Use `create(AccessTokenRecordSchema)` to create a new message.
  */
 export const AccessTokenRecordSchema: GenMessage<AccessTokenRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 32);
+  messageDesc(file_blixard_store_v1_records, 33);
 
 /**
  * @generated from message blixard.store.v1.AccessTokenUse
@@ -1732,7 +1791,7 @@ export type AccessTokenUse = Message<"blixard.store.v1.AccessTokenUse"> & {
  * Use `create(AccessTokenUseSchema)` to create a new message.
  */
 export const AccessTokenUseSchema: GenMessage<AccessTokenUse> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 33);
+  messageDesc(file_blixard_store_v1_records, 34);
 
 /**
  * users/<name>
@@ -1771,7 +1830,7 @@ export type UserRecord = Message<"blixard.store.v1.UserRecord"> & {
  * Use `create(UserRecordSchema)` to create a new message.
  */
 export const UserRecordSchema: GenMessage<UserRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 34);
+  messageDesc(file_blixard_store_v1_records, 35);
 
 /**
  * node-keys/<node>
@@ -1800,7 +1859,7 @@ export type NodeKeysRecord = Message<"blixard.store.v1.NodeKeysRecord"> & {
  * Use `create(NodeKeysRecordSchema)` to create a new message.
  */
 export const NodeKeysRecordSchema: GenMessage<NodeKeysRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 35);
+  messageDesc(file_blixard_store_v1_records, 36);
 
 /**
  * A public key that has a certificate.
@@ -1826,5 +1885,5 @@ export type CertifiedKey = Message<"blixard.store.v1.CertifiedKey"> & {
  * Use `create(CertifiedKeySchema)` to create a new message.
  */
 export const CertifiedKeySchema: GenMessage<CertifiedKey> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 36);
+  messageDesc(file_blixard_store_v1_records, 37);
 

@@ -1,20 +1,22 @@
 /** Decides which VMs get a copy of their disks, on which node, and which copies end. Pure. */
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import type { Node } from "#model/cluster/node.ts";
-import type { PlacementRefusal, Vm, VmDiskCopy } from "#model/vm/vm.ts";
+import type { PlacementRefusal, Vm, VmDiskCopy, VmPlacement } from "#model/vm/vm.ts";
 import { currentMigration, nextEpoch } from "#model/vm/vm-migration.ts";
 import type { PlannedDiskCopy } from "#store/repositories/disk-copy-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner, type PlacementPlanner } from "../scheduler/plan-placements.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { damageOf } from "./plan-older-disks.ts";
 
 export type DiskCopyPlan =
   | { readonly kind: "none" }
   | { readonly kind: "begin"; readonly planned: PlannedDiskCopy }
   /** No node is suitable. */
   | { readonly kind: "refuse"; readonly reason: string }
-  /** Its node leaves the cluster, or was lost before the copy was complete. */
+  /** It is damaged, or its node leaves the cluster, or was lost before the copy was complete. */
   | { readonly kind: "end"; readonly copy: VmDiskCopy; readonly reason: string };
 
 /** For one pass: each decision takes the earlier ones into account. */
@@ -43,7 +45,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (vm === undefined || !wantsDiskCopy(vm)) return NONE;
     const { intent, placement, status } = vm;
     const current = currentDiskCopy(placement);
-    if (current !== undefined) return planEnd(view, current);
+    if (current !== undefined) return planEnd(view, vmId, current);
     const from = view.node(placement?.nodeId ?? "");
     const stored = view.intents.get(vmId);
     const placed = view.placements.get(vmId);
@@ -55,7 +57,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return NONE;
     const to = view.node(decision.nodeId ?? "");
-    if (to === undefined) return refuse(placed.value.diskCopy, decision.refusals, from.id);
+    if (to === undefined) return refuse(placed.value, decision.refusals, from.id);
     const epoch = nextEpoch(placed.value);
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
     return {
@@ -67,7 +69,8 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
         sender,
         // Releases without copies only see a VM that must not run.
         receiver: { ...planAssignment(intent, undefined, epoch), desiredState: "stopped" },
-        receiverRevision: 0n,
+        // It may keep older disks, beside which the copy is made.
+        receiverRevision: view.assignment(to.id, vmId)?.modRevision ?? 0n,
         diskCopy: { ...route, epoch, state: "copying", timeMs, reason: "" },
       },
     };
@@ -82,8 +85,9 @@ export function wantsDiskCopy({ intent }: Pick<Vm, "intent">): boolean {
   return intent.spec.diskCopies > 1 && intent.desiredState !== "deleted";
 }
 
-function planEnd(view: StoreView, copy: VmDiskCopy): DiskCopyPlan {
-  const why = whyUseless(view, copy);
+function planEnd(view: StoreView, vmId: string, copy: VmDiskCopy): DiskCopyPlan {
+  const damage = damageOf(view, vmId, copy);
+  const why = damage === undefined ? whyUseless(view, copy) : `reports that ${damage}`;
   return why === undefined ? NONE : { kind: "end", copy, reason: `${copy.toNodeId} ${why}` };
 }
 
@@ -98,20 +102,17 @@ function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy
 }
 
 /** Without figures, which change all the time. */
-function refuse(
-  previous: VmDiskCopy | undefined,
-  refusals: readonly PlacementRefusal[],
-  fromNodeId: string,
-): DiskCopyPlan {
+function refuse(placement: VmPlacement, refusals: readonly PlacementRefusal[], fromNodeId: string): DiskCopyPlan {
   const others = refusals.filter(({ nodeId }) => nodeId !== fromNodeId);
   const named = others.slice(0, MAXIMUM_NAMED_NODES).map(({ nodeId, reason }) => {
-    const words = reason === "leaving" ? "still deletes an earlier copy" : reason.replaceAll("_", " ");
-    return nodeId === "" ? words : `${nodeId} (${words})`;
+    const words = reason === "leaving" ? "still has the VM's earlier files" : reason.replaceAll("_", " ");
+    const isTaken = reason === "insufficient_disk" && olderDisksOf(placement).some((older) => older.nodeId === nodeId);
+    return nodeId === "" ? words : `${nodeId} (${words}${isTaken ? " beside the VM's older disks" : ""})`;
   });
   const more = others.length > named.length ? `, and ${others.length - named.length} more` : "";
   const reason =
     others.length === 0
       ? "there is no other node with the same release and a fixed address"
       : `no other node is suitable: ${named.join(", ")}${more}`;
-  return previous?.reason === reason ? NONE : { kind: "refuse", reason };
+  return placement.diskCopy?.reason === reason ? NONE : { kind: "refuse", reason };
 }

@@ -1,0 +1,47 @@
+/** How the state of a VM changes on the node that has the copy of its disks. Pure. */
+import type { Moment } from "#base/clock.ts";
+import { COPY_DAMAGED, COPY_UNUSABLE } from "#model/vm/older-disks.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import { acknowledge, enterState, settle, type VmObservation } from "./vm-observation.ts";
+
+/** A check reads a few bytes of each disk. */
+const CHECK_INTERVAL_MS = 2000;
+
+/** The copy is ready for writes. Users see the message only when the VM is about to start from it. */
+export function copyKept(observed: VmObservation, assignment: VmAssignment, now: Moment): VmObservation {
+  const message = "its node has a copy of its disks, and starts it from that";
+  const kept = enterState(acknowledge(observed, assignment), "scheduled", "disk_copy", message, now.timeMs);
+  return { ...kept, hasDisks: true, copyCheckAtMs: now.monotonicMs + CHECK_INTERVAL_MS };
+}
+
+/** The leader ends the copy when it sees this. */
+export function copyDamaged(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  damage: string,
+  nowMs: number,
+): VmObservation {
+  const damaged = enterState(acknowledge(observed, assignment), "scheduled", COPY_DAMAGED, damage, nowMs);
+  return { ...damaged, copyCheckAtMs: undefined };
+}
+
+/** The node does not try again by itself, so the leader can place the VM on its older disks without a second guest. */
+export function copyUnusable(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  damage: string,
+  nowMs: number,
+): VmObservation {
+  const next =
+    assignment.restoredEpoch === undefined
+      ? "The VM goes back to the disks on its previous node when that node is ready"
+      : `\`blixard vm get ${assignment.vmName}\` shows whether it has other older disks`;
+  const message = `the copy of its disks is unusable: ${damage}. ${next}`;
+  const preparing = enterState(observed, "preparing", COPY_UNUSABLE, message, nowMs);
+  return {
+    ...settle(enterState(preparing, "failed", COPY_UNUSABLE, message, nowMs), assignment),
+    observedRestartGeneration: assignment.restartGeneration,
+    errorCode: "DISK_MISSING",
+    rest: { kind: "ended", generation: assignment.generation },
+  };
+}

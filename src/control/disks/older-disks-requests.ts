@@ -1,0 +1,134 @@
+/** Accepts users' requests to continue a VM from its older disks, or to delete them. The nodes do the rest. */
+import { BlixardError } from "#base/errors.ts";
+import { joinVm } from "#model/cluster/join-vm.ts";
+import { parseNodeId, parseVmReference } from "#model/names.ts";
+import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { discardDisks, olderDisksOf, ORPHAN_EPOCH } from "#model/vm/older-disks.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
+import type { OlderDisks, Vm } from "#model/vm/vm.ts";
+import { findVm } from "#store/cache/find.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { PlacementRepository, PlacementWrite } from "#store/repositories/placement-repository.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
+import { type PlacedVm, planRestore, whyNotRestorable } from "./plan-older-disks.ts";
+
+/** It names the disks exactly, because they may have changed since the user confirmed. */
+export interface OlderDisksRequest {
+  /** Name or ID. */
+  readonly vm: string;
+  readonly node: string;
+  readonly epoch: number;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_* */
+export interface OlderDisksRequests {
+  restore(request: OlderDisksRequest, options?: RequestOptions): Promise<Vm>;
+  delete(request: OlderDisksRequest, options?: RequestOptions): Promise<Vm>;
+}
+
+export interface OlderDisksRequestsOptions extends OperationSource {
+  readonly repository: Pick<PlacementRepository, "request">;
+  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
+  readonly clock: Parameters<typeof readBack>[1];
+  readonly telemetry: Telemetry;
+}
+
+interface Found extends PlacedVm {
+  readonly view: StoreView;
+  readonly joined: Vm;
+  readonly older: OlderDisks;
+}
+
+export function createOlderDisksRequests(options: OlderDisksRequestsOptions): OlderDisksRequests {
+  const { repository, cache, clock, telemetry } = options;
+
+  const accept =
+    (verb: string, plan: (found: Found) => PlacementWrite) =>
+    async ({ vm, node, epoch }: OlderDisksRequest, request?: RequestOptions): Promise<Vm> => {
+      const [reference, nodeId] = [parseVmReference(vm), parseNodeId(node)];
+      const operation = beginOperation(options, request?.operationId, verb, { nodeId, epoch });
+      const decide = (): PlacementWrite & { readonly answer: Vm } => {
+        const found = find(cache.snapshot(), reference, nodeId, epoch);
+        const write = plan(found);
+        const status = write.assignment === undefined ? found.joined.status : undefined;
+        return { ...write, answer: joinVm(write.vm.value, write.placement, status) };
+      };
+      const done = await repository.request(verb, { ...operation, vm: reference }, decide, request);
+      await readBack(cache, clock, done.revision, request?.signal);
+      return done.vm;
+    };
+
+  return {
+    restore: accept("restore older disks of", (found) => {
+      checkRestore(found);
+      return planRestore(found.view, found, found.older, { timeMs: clock.now(), trace: telemetry.tracing.active() });
+    }),
+    delete: accept("delete older disks of", ({ vm, previous, joined, older }) => {
+      checkDeletion(joined, older);
+      return { vm, previous, placement: discardDisks(previous.value, older), assignment: undefined };
+    }),
+  };
+}
+
+function find(view: StoreView, reference: string, nodeId: string, epoch: number): Found {
+  const joined = findVm(view, reference);
+  const { id, name, desiredState } = joined.intent;
+  const [vm, previous] = [view.intents.get(id), view.placements.get(id)];
+  const older = olderDisksOf(previous?.value).find((each) => each.nodeId === nodeId && each.epoch === epoch);
+  if (vm === undefined || previous === undefined || older === undefined || desiredState === "deleted") {
+    throw conflict(
+      `VM ${name} has no older disks ${epoch} on ${nodeId}`,
+      `\`blixard vm get ${name}\` shows those it has.`,
+    );
+  }
+  return { view, joined, vm, previous, older };
+}
+
+/** The VM must not run twice. */
+function checkRestore({ view, joined, older }: Found): void {
+  const { intent, placement, status } = joined;
+  const { name } = intent;
+  const refusal = whyNotRestorable(view, joined, older);
+  const problem = `VM ${name} cannot go back to its older disks`;
+  if (refusal !== undefined)
+    throw conflict(`${problem}: ${refusal}`, "`blixard node list` shows the nodes and what they have left.");
+  const node = view.node(placement?.nodeId ?? "");
+  if (currentMigration(placement) !== undefined) {
+    throw conflict(`${problem}: it is moving`, `\`blixard vm watch ${name}\` shows when that is over.`);
+  }
+  if (node?.alive === true) {
+    const isDown = status.state === "stopped" || status.state === "failed";
+    if (isDown && status.observedGeneration === intent.generation && status.nextRestartTimeMs === undefined) return;
+    throw conflict(
+      `${problem}: it is ${status.state} on ${node.id}`,
+      `Stop it first: \`blixard vm stop ${name} --wait\`.`,
+    );
+  }
+  if (node === undefined || node.removed || (node.fenced && mayStartElsewhere(intent.spec))) return;
+  throw conflict(
+    `${problem}: ${node.id} does not answer, and the guest may still run there`,
+    `Start ${node.id} again. If its machine is off and stays off: \`blixard node remove ${node.id} --force\`.`,
+  );
+}
+
+/** They may be the only data of a VM that does not work. */
+function checkDeletion({ intent: { id, name }, status }: Vm, { nodeId, epoch }: OlderDisks): void {
+  if (epoch === ORPHAN_EPOCH) {
+    throw conflict(
+      `${nodeId} keeps these disks as an orphan`,
+      `To delete them for good: \`blixard orphan delete ${id}\`.`,
+    );
+  }
+  if (status.state === "running" || status.state === "paused") return;
+  throw conflict(
+    `VM ${name} is ${status.state}, so its older disks may be the only good ones`,
+    `They can be deleted when it runs. \`blixard vm get ${name}\` shows why it does not.`,
+  );
+}
+
+function conflict(message: string, hint: string): BlixardError {
+  return new BlixardError("VM_STATE_CONFLICT", message, { field: "vm", hint });
+}

@@ -1,0 +1,39 @@
+/** A metric of the leader with one series for each VM whose value is not 0. */
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { GaugeCell } from "#telemetry/port.ts";
+
+export interface VmGauge {
+  follow(view: StoreView, vmId: string): void;
+  /** A pass over everything does not look at VMs that were deleted. */
+  forgetDeleted(view: StoreView): void;
+  clear(): void;
+}
+
+export function createVmGauge(
+  bind: (attributes: { "blixard.vm.id": string; "blixard.vm.name": string }) => GaugeCell,
+  valueOf: (vm: Vm) => number,
+): VmGauge {
+  const cells = new Map<string, GaugeCell>();
+
+  function remove(vmId: string): void {
+    cells.get(vmId)?.remove();
+    cells.delete(vmId);
+  }
+
+  return {
+    follow(view, vmId) {
+      const vm = view.vm(vmId);
+      const value = vm === undefined ? 0 : valueOf(vm);
+      if (vm === undefined || value === 0) return remove(vmId);
+      const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vm.intent.name };
+      cells.getOrInsertComputed(vmId, () => bind(attributes)).set(value);
+    },
+    forgetDeleted({ intents }) {
+      for (const vmId of cells.keys()) if (!intents.has(vmId)) remove(vmId);
+    },
+    clear() {
+      for (const vmId of cells.keys()) remove(vmId);
+    },
+  };
+}
