@@ -57,27 +57,27 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
       },
       "snapshot create": {
         summary: "Saves the disks of a VM as they are now.",
-        load: async () => (await import("./commands/vm/snapshot-create.ts")).vmSnapshotCreate,
+        load: async () => (await import("./commands/vm/disks/snapshot-create.ts")).vmSnapshotCreate,
       },
       "snapshot list": {
         summary: "Lists the snapshots of a VM.",
-        load: async () => (await import("./commands/vm/snapshot-list.ts")).vmSnapshotList,
+        load: async () => (await import("./commands/vm/disks/snapshot-list.ts")).vmSnapshotList,
       },
       "snapshot restore": {
         summary: "Brings the disks of a VM back to a snapshot.",
-        load: async () => (await import("./commands/vm/snapshot-restore.ts")).vmSnapshotRestore,
+        load: async () => (await import("./commands/vm/disks/snapshot-restore.ts")).vmSnapshotRestore,
       },
       "snapshot delete": {
         summary: "Deletes a snapshot.",
-        load: async () => (await import("./commands/vm/snapshot-delete.ts")).vmSnapshotDelete,
+        load: async () => (await import("./commands/vm/disks/snapshot-delete.ts")).vmSnapshotDelete,
       },
       "older-disks restore": {
         summary: "Lets a VM continue from its older disks.",
-        load: async () => (await import("./commands/vm/older-disks.ts")).vmOlderDisksRestore,
+        load: async () => (await import("./commands/vm/disks/older-disks.ts")).vmOlderDisksRestore,
       },
       "older-disks delete": {
         summary: "Deletes older disks of a VM.",
-        load: async () => (await import("./commands/vm/older-disks.ts")).vmOlderDisksDelete,
+        load: async () => (await import("./commands/vm/disks/older-disks.ts")).vmOlderDisksDelete,
       },
       delete: {
         summary: "Deletes a VM and its disks.",

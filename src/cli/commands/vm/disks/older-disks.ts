@@ -8,13 +8,13 @@ import {
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { olderDisksText, restoreLossText } from "#view/vm-texts.ts";
-import { anyText, defineCommand, flag, option } from "../../command.ts";
-import { confirm } from "../../confirm.ts";
-import type { CommandContext } from "../../context.ts";
-import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
-import { usageError } from "../../usage-error.ts";
-import { vmArgument } from "./vm-operation.ts";
+import { anyText, defineCommand, flag, option } from "../../../command.ts";
+import { confirm } from "../../../confirm.ts";
+import type { CommandContext } from "../../../context.ts";
+import { nodeOptions, operationIdOption } from "../../../node-options.ts";
+import { printable } from "../../../output/text.ts";
+import { usageError } from "../../../usage-error.ts";
+import { vmArgument } from "../vm-operation.ts";
 
 const options = {
   number: option("NUMBER", "Which older disks, as `vm get` numbers them (default: the only ones).", anyText),

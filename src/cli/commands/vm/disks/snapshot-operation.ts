@@ -2,9 +2,9 @@
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { CallOptions, Client } from "@connectrpc/connect";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { CommandContext } from "../../context.ts";
-import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
+import type { CommandContext } from "../../../context.ts";
+import { nodeOptions, operationIdOption } from "../../../node-options.ts";
+import { printable } from "../../../output/text.ts";
 
 export const snapshotArgument = { description: "Name of the snapshot." } as const;
 export const snapshotOptions = { operationId: operationIdOption, ...nodeOptions };

@@ -1,10 +1,10 @@
 /** `blixard vm snapshot list` */
 import { ListVmSnapshotsResponseSchema, SnapshotGuest, type VmSnapshot, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { ageText } from "#view/time.ts";
-import { defineCommand } from "../../command.ts";
-import { nodeOptions } from "../../node-options.ts";
-import { renderTable, type TableLayout } from "../../output/table.ts";
-import { vmArgument } from "./vm-operation.ts";
+import { defineCommand } from "../../../command.ts";
+import { nodeOptions } from "../../../node-options.ts";
+import { renderTable, type TableLayout } from "../../../output/table.ts";
+import { vmArgument } from "../vm-operation.ts";
 
 export const vmSnapshotList = defineCommand({
   arguments: { vm: vmArgument },

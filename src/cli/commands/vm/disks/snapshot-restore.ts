@@ -1,8 +1,8 @@
 /** `blixard vm snapshot restore` */
 import { RestoreVmSnapshotResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { defineCommand } from "../../command.ts";
+import { defineCommand } from "../../../command.ts";
 import { changeSnapshot, snapshotArgument, snapshotOptions } from "./snapshot-operation.ts";
-import { vmArgument } from "./vm-operation.ts";
+import { vmArgument } from "../vm-operation.ts";
 
 export const vmSnapshotRestore = defineCommand({
   description:

@@ -1,8 +1,8 @@
 /** `blixard vm snapshot delete` */
 import { DeleteVmSnapshotResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { defineCommand } from "../../command.ts";
+import { defineCommand } from "../../../command.ts";
 import { changeSnapshot, snapshotArgument, snapshotOptions } from "./snapshot-operation.ts";
-import { vmArgument } from "./vm-operation.ts";
+import { vmArgument } from "../vm-operation.ts";
 
 export const vmSnapshotDelete = defineCommand({
   description: "The disks of the VM and its other snapshots do not change. The VM may run.",
