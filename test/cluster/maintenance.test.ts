@@ -47,6 +47,7 @@ for (const nodes of NODES === 3 ? [2, 3] : [NODES]) {
         await cluster.waitForReturn(machine);
         await machine.node.json(["node", "uncordon", machine.id]);
       }
+      await cluster.waitForVoters();
     }));
 }
 

@@ -1,5 +1,5 @@
 /** Lists and changes members of the consensus through this node's own member. */
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { Consensus, ConsensusMember } from "../../kv/consensus.ts";
 import { ACTIVE_PEERS, findConnectedMembers } from "./connected-members.ts";
 import type { EtcdMaintenance } from "../client/etcd-maintenance.ts";
@@ -70,7 +70,12 @@ export function createEtcdConsensus(options: EtcdConsensusOptions): EtcdConsensu
       if (isOwn && !(await handOverLeadership(signal))) {
         throw new BlixardError("STORE_CONFLICT", "no other member can become leader");
       }
-      await members.remove(memberId, { signal });
+      try {
+        await members.remove(memberId, { signal });
+      } catch (error) {
+        // A member that applies its own removal stops before it can answer. The next leader reads the result.
+        if (!isOwn || toBlixardError(error).code !== "STORE_OUTCOME_UNKNOWN") throw error;
+      }
     },
   };
 }

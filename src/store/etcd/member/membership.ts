@@ -9,13 +9,15 @@
  * Every step can be repeated after a crash.
  */
 import { randomBytes } from "node:crypto";
-import { readdir, rename, rm } from "node:fs/promises";
+import { copyFile, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
+import { systemCodeOf } from "#base/system-error.ts";
 import type { MemberInvitation, PeerMember } from "#model/cluster/consensus.ts";
 import {
   ensureMemberDirectory,
   isMarkedRemoved,
   type MemberFile,
+  type MemberPaths,
   memberPathsIn,
   readMemberFile,
   toDirectoryError,
@@ -103,13 +105,30 @@ export async function readRetiredMemberId(dataDir: string): Promise<string | und
  * @throws BlixardError DATA_DIRECTORY_UNUSABLE, DISK_FULL
  */
 export async function retireMember(dataDir: string, nowMs: number): Promise<void> {
-  const { root } = memberPathsIn(dataDir);
+  const paths = memberPathsIn(dataDir);
+  const { root } = paths;
   const retired = `${RETIRED}${new Date(nowMs).toISOString().replaceAll(":", "")}`;
   try {
-    await rename(root, join(dirname(root), retired));
+    const target = join(dirname(root), retired);
+    await rename(root, target).catch(async (error: unknown) => {
+      if (systemCodeOf(error) !== "EBUSY") throw error;
+      await emptyMountPoint(paths, target);
+    });
     const older = (await readdir(dirname(root))).filter((name) => name.startsWith(RETIRED) && name !== retired);
     for (const name of older) await rm(join(dirname(root), name), { recursive: true, force: true });
   } catch (cause) {
     throw toDirectoryError(root, cause);
+  }
+}
+
+/** The member has a disk of its own. Its data may not fit on the other one, so only its identity is kept. */
+async function emptyMountPoint(paths: MemberPaths, target: string): Promise<void> {
+  await mkdir(target, { recursive: true, mode: 0o700 });
+  await copyFile(paths.member, join(target, basename(paths.member))).catch((error: unknown) => {
+    if (systemCodeOf(error) !== "ENOENT") throw error;
+  });
+  // The mark of the removal goes last, so that the next start repeats this after a crash.
+  for (const path of [paths.data, paths.process, paths.member, paths.removed]) {
+    await rm(path, { recursive: true, force: true });
   }
 }
