@@ -174,7 +174,7 @@ export function restoreDisks(
     ...placement,
     ...leaveDisks({ ...placement, olderDisks }, spec, move, nodeId),
     ...{ nodeId, epoch, timeMs, move, refusals: [], restoredEpoch: restored.epoch },
-    history: addPlacement(placement.history, { timeMs, nodeId, choiceCount: 0, refusals: [], move }),
+    history: addPlacement(placement.history, { timeMs, nodeId, epoch, choiceCount: 0, refusals: [], move }),
   };
 }
 
