@@ -13,6 +13,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
+import type { ClusterNews } from "./call/call-interceptor.ts";
 import { createCallTelemetry } from "./call/call-telemetry.ts";
 import { createDispatcher, type CallLimits, type DispatcherRoutes, type ListenerView } from "./call/dispatcher.ts";
 import { atMost } from "#base/waiting.ts";
@@ -43,7 +44,7 @@ export const defaultApiLimits: ApiLimits = {
   idleTimeoutMs: 300_000,
 };
 
-export interface ApiServerOptions {
+export interface ApiServerOptions extends ClusterNews {
   /** At most 107 bytes. Created with mode 0600; its directory, if missing, with 0700. */
   readonly socketPath: string;
   readonly tcp?: ApiTcpOptions;
@@ -51,8 +52,6 @@ export interface ApiServerOptions {
   readonly services: readonly ServedService[];
   readonly telemetry: Telemetry;
   readonly clock: Clock;
-  /** Since when this node no longer follows the cluster's state. Absent, or undefined: it does. */
-  readonly outdatedSinceMs?: () => number | undefined;
   readonly limits?: Partial<ApiLimits>;
 }
 
@@ -120,9 +119,8 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   const limits: ApiLimits = { ...defaultApiLimits, ...options.limits };
   const { maximumMessageBytes } = limits;
   const health = createHealthHandler(options.services.map(({ descriptor }) => descriptor.typeName));
-  const outdatedSinceMs = options.outdatedSinceMs ?? (() => undefined);
   const routesOf = (services: readonly ServedService[]): DispatcherRoutes =>
-    createRoutes({ services, health, maximumMessageBytes, logger: telemetry.logger, outdatedSinceMs });
+    createRoutes({ services, health, maximumMessageBytes, logger: telemetry.logger, news: options });
   const callTelemetry = createCallTelemetry(telemetry, () => clock.monotonicMs());
   const dispatcher = createDispatcher({ routes: routesOf(options.services), telemetry, callTelemetry, limits, clock });
   const gate = createTunnelGate();

@@ -7,7 +7,7 @@ import { ServerReflection } from "#gen/grpc/grpc/reflection/v1/reflection_pb.ts"
 import { ServerReflection as OldServerReflection } from "#gen/grpc/grpc/reflection/v1alpha/reflection_pb.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { gateCall } from "./call/call-gate.ts";
-import { createCallInterceptor } from "./call/call-interceptor.ts";
+import { type ClusterNews, createCallInterceptor } from "./call/call-interceptor.ts";
 import type { DispatcherRoutes } from "./call/dispatcher.ts";
 import type { HealthHandler } from "./handlers/health-handler.ts";
 import { createReflectionHandler } from "./handlers/reflection-handler.ts";
@@ -24,22 +24,16 @@ export interface RoutesOptions {
   readonly health: HealthHandler;
   readonly maximumMessageBytes: number;
   readonly logger: Logger;
-  readonly outdatedSinceMs: () => number | undefined;
+  readonly news: ClusterNews;
 }
 
 /** Local callers gain nothing from compressing small responses. */
 const COMPRESS_FROM_BYTES = 64 * 1024;
 
-export function createRoutes({
-  services,
-  health,
-  maximumMessageBytes,
-  logger,
-  outdatedSinceMs,
-}: RoutesOptions): DispatcherRoutes {
+export function createRoutes({ services, health, maximumMessageBytes, logger, news }: RoutesOptions): DispatcherRoutes {
   const options: ConnectRouterOptions = {
     requestGate: gateCall,
-    interceptors: [createCallInterceptor(logger, outdatedSinceMs)],
+    interceptors: [createCallInterceptor(logger, news)],
     readMaxBytes: maximumMessageBytes,
     acceptCompression: [compressionGzip],
     compressMinBytes: COMPRESS_FROM_BYTES,

@@ -60,6 +60,7 @@ export async function startApi(
     telemetry,
     clock,
     outdatedSinceMs: () => link.server?.outdatedSinceMs(),
+    serverAddresses: () => [...(link.server === undefined ? [] : [ownAddress]), ...link.otherServers()],
     limits: { maximumMessageBytes: config.api.maxRequestSizeBytes, maximumCalls: config.api.maxConcurrentCalls },
   });
   link.onServerChanged(() => api.replaceServices(services()));

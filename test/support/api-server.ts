@@ -83,6 +83,9 @@ export interface ApiFixture {
 export interface ApiFixtureOptions {
   /** Default: the store is being followed. */
   readonly outdatedSinceMs?: () => number | undefined;
+  readonly serverAddresses?: () => readonly string[];
+  /** Of another fixture: both are then servers of one cluster. */
+  readonly store?: MemoryKeyValueStore;
   readonly limits?: Partial<ApiLimits>;
   readonly machines?: Machines;
   readonly propagators?: readonly PropagatorName[];
@@ -200,7 +203,7 @@ export async function startApi(
     options.propagators === undefined ? {} : { propagators: options.propagators },
   );
   const clock = createSystemClock();
-  const store = createMemoryKeyValueStore({ clock });
+  const store = options.store ?? createMemoryKeyValueStore({ clock });
   const cache = createWatchCache({ store, clock, random: () => 0.5, logger: telemetry.logger });
   await cache.start();
   const vms = createVmRepository(store);
@@ -222,6 +225,7 @@ export async function startApi(
     services: createServices({ ...fixture, ...trust, clock, ownAddress }, options),
     telemetry,
     clock,
+    serverAddresses: options.serverAddresses ?? (() => []),
     ...(options.limits === undefined ? {} : { limits: options.limits }),
     ...(options.outdatedSinceMs === undefined ? {} : { outdatedSinceMs: options.outdatedSinceMs }),
   });

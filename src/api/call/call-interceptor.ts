@@ -11,6 +11,7 @@ import type { Logger } from "#telemetry/port.ts";
 import { beginAudit } from "./audit.ts";
 import { callKey, type Call } from "./call.ts";
 import { writeDataTime } from "#wire/data-time.ts";
+import { writeServersHeader } from "#wire/servers-header.ts";
 import { isUnexpected, toConnectError } from "./errors.ts";
 import { describeRequest } from "./request-attributes.ts";
 
@@ -23,11 +24,18 @@ const MISSING: ReadonlySet<ErrorCode> = new Set([
   "USER_NOT_FOUND",
 ]);
 
-/** @param outdatedSinceMs undefined: answers are up to date */
-export function createCallInterceptor(logger: Logger, outdatedSinceMs: () => number | undefined): Interceptor {
+/** What responses say about the cluster, in their headers. */
+export interface ClusterNews {
+  /** Since when this node no longer follows the cluster's state. Undefined: it does. */
+  readonly outdatedSinceMs?: () => number | undefined;
+  /** `host:port` of all servers. */
+  readonly serverAddresses?: () => readonly string[];
+}
+
+export function createCallInterceptor(logger: Logger, { outdatedSinceMs, serverAddresses }: ClusterNews): Interceptor {
   function describe(error: unknown): unknown {
     if (isUnexpected(error)) logger.error("a call failed with an unexpected error", {}, error);
-    return toConnectError(isMissing(error) && outdatedSinceMs() !== undefined ? mayExist(error) : error);
+    return toConnectError(isMissing(error) && outdatedSinceMs?.() !== undefined ? mayExist(error) : error);
   }
 
   async function* relay(
@@ -57,7 +65,8 @@ export function createCallInterceptor(logger: Logger, outdatedSinceMs: () => num
     try {
       const response = await unlessAborted(next(audit.request), request.signal);
       audit.accepted();
-      writeDataTime(response.header, outdatedSinceMs());
+      writeDataTime(response.header, outdatedSinceMs?.());
+      if (call?.caller.principal.kind === "user") writeServersHeader(response.header, serverAddresses?.() ?? []);
       return response.stream ? { ...response, message: relay(response.message, request.signal) } : response;
     } catch (error) {
       throw describe(error);

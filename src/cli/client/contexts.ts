@@ -30,6 +30,8 @@ export interface ClusterContext {
   readonly userName: string;
   /** `host:port` of each server. The first one that responds is used. */
   readonly servers: readonly string[];
+  /** The address that the user gave. Default: the first of `servers`. */
+  readonly loginServer?: string;
 }
 
 export interface ContextFiles {
@@ -41,6 +43,11 @@ export interface ContextFiles {
   /** Fails if no context can be stored. */
   checkSpace(): Promise<void>;
   write(context: ClusterContext, trust: TrustMaterial): Promise<void>;
+  /**
+   * Replaces the list of servers. The address of the login stays at its end, because it may be the only one that this
+   * machine can reach from some networks. Resolves with the new list.
+   */
+  setServers(name: string, servers: readonly string[]): Promise<readonly string[]>;
   remove(name: string): Promise<void>;
   /** `local` if the user has selected none. */
   current(): Promise<string>;
@@ -75,6 +82,10 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
     });
   }
 
+  async function writeContext({ name, ...content }: ClusterContext): Promise<void> {
+    await replaceDurableFile(join(directoryOf(name), "context.json"), `${JSON.stringify(content, null, 2)}\n`);
+  }
+
   async function list(): Promise<readonly ClusterContext[]> {
     const names = await readdir(join(directory, "contexts")).catch((error: unknown) => {
       if (systemCodeOf(error) === "ENOENT") return [];
@@ -105,11 +116,18 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
         await rm(probe, { force: true });
       }
     },
-    async write({ name, ...content }, trust) {
-      const own = directoryOf(name);
+    async write(context, trust) {
+      const own = directoryOf(context.name);
       await mkdir(own, { recursive: true, mode: 0o700 });
       await writeTrustMaterial(trustFilesIn(own, "user"), trust);
-      await replaceDurableFile(join(own, "context.json"), `${JSON.stringify(content, null, 2)}\n`);
+      await writeContext(context);
+    },
+    async setServers(name, present) {
+      const context = await read(name);
+      const { loginServer = context.servers[0] ?? "" } = context;
+      const servers = [...new Set([...present, loginServer])];
+      if (servers.join() !== context.servers.join()) await writeContext({ ...context, servers, loginServer });
+      return servers;
     },
     async remove(name) {
       await read(name);
@@ -134,8 +152,8 @@ function configDirectory(environment: Readonly<Record<string, string | undefined
 function parseContext(name: string, text: string): ClusterContext | undefined {
   try {
     const value = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    const { clusterId, clusterName, userName, servers } = value;
-    const areTexts = [clusterId, clusterName, userName].every((each) => typeof each === "string");
+    const { clusterId, clusterName, userName, servers, loginServer = "" } = value;
+    const areTexts = [clusterId, clusterName, userName, loginServer].every((each) => typeof each === "string");
     if (!areTexts || !Array.isArray(servers) || !servers.every((server) => typeof server === "string"))
       return undefined;
     return { name, servers, ...(value as Pick<ClusterContext, "clusterId" | "clusterName" | "userName">) };

@@ -23,8 +23,14 @@ import { findOverride } from "./selected-context.ts";
 export type NodeAddress =
   | ({ readonly kind: "unix" } & NodeSocket)
   | { readonly kind: "tcp"; readonly url: string; readonly token: Secret | undefined }
-  /** `context`: where the certificate is stored. */
-  | ({ readonly kind: "cluster"; readonly context?: string } & ClusterServers);
+  | ({ readonly kind: "cluster" } & ClusterServers & Partial<Login>);
+
+interface Login {
+  /** Where the certificate is stored. */
+  readonly context: string;
+  /** Stores the present servers for later commands. Resolves with the list to use. */
+  readonly saveServers: (servers: readonly string[]) => Promise<readonly string[]>;
+}
 
 /** A single word that is valid in a header. */
 const TOKEN = /^[\x21-\x7e]+$/;
@@ -70,7 +76,8 @@ async function findContext(name: string, target: NodeTarget, host: FindNodeHost)
   if (name === LOCAL_CONTEXT) return findByDataDirectory(target, host);
   const files = openContextFiles(host.environment);
   const { clusterId, servers } = await files.read(name);
-  return { kind: "cluster", context: name, clusterId, servers, trust: await files.readTrust(name) };
+  const saveServers = (present: readonly string[]) => files.setServers(name, present);
+  return { kind: "cluster", context: name, saveServers, clusterId, servers, trust: await files.readTrust(name) };
 }
 
 function dataDirectoryOf(environment: FindNodeHost["environment"]): string | undefined {

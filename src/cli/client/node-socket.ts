@@ -1,7 +1,4 @@
-/**
- * Connects to the node on this machine. A node that changes its role in the cluster restarts its parts and has no
- * socket for about a second. Callers wait for it while its process lives.
- */
+/** Connects to the node on this machine. Callers wait for a daemon that lives but does not accept connections now. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";

@@ -15,7 +15,9 @@ import {
 } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { formatServerAddress } from "#trust/invitation.ts";
 import { readDataTime } from "#wire/data-time.ts";
+import { readServersHeader } from "#wire/servers-header.ts";
 import type { CalledServer, CallSpan, CommandTrace } from "../trace/command-trace.ts";
 import type { NodeAddress } from "./find-node.ts";
 import { LightHeaders } from "./light-headers.ts";
@@ -33,7 +35,7 @@ export interface OpenConnection extends Disposable {
 
 /** @param interrupted aborted when the user does not want to wait for the connection any longer */
 export async function openConnection(
-  address: NodeAddress,
+  first: NodeAddress,
   trace: CommandTrace,
   onOutdated: (timeMs: number) => void,
   interrupted: AbortSignal,
@@ -44,10 +46,27 @@ export async function openConnection(
   const closing = new AbortController();
   connections.defer(() => closing.abort());
 
+  let address = first;
+  /** The list that the last response has led to. */
+  let followed = "";
+
+  /** The server that answers comes first, so that later commands do not wait for a lost one. */
+  async function followServers(called: CalledServer, present: readonly string[]): Promise<void> {
+    if (address.kind !== "cluster" || address.saveServers === undefined || present.length === 0) return;
+    const answering = formatServerAddress({ host: called.address, port: called.port ?? 0 });
+    const list = [...new Set([answering, ...present.toSorted()])];
+    if (list.join() === followed) return;
+    followed = list.join();
+    // The files may be read-only, as in a container. The command works all the same.
+    const known = [...list, ...address.servers];
+    const servers = await address.saveServers(list).catch(() => [...new Set(known)]);
+    address = { ...address, servers };
+  }
+
   function connectTo(opened: OpenAddress): Reconnectable {
     const { baseUrl, server, socket } = opened;
     const interceptors = [
-      dataTimeInterceptor(onOutdated),
+      newsInterceptor(onOutdated, (servers) => followServers(server, servers)),
       tracingInterceptor(trace, server),
       ...(address.kind === "tcp" && address.token !== undefined ? [tokenInterceptor(address.token.reveal())] : []),
     ];
@@ -78,11 +97,16 @@ export async function openConnection(
   };
 }
 
-function dataTimeInterceptor(onOutdated: (timeMs: number) => void): Interceptor {
+/** Reads what the headers of responses say about the cluster. */
+function newsInterceptor(
+  onOutdated: (timeMs: number) => void,
+  onServers: (servers: readonly string[]) => Promise<void>,
+): Interceptor {
   return (next) => async (request) => {
     const response = await next(request);
     const timeMs = readDataTime(response.header);
     if (timeMs !== undefined) onOutdated(timeMs);
+    await onServers(readServersHeader(response.header));
     return response;
   };
 }

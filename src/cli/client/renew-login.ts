@@ -31,17 +31,11 @@ export async function renewLogin(node: NodeConnection, address: NodeAddress, hos
     const { requestCertificate } = await import("#trust/certificate-keeper.ts");
     const access = await node.client(AccessService);
     const renewed = await requestCertificate(async (certificateRequest) => {
-      const { certificate, authorities, servers } = await access.renewLogin(
-        { certificateRequest },
-        { timeoutMs: TIMEOUT_MS },
-      );
-      return { certificatePem: certificate, authoritiesPem: authorities, servers };
+      const { certificate, authorities } = await access.renewLogin({ certificateRequest }, { timeoutMs: TIMEOUT_MS });
+      return { certificatePem: certificate, authoritiesPem: authorities };
     }, address.trust);
     const files = openContextFiles(host.environment);
-    const context = await files.read(address.context);
-    // The first address is the one that the user gave, and may be the only one that this machine can reach.
-    const servers = [...new Set([...context.servers.slice(0, 1), ...renewed.servers])];
-    await files.write({ ...context, servers }, renewed);
+    await files.write(await files.read(address.context), renewed);
   } catch {
     const days = Math.floor((expireTimeMs - host.now()) / DAY_MS);
     if (days >= WARN_BEFORE_DAYS) return;

@@ -1,7 +1,6 @@
 /**
- * Repeats calls whose connection broke. A node that changes its role in the cluster closes its connections and listens
- * again within a second, and a cluster has other servers: commands should not notice. Streams cannot be repeated here,
- * but after a broken one, the next call begins on a new connection.
+ * Repeats calls whose connection broke. A cluster has other servers, so commands should not notice when one restarts.
+ * Streams cannot be repeated here, but after a broken one, the next call begins on a new connection.
  */
 import type { Transport } from "@connectrpc/connect";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";

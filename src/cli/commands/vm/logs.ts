@@ -6,6 +6,7 @@ import { nodeOptions } from "../../node-options.ts";
 import { describeLogGap } from "#view/log-gap.ts";
 import { createTerminalFilter } from "#view/terminal-filter.ts";
 import { sizeBytes, wholeNumber } from "../../values.ts";
+import { resumeStream } from "../../vm/resume-stream.ts";
 import { requireDeleted } from "../../vm/wait-for-vm.ts";
 import { vmArgument } from "./vm-operation.ts";
 
@@ -31,7 +32,10 @@ export const vmLogs = defineCommand({
     const vms = await node.client(VmService);
     const request = create(ReadVmLogRequestSchema, { vm, follow, ...tail });
     const filter = io.stdout.isTerminal && !raw ? createTerminalFilter() : undefined;
-    for await (const message of vms.readVmLog(request, { signal, timeoutMs: 0 })) {
+    const open = (isResumed: boolean) =>
+      vms.readVmLog(isResumed ? { vm, follow, tailLines: 0 } : request, { signal, timeoutMs: 0 });
+    const messages = follow ? resumeStream(context, open, "Output until then is not shown.") : open(false);
+    for await (const message of messages) {
       if (printer.format !== "table") {
         await printer.streamed(ReadVmLogResponseSchema, message, () => []);
         continue;

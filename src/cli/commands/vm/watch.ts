@@ -5,10 +5,13 @@ import {
   VmService,
   WatchVmsRequestSchema,
   WatchVmsResponseSchema,
+  VmSchema,
   type Vm,
+  type WatchVmsResponse,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
+import { resumeStream } from "../../vm/resume-stream.ts";
 import { requireDeleted } from "../../vm/wait-for-vm.ts";
 import { createFilter, filterOptions } from "./vm-filter.ts";
 import { printable } from "../../output/text.ts";
@@ -32,7 +35,9 @@ export const vmWatch = defineCommand({
     // The node also reports VMs as deleted that have another state, label or node now.
     const isFiltered = !equals(VmFilterSchema, filter, create(VmFilterSchema));
     const request = create(WatchVmsRequestSchema, { filter, ...(vm !== undefined && { vm }) });
-    for await (const message of vms.watchVms(request, { signal, timeoutMs: 0 })) {
+    const known = new Map<string, Vm>();
+    const open = (isResumed: boolean) => onlyNews(vms.watchVms(request, { signal, timeoutMs: 0 }), known, isResumed);
+    for await (const message of resumeStream(context, open, "Only the result of changes until then is shown.")) {
       const { event } = message;
       if (event.case === "changed") names.set(event.value.id, event.value.name);
       const time = new Date(io.now()).toISOString().slice(11);
@@ -47,6 +52,30 @@ export const vmWatch = defineCommand({
     await requireDeleted(context, vm, "watch");
   },
 });
+
+/** Every watch begins with all VMs. A resumed one passes on only how they differ from `known`, which this keeps up. */
+async function* onlyNews(
+  messages: AsyncIterable<WatchVmsResponse>,
+  known: Map<string, Vm>,
+  isResumed: boolean,
+): AsyncGenerator<WatchVmsResponse> {
+  const missing = new Set(known.keys());
+  for await (const message of messages) {
+    const { event } = message;
+    if (event.case === "changed") {
+      const before = missing.delete(event.value.id) ? known.get(event.value.id) : undefined;
+      known.set(event.value.id, event.value);
+      if (before !== undefined && equals(VmSchema, before, event.value)) continue;
+    } else if (event.case === "deleted") known.delete(event.value);
+    else if (event.case === "synced" && isResumed) {
+      for (const value of missing) {
+        known.delete(value);
+        yield create(WatchVmsResponseSchema, { event: { case: "deleted", value } });
+      }
+    }
+    yield message;
+  }
+}
 
 function changeText(vm: Vm): string {
   return printable(vmSentence(vm));

@@ -1,0 +1,13 @@
+/** Every response to a user who has logged in names the present servers, so that the user's list follows the cluster. */
+const SERVERS_HEADER = "blixard-servers";
+/** A cluster has at most six servers at a time. */
+const MAXIMUM_SERVERS = 16;
+
+/** `host:port` of each server. Empty if the node did not send them. */
+export function readServersHeader(header: Headers): readonly string[] {
+  return (header.get(SERVERS_HEADER) ?? "").split(",", MAXIMUM_SERVERS).filter((server) => server !== "");
+}
+
+export function writeServersHeader(header: Headers, servers: readonly string[]): void {
+  if (servers.length > 0) header.set(SERVERS_HEADER, servers.join(","));
+}

@@ -1,0 +1,51 @@
+/** A laptop that has logged in follows the servers of its cluster. */
+import assert from "node:assert/strict";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { openContextFiles } from "#cli/client/contexts.ts";
+import { runCli } from "#cli/run-cli.ts";
+import { startApi } from "#test/support/api-server.ts";
+import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { anImage } from "#test/support/store-fixtures.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+test("a laptop learns of later servers, forgets former ones, and its watch goes on when its server stops", async (context) => {
+  let servers: readonly string[] = [];
+  const first = await startApi(context, { trust: true, serverAddresses: () => servers });
+  const home = await mkdtemp(join(tmpdir(), "blixard-home-"));
+  context.after(() => rm(home, { recursive: true }));
+  async function run(environment: Readonly<Record<string, string>>, ...words: string[]): Promise<string> {
+    const io = new FakeCliIo({ environment });
+    assert.equal(await runCli(words, io), 0, io.errors);
+    return io.output.trim();
+  }
+  const laptop = { HOME: home };
+  const known = async () => (await openContextFiles(laptop).read("test")).servers;
+  await run(
+    laptop,
+    "login",
+    await run({ BLIXARD_ENDPOINT: `unix:${first.addresses.unix}` }, "cluster", "token", "create"),
+  );
+  await first.cache.waitForRevision((await first.manifests.create(anImage())).revision);
+
+  const second = await startApi(context, { trust: true, store: first.store, serverAddresses: () => servers });
+  const [one, two] = [first.addresses.tcp, second.addresses.tcp];
+  servers = ["127.0.0.1:1", one];
+  await run(laptop, "vm", "create", "web", "--image", anImage().name);
+  assert.deepEqual(await known(), [one, "127.0.0.1:1"], "the one that has answered comes first");
+
+  servers = [one, two];
+  const watch = new FakeCliIo({ environment: laptop });
+  const watching = runCli(["vm", "watch"], watch);
+  await waitFor("the watch", () => watch.output.includes("web"));
+  await first.server.stop({ timeoutMs: 0 });
+  servers = [two];
+  await run(laptop, "vm", "create", "db", "--image", anImage().name, "--operation-id", "second");
+  await waitFor("the watch to go on", () => watch.output.includes("db") || watch.errors.includes("error"));
+  watch.interrupt();
+  assert.equal(await watching, 130, watch.errors);
+  assert.equal(watch.output.match(/web/g)?.length, 1, "what has not changed is not printed again");
+  assert.deepEqual(await known(), [two, one], "the address of the login is kept: it may be the only way in");
+});
