@@ -27,6 +27,24 @@ test("a signal ends a node that waits for a store", async (context) => {
   await starting;
 });
 
+test("a node whose etcd hangs during the start waits for it", async () => {
+  await using node = await TestNode.prepare();
+  const starting = node.startDaemon();
+  const pid = Number(await waitFor("the member", () => /member is ready: .*pid (\d+)/.exec(node.output)?.[1]));
+  process.kill(pid, "SIGSTOP");
+  try {
+    await Promise.race([
+      starting,
+      waitFor("the warning", () => /the node waits for it|api unix:|^error/m.test(node.output)),
+    ]);
+  } finally {
+    process.kill(pid, "SIGCONT");
+  }
+  await starting;
+  await node.json(["vm", "list"]);
+  assert.equal(node.output.match(/member is ready/g)?.length, 1, "it keeps its member");
+});
+
 test("a second signal ends a node at once although its store hangs, and the guardian continues", async () => {
   await using node = await TestNode.start();
   const pids = await pidsMentioning(node.dataDirectory);

@@ -205,6 +205,17 @@ test("a call that an agent gets from another node, and forwards again, keeps its
   assert.notEqual(await callAs(new X509Certificate(certificatePem).raw.toString("base64url")), "ok");
 });
 
+test("a node that knows only a former server registers through it, and learns the present ones", async () => {
+  const client = connectWith(await joinAs("node-7")).client(ControlPlaneService, agentAddress);
+  const controlPlane = createRemoteControlPlane({ client, instanceId: "first", tracing: telemetry.tracing });
+  const registration = aRegistration({ id: "node-7", server: false, apiAddress: undefined });
+  const { leaseId } = await waitFor("an answer", () =>
+    controlPlane.register(registration, false).catch(() => undefined),
+  );
+  assert.deepEqual((await controlPlane.heartbeat(leaseId)).servers, [serverAddress]);
+  await assert.rejects(controlPlane.register({ ...registration, id: "node-2" }, false), { code: "PERMISSION_DENIED" });
+});
+
 test("while no server answers, known nodes keep their access, and others reach only published ports", async () => {
   const known = connectWith(await joinAs("node-4"));
   const unknown = connectWith(await joinAs("node-5"));
