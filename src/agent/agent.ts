@@ -34,7 +34,10 @@ import type { VmSupervisor } from "./vm/vm-supervisor.ts";
 import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 
 export interface AgentOptions {
+  /** When its `server` changes, the node registers again. */
   readonly registration: AgentRegistration;
+  /** The run of the daemon, under which the control plane stores its reports. */
+  readonly instanceId: string;
   /** Result of `runtime.start()`. */
   readonly capabilities: RuntimeCapabilities;
   readonly runtime: Runtime;
@@ -97,9 +100,10 @@ export function createAgent(options: AgentOptions): Agent {
   let watch = new AbortController();
   let registered = Promise.withResolvers<void>();
   registered.resolve();
+  let hasFoundGuests = false;
   const heartbeats = createHeartbeats({
     controlPlane,
-    registration,
+    registration: () => ({ ...registration, ...(hasFoundGuests ? {} : { emptyInstanceId: options.instanceId }) }),
     fencing: createFencing(runtime),
     async onLeaseLost() {
       registered = Promise.withResolvers();
@@ -201,7 +205,7 @@ export function createAgent(options: AgentOptions): Agent {
 
   return {
     async start(signal) {
-      await vms.recover();
+      hasFoundGuests = (await vms.recover()) > 0;
       signal?.throwIfAborted();
       await heartbeats.start(signal);
       watching = telemetry.tracing.run(undefined, watchAssignments);

@@ -18,8 +18,8 @@ import type { VmObservation } from "./state/vm-observation.ts";
 import { createVmSupervisor, type VmSupervisor } from "./vm/vm-supervisor.ts";
 
 export interface AssignedVms {
-  /** Finds what an earlier daemon left. The first snapshot of assignments decides what happens to it. */
-  recover(): Promise<void>;
+  /** Finds what an earlier daemon left. The first snapshot of assignments decides what happens to it. Resolves with the number of running guests. */
+  recover(): Promise<number>;
   follow(event: AssignmentEvent): void;
   get(vmId: string): VmSupervisor | undefined;
   list(): readonly VmSupervisor[];
@@ -106,7 +106,7 @@ export function createAssignedVms(environment: VmEnvironment): AssignedVms {
   return {
     async recover() {
       const attributes = { "blixard.node.id": identity.nodeId };
-      await tracing.span(nodeStartRecover, { attributes }, async (span) => {
+      return tracing.span(nodeStartRecover, { attributes }, async (span) => {
         for (const machine of await runtime.recover()) recovered.set(machine.vmId, machine);
         for (const vmId of [...recovered.keys(), ...(await runtime.keptVmIds())]) kept.add(vmId);
         const running = [...recovered.values()].filter((machine) => machine.kind === "running").length;
@@ -114,6 +114,7 @@ export function createAssignedVms(environment: VmEnvironment): AssignedVms {
           "blixard.node.adopted_count": running,
           "blixard.node.exited_count": recovered.size - running,
         });
+        return running;
       });
     },
     follow(event) {

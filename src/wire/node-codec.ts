@@ -30,6 +30,7 @@ export function registrationFromMessage(message: NodeRecord): NodeRegistration {
     fenced: message.fenced,
     peerUrl: message.peerUrl === "" ? undefined : message.peerUrl,
     location: message.location === "" ? undefined : message.location,
+    ...(message.emptyInstanceId === "" ? {} : { emptyInstanceId: message.emptyInstanceId }),
   };
 }
 
@@ -41,6 +42,7 @@ export function registrationToMessage(node: NodeRegistration): NodeRecord {
     fenced: node.fenced,
     peerUrl: node.peerUrl ?? "",
     location: node.location ?? "",
+    emptyInstanceId: node.emptyInstanceId ?? "",
   });
 }
 

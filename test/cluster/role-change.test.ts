@@ -8,7 +8,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
 
 /** Keeps one connection to the published port open until the file `done` exists, and then uses it. */
-const HOLD_CONNECTION = `exec 3<>/dev/tcp/$0/8080; while [ ! -e "$1/done" ]; do sleep 0.2; done; echo still here >&3; head -n 1 <&3`;
+const HOLD_CONNECTION = `exec 3<>/dev/tcp/$0/8080; while [ -d "$1" -a ! -e "$1/done" ]; do sleep 0.2; done; echo still here >&3; head -n 1 <&3`;
 
 test("no role change disturbs a guest, a move, a disk copy, a session, a published port or an import", (context) =>
   withCluster(context, { nodes: 4, driver: "qemu" }, async (cluster) => {
@@ -58,7 +58,7 @@ test("no role change disturbs a guest, a move, a disk copy, a session, a publish
     await waitFor("the roles to change", async () => {
       const from = (await vmOf(promoted, "mover")).status?.nodeId;
       const to = from === promoted.id ? demoted : promoted;
-      await promoted.node.json(["vm", "migrate", "mover", "--node", to.id, "--wait"]);
+      await promoted.node.json(["vm", "migrate", "mover", "--to", to.id, "--wait"]);
       moves++;
       return node.output.includes("no longer a server") && promoted.node.output.includes("is now a server");
     });

@@ -48,6 +48,30 @@ function launchesOf({ members }: SimulatedCluster): number {
 }
 
 describe("a cluster", () => {
+  test("never shows a VM as running between a power failure and its next boot", async (t) => {
+    const cluster = await startCluster(t);
+    const [name = ""] = await createVms(cluster, 1, { onNodeLoss: "hold" });
+    const before = vmOf(cluster, name).status;
+    const lost = cluster.members.find(({ id }) => id === before.nodeId);
+    lost?.crash();
+    await cluster.pass(30_000);
+    const { cache } = cluster.serving() ?? assert.fail("other nodes run");
+    const shown = new Set<number | undefined>();
+    const done = new AbortController();
+    const watching = (async () => {
+      for await (const _change of cache.subscribe(done.signal)) {
+        const { status } = cache.snapshot().findVm(name) ?? assert.fail("the VM stays");
+        if (status.state === "running") shown.add(status.startTimeMs);
+      }
+    })();
+    lost?.start();
+    await cluster.pass(30_000);
+    done.abort();
+    await watching;
+    assert.deepEqual([...shown], [vmOf(cluster, name).status.startTimeMs]);
+    assert.notEqual(vmOf(cluster, name).status.startTimeMs, before.startTimeMs);
+  });
+
   test("starts the VMs of a lost machine on other nodes when its lease has expired, and never twice", async (t) => {
     const cluster = await startCluster(t);
     const names = await createVms(cluster, 6);

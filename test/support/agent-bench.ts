@@ -69,6 +69,7 @@ export function createAgentBench(
   let instances = 0;
   const agent = createAgent({
     registration: aRegistration(),
+    instanceId: "run-1",
     capabilities: {
       driver: "simulated",
       accelerator: "none",

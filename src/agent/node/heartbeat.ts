@@ -18,7 +18,7 @@ import type { Fencing } from "./fencing.ts";
 export interface HeartbeatOptions {
   readonly controlPlane: Pick<ControlPlane, "register" | "heartbeat">;
   /** When its `server` changes, the node registers again. */
-  readonly registration: AgentRegistration;
+  readonly registration: () => AgentRegistration;
   readonly fencing: Fencing;
   /** The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. */
   readonly onLeaseLost: () => Promise<void>;
@@ -92,8 +92,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
   async function register(fenced: boolean, absenceMs?: number): Promise<LeaseGrant> {
     // After a planned stop, the machine may reboot or get another data directory.
-    const { location } = absenceMs === undefined ? registration : { location: undefined };
-    const sent = { ...registration, location };
+    const sent = absenceMs === undefined ? registration() : { ...registration(), location: undefined };
     const grant = await confirm(() => controlPlane.register(sent, fenced, absenceMs));
     isKnownAsServer = sent.server;
     isWritten = grant.written;
@@ -103,7 +102,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
   /** The guests already have the deadline of a shorter lease, because the answer to the registration can be lost. */
   async function agree({ mustFence, registerAgain }: LeaseGrant): Promise<void> {
-    if (registerAgain || mustFence !== isKnownAsFenced || registration.server !== isKnownAsServer)
+    if (registerAgain || mustFence !== isKnownAsFenced || registration().server !== isKnownAsServer)
       await register(mustFence);
   }
 

@@ -43,6 +43,7 @@ export async function startAgent(
   const ports = await preparePortForwarding(environment, link, () => agent.vms);
   const agent = createAgent({
     registration: await registrationOf(environment, capabilities, resources, link),
+    instanceId: environment.instanceId,
     capabilities,
     runtime,
     images,

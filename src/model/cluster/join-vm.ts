@@ -15,12 +15,29 @@ const REASONS_IN_MESSAGE = 3;
 export function joinVm(
   intent: VmIntent,
   placement: VmPlacement | undefined,
-  status: VmStatus | undefined,
+  status: (VmStatus & { readonly order?: { readonly instanceId: string } }) | undefined,
   node?: Node,
 ): Vm {
   const reported = status === undefined ? statusWithoutReport(intent, placement) : withFailure(status, placement);
   const isLost = node !== undefined && !node.alive && reported.state !== "stopped";
-  return { intent, placement, status: isLost ? lostStatus(reported, intent, placement, node) : reported };
+  if (isLost) return { intent, placement, status: lostStatus(reported, intent, placement, node) };
+  const isFromEarlierRun = node?.emptyInstanceId !== undefined && status?.order?.instanceId !== node.emptyInstanceId;
+  const isGone = isFromEarlierRun && reported.startTimeMs !== undefined;
+  return { intent, placement, status: isGone ? goneStatus(reported, node) : reported };
+}
+
+/** The node is back, and has not reported yet what becomes of the VM. */
+function goneStatus(reported: VmStatus, { id }: Node): VmStatus {
+  const message = `${id} has returned without the guest, and has not reported yet`;
+  return {
+    ...reported,
+    state: "scheduled",
+    reason: "scheduled",
+    message,
+    readiness: undefined,
+    startTimeMs: undefined,
+    publishedPorts: [],
+  };
 }
 
 /** If the leader has called a migration off, the VM's node does not know why. */

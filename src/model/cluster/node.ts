@@ -58,6 +58,8 @@ export interface NodeRegistration {
    * that would be a copy. Undefined: its daemon has stopped on purpose.
    */
   readonly location: string | undefined;
+  /** The run of its daemon, if that found no guests when it started, as after a power failure. */
+  readonly emptyInstanceId?: string;
 }
 
 export interface Node extends NodeRegistration {

@@ -96,6 +96,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
       hypervisorVersion: "simulated",
       ...options.hypervisor,
     }),
+    instanceId,
     capabilities: options.capabilities ?? simulatedCapabilities,
     runtime,
     images: { materialize: options.materialize ?? (async (manifest) => materialized(manifest)) },
