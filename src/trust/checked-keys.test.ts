@@ -11,12 +11,19 @@ import { createCheckedKeys } from "./checked-keys.ts";
 async function aNode(context: TestContext, roles: Record<string, TokenRole | undefined>, maximumKeys = 10) {
   const clock = createManualClock();
   const cluster = await createTrustedCluster("c", clock.now());
-  const server = { roles, accessRevision: 5n, answers: true, requests: [] as string[][] };
+  const server = { roles, accessRevision: 5n, answers: true, requests: [] as string[][], isThisNode: false };
   const keys = createCheckedKeys({
     clusterId: "c",
     authoritiesPem: () => cluster.authority.certificatePem,
     clock,
     maximumKeys,
+    lookUp: ({ identity }) =>
+      server.isThisNode
+        ? {
+            role: server.roles[identity.kind === "node" ? identity.nodeId : identity.name],
+            accessRevision: server.accessRevision,
+          }
+        : undefined,
     async ask(asked) {
       const names = asked.map(({ identity }) => (identity.kind === "node" ? identity.nodeId : identity.name));
       server.requests.push(names);
@@ -114,4 +121,15 @@ test("many users do not displace a node, and a key that was dropped is checked a
   assert.deepEqual(server.requests.at(-1), ["node-1", "bob"]);
   await first.pendingCheck?.();
   assert.equal(first.principal().kind, "user");
+});
+
+test("a connection keeps its access when the node stops being a server, until that access is revoked", async (context) => {
+  const { server, connect, heartbeat } = await aNode(context, { ada: "admin" });
+  server.isThisNode = true;
+  const ada = await connect("ada");
+  server.isThisNode = false;
+  assert.deepEqual([ada.principal().kind, server.requests], ["user", []]);
+  server.roles["ada"] = undefined;
+  await heartbeat(++server.accessRevision);
+  assert.throws(() => ada.principal(), refused);
 });
