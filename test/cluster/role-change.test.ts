@@ -70,7 +70,8 @@ test("no role change disturbs a guest, a move, a disk copy, a session, a publish
     await Promise.all(connections);
     await exec("touch /tmp/done");
     for (const { exitCode, stderr } of await Promise.all(sessions)) assert.equal(exitCode, 0, stderr);
-    for (const log of logs) await log("new output", ({ data }) => Buffer.from(data).includes("finished"));
+    for (const log of logs)
+      await log("new output", (pieces) => Buffer.concat(pieces.map(({ data }) => data)).includes("finished"));
     const after = await vmOf(demoted, "db");
     assert.deepEqual([after.diskCopy, after.status?.restarts], [before.diskCopy, 0]);
     for (const machine of cluster.machines) assert.doesNotMatch(machine.node.output, /"level":"error"/);

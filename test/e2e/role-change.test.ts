@@ -4,7 +4,7 @@ import { appendFile, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findCacheDir } from "#config/paths.ts";
-import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VmService, VmState, type WatchVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
 import { findTool } from "#process/find-tool.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
@@ -47,6 +47,10 @@ async function waitForServers(expected: string, ...nodes: readonly TestNode[]): 
   for (const node of nodes) await waitFor(`the servers to be ${expected}`, () => hasServers(node, expected));
 }
 
+function reports(name: string): (messages: readonly WatchVmsResponse[]) => boolean {
+  return (messages) => messages.some(({ event }) => event.case === "changed" && event.value.name === name);
+}
+
 async function createOn(nodeId: string, node: TestNode, name: string, image: string): Promise<void> {
   await node.json(["vm", "create", name, "--image", image, "--constraint", `machine=${nodeId}`, "--wait"]);
 }
@@ -69,11 +73,7 @@ test("the only server hands the cluster over and takes it back; guests, watches 
   // Both uploads went to the former server.
   await createOn("node-2", first, "late", "upload-0");
   await createOn("node-1", second, "later", "upload-1");
-  const [ownWatch] = watches;
-  await ownWatch?.(
-    "the former server to report a new VM",
-    ({ event }) => event.case === "changed" && event.value.name === "later",
-  );
+  for (const watch of watches) await watch("a new VM", reports("later"));
   assert.equal((await readdir(first.dataDirectory)).includes("etcd"), false, "the removed member is not started again");
   assert.equal(await memberStarts(second), 1, "the new member is not restarted for its vote");
 
@@ -81,7 +81,7 @@ test("the only server hands the cluster over and takes it back; guests, watches 
   await first.json(["cluster", "remove", "node-2"]);
   await waitForServers("node-1", first, second);
   await createOn("node-2", second, "last", "demo");
-  await ownWatch?.("the same watch to go on", ({ event }) => event.case === "changed" && event.value.name === "last");
+  for (const watch of watches) await watch("the same watch to go on", reports("last"));
   const { vms } = await (await clientOf(first, VmService)).listVms({});
   assert.deepEqual(
     vms.filter(({ status }) => status?.restarts !== 0 || status.state !== VmState.RUNNING),

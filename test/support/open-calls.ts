@@ -48,8 +48,10 @@ export async function beginImport(node: TestNode, name: string): Promise<() => P
   };
 }
 
-/** Reads a stream in the background. The returned function waits for a matching message, and fails if the stream ends. */
-export function follow<T>(stream: AsyncIterable<T>): (what: string, matches: (message: T) => boolean) => Promise<void> {
+/** Reads a stream in the background. The returned function waits until the messages so far match, and fails if the stream ends. */
+export function follow<T>(
+  stream: AsyncIterable<T>,
+): (what: string, matches: (messages: readonly T[]) => boolean) => Promise<void> {
   const messages: T[] = [];
   let end: Error | undefined;
   const read = async (): Promise<void> => {
@@ -60,7 +62,7 @@ export function follow<T>(stream: AsyncIterable<T>): (what: string, matches: (me
     (cause: unknown) => (end = new Error("the stream has failed", { cause })),
   );
   return async (what, matches) => {
-    await waitFor(what, () => end !== undefined || messages.some(matches));
+    await waitFor(what, () => end !== undefined || matches(messages));
     if (end !== undefined) throw end;
   };
 }

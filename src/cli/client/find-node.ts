@@ -16,12 +16,11 @@ import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { usageError } from "../usage-error.ts";
 import type { ClusterServers } from "./cluster-socket.ts";
-import type { NodeSocket } from "./node-socket.ts";
 import { LOCAL_CONTEXT, openContextFiles } from "./contexts.ts";
 import { findOverride } from "./selected-context.ts";
 
 export type NodeAddress =
-  | ({ readonly kind: "unix" } & NodeSocket)
+  | { readonly kind: "unix"; readonly path: string }
   | { readonly kind: "tcp"; readonly url: string; readonly token: Secret | undefined }
   | ({ readonly kind: "cluster" } & ClusterServers & Partial<Login>);
 
@@ -158,7 +157,7 @@ async function findByDataDirectory(target: NodeTarget, host: FindNodeHost): Prom
     dataDirectory = dataDir;
     socket = findSocket(dataDirectory, { BLIXARD_NODE__RUN_DIR: runDir, ...environment }, userId);
   }
-  if (socket !== undefined) return { kind: "unix", ...socket };
+  if (socket !== undefined) return { kind: "unix", path: socket };
   checkRuntimeBase(environment, userId);
   throw new BlixardError("NODE_UNREACHABLE", `no node is running with the data directory ${dataDirectory}`, {
     hint: `Start one with \`blixard node run --data-dir ${dataDirectory}\`, or say where it is with --data-dir or --endpoint. To use another machine's cluster: \`blixard login TOKEN@HOST:PORT\`.`,
@@ -169,7 +168,7 @@ function findSocket(
   dataDirectory: string,
   environment: FindNodeHost["environment"],
   userId: number,
-): NodeSocket | undefined {
+): string | undefined {
   for (const runDirectory of runDirectoryCandidates(dataDirectory, environment, userId)) {
     checkRunDirectory(runDirectory, userId);
     const socket = readSocket(join(runDirectory, ENDPOINTS_FILE));
@@ -179,7 +178,7 @@ function findSocket(
 }
 
 /** Address of the node's socket. Undefined if the file does not exist. */
-function readSocket(file: string): NodeSocket | undefined {
+function readSocket(file: string): string | undefined {
   let content: unknown;
   try {
     content = JSON.parse(readFileSync(file, "utf8"));
@@ -196,11 +195,7 @@ function readSocket(file: string): NodeSocket | undefined {
   }
   const api: unknown = typeof content === "object" && content !== null && "api" in content ? content.api : undefined;
   const socket: unknown = typeof api === "object" && api !== null && "unix" in api ? api.unix : undefined;
-  if (typeof socket === "string" && socket !== "") {
-    const path = socket.replace(/^unix:/, "");
-    const pid: unknown = typeof content === "object" && content !== null && "pid" in content ? content.pid : undefined;
-    return typeof pid === "number" && pid > 0 ? { path, pid } : { path };
-  }
+  if (typeof socket === "string" && socket !== "") return socket.replace(/^unix:/, "");
   throw new BlixardError("NODE_UNREACHABLE", `${file} does not say where the node listens`, {
     hint: "Start the node again: it writes this file again.",
   });

@@ -2,6 +2,7 @@
  * Opens the connection to a node: over its Unix socket, over TCP with a token, or over TLS with a certificate. Every call
  * is a span in the command's trace. Interrupted calls are repeated on a new connection.
  */
+import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { type DescService, getOption } from "@bufbuild/protobuf";
 import {
@@ -21,7 +22,6 @@ import { readServersHeader } from "#wire/servers-header.ts";
 import type { CalledServer, CallSpan, CommandTrace } from "../trace/command-trace.ts";
 import type { NodeAddress } from "./find-node.ts";
 import { LightHeaders } from "./light-headers.ts";
-import { connectToNode } from "./node-socket.ts";
 import { createNodeTransport, type HttpProtocol, systemOf } from "./node-transport.ts";
 import { createRepeatingTransport, type Reconnectable } from "./repeating-transport.ts";
 import { traceOfCall } from "./trace-of-call.ts";
@@ -135,7 +135,7 @@ async function openAddress(address: NodeAddress, signal: AbortSignal): Promise<O
       return {
         baseUrl: "http://localhost",
         server,
-        socket: await connectToNode(address, signal),
+        socket: await connectToSocket(path),
         open: () => connect(path),
       };
     }
@@ -150,6 +150,15 @@ async function openAddress(address: NodeAddress, signal: AbortSignal): Promise<O
       return { server: { transport: "tcp", address: server.host, port: server.port }, ...opened };
     }
   }
+}
+
+/** Undefined if nobody listens. */
+async function connectToSocket(path: string): Promise<Socket | undefined> {
+  const socket = connect(path);
+  return once(socket, "connect").then(
+    () => socket,
+    () => undefined,
+  );
 }
 
 /**
