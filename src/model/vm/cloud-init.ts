@@ -55,7 +55,7 @@ function isWholeKey(line: string): boolean {
   const [type = "", base64 = ""] = line.split(/ +/, 2);
   const lengths = KEY_FIELDS.get(type);
   if (lengths === undefined || base64.length % 4 !== 0 || !/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return false;
-  const bytes = Uint8Array.fromBase64(base64);
+  const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
   const view = new DataView(bytes.buffer);
   let offset = 0;
   for (const minimum of [type.length, ...lengths]) {

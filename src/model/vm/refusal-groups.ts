@@ -26,7 +26,8 @@ export function groupRefusals(refusals: readonly Refusal[]): readonly RefusalGro
   const groups = new Map<string, RefusalGroup & { readonly nodeIds: string[] }>();
   for (const { nodeId, reason = "", message } of refusals) {
     const text = message.startsWith(`${nodeId} `) ? message.slice(nodeId.length + 1) : message;
-    const group = groups.getOrInsertComputed(text, () => ({ nodeIds: [], reason, text }));
+    const group = groups.get(text) ?? { nodeIds: [], reason, text };
+    groups.set(text, group);
     if (nodeId !== "") group.nodeIds.push(nodeId);
   }
   return [...groups.values()];
