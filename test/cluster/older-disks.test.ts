@@ -20,7 +20,7 @@ interface Scene {
 }
 
 /** The limit for waiting writes, and time for a busy machine. */
-const WRITE_LIMIT_MS = 20_000 + 15_000;
+const WRITE_LIMIT_MS = 20_000 + 10_000;
 
 function withScene(context: TestContext, work: (scene: Scene) => Promise<void>): Promise<void> {
   return withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
@@ -38,7 +38,8 @@ function withScene(context: TestContext, work: (scene: Scene) => Promise<void>):
     await node.json(["node", "cordon", witness.id]);
     await node.json(["vm", "create", "db", ...create, "--disk-copies", "2", "--wait"]);
     const { status, diskCopy } = await until("the copy", isWhole);
-    await inGuest("echo precious >/dev/vda; sync");
+    // `sync` does not flush a device without a file system, so a power failure could lose the write.
+    await inGuest("echo precious | dd of=/dev/vda conv=fsync");
     const [first, second] = [cluster.machineOf(status?.nodeId ?? ""), cluster.machineOf(diskCopy?.nodeId ?? "")];
     await work({ first, second, witness, until, inGuest });
   });
@@ -83,7 +84,7 @@ test("after two failures in a row, the older disk is kept and shown, and the VM 
   withScene(context, async ({ first, second, witness, until, inGuest }) => {
     await first.crash();
     await until("the failover", ({ status }) => status?.nodeId === second.id && status.state === VmState.RUNNING);
-    await inGuest("echo newer >/dev/vda; sync");
+    await inGuest("echo newer | dd of=/dev/vda conv=fsync");
     await second.crash();
     await first.start();
     await until("the second loss", ({ status }) => status?.state === VmState.LOST);
@@ -117,9 +118,10 @@ test("after two failures in a row, the older disk is kept and shown, and the VM 
 test("a guest's writes do not wait longer than the limit, if the copy's file is missing or its node hangs", (context) =>
   withScene(context, async ({ second, until, inGuest }) => {
     async function write(text: string): Promise<void> {
-      const startMs = performance.now();
-      await inGuest(`echo ${text} >/dev/vda; sync`);
-      const tookMs = Math.round(performance.now() - startMs);
+      // By the guest's clock, because a connection to the guest takes seconds on a busy machine.
+      const uptimes = await inGuest(`cat /proc/uptime; echo ${text} >/dev/vda; sync; cat /proc/uptime`);
+      const [before = 0, after = Number.NaN] = uptimes.split("\n").map((line) => Number.parseFloat(line));
+      const tookMs = Math.round((after - before) * 1000);
       context.diagnostic(`${text}: the write took ${tookMs} ms`);
       assert.ok(tookMs < WRITE_LIMIT_MS, `${text}: ${tookMs} ms`);
     }

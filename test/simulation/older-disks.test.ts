@@ -124,6 +124,21 @@ describe("the last good disks", () => {
     await assertWhole(cluster, first);
   });
 
+  test("are restored, not the empty copy that was begun beside them", async (t) => {
+    const { cluster, vmId, first, second } = await startScene(t);
+    const [before = 0] = writesOn(first, vmId);
+    first.crash();
+    await cluster.pass(40_000);
+    first.start();
+    await until(cluster, "the new copy", () => writesOn(first, vmId).length === 2);
+    second.crash();
+    await cluster.pass(40_000);
+    cluster.writes.set(vmId, before);
+    await request(cluster, ({ olderDisks }) => olderDisks.restore(named(olderOf(cluster)[0])));
+    second.start();
+    await assertWhole(cluster, first);
+  });
+
   test("are those of the copy if the VM's own disk is missing, and the hints lead to them", async (t) => {
     const { cluster, vmId, first, second } = await startScene(t);
     await change(cluster, "stop", "db");

@@ -144,7 +144,7 @@ export function obsoleteDisks(
     .map(({ epoch }) => epoch);
 }
 
-/** The disks to which the VM goes back by itself. They have every write, because no guest has run since. */
+/** The disks to which the VM goes back by itself. They have every synced write, because no guest has run since. */
 export function disksToReturnTo(
   placement: VmPlacement,
   status: Pick<VmStatus, "state" | "reason">,
