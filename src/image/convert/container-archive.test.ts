@@ -55,13 +55,36 @@ test("an archive of Docker 25 is imported, although its index has no images", as
   }
 });
 
+test("an archive of Docker 25.0.0 is imported, although its index has the layers in another order, or none", async () => {
+  const Layers = [pathOf("layer"), pathOf("db")];
+  for (const layers of [null, [], [descriptorOf("db"), descriptorOf("layer")]]) {
+    const manifest = JSON.stringify({ config: descriptorOf("web"), layers });
+    const image = await read({
+      "index.json": { manifests: [descriptorOf(manifest)] },
+      [pathOf(manifest)]: manifest,
+      "manifest.json": [{ ...dockerEntryOf("web", null), Layers }],
+    });
+    assert.deepEqual(image.layers, [sumOf("layer"), sumOf("db")]);
+  }
+});
+
+test("an image that does not name its platform, or names it as the kernel does, is imported", async () => {
+  for (const platform of [{}, { os: "", architecture: "" }, { os: "linux", architecture: "x86_64" }]) {
+    const manifests = [{ ...indexEntryOf("web", "web:v1"), platform }];
+    assert.equal((await read({ "index.json": { manifests } })).config, sumOf("web"));
+    requireOciPlatform(platform);
+  }
+});
+
 test("an archive with several images is refused with their names, and each name chooses one", async () => {
   const named = [indexEntryOf("web", "docker.io/library/web:latest"), indexEntryOf("db", "ghcr.io/team/db:latest")];
   const unnamed = ["web", "db"].map((config) => descriptorOf(JSON.stringify(manifestOf(config))));
+  const listed = [dockerEntryOf("web", ["web:latest"]), dockerEntryOf("db", null)];
   for (const files of [
     { "index.json": { manifests: named } },
     { "index.json": { manifests: unnamed } },
-    { "manifest.json": [dockerEntryOf("web", ["web:latest"]), dockerEntryOf("db", null)] },
+    { "manifest.json": listed },
+    { "index.json": { manifests: unnamed.slice(1) }, "manifest.json": listed },
   ]) {
     const refusal = await read(files).then(() => "", String);
     const names = /has several images: (.*)/.exec(refusal)?.[1]?.split(", ") ?? [];

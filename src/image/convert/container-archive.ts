@@ -7,6 +7,7 @@
 import { createHash, type Hash, randomUUID } from "node:crypto";
 import { open, readFile, rename } from "node:fs/promises";
 import { join, posix } from "node:path";
+import { matchJson } from "#base/json.ts";
 import {
   chooseDockerImage,
   dockerManifestSchema,
@@ -109,12 +110,18 @@ async function findImage(directory: string, imageName: string | undefined, find:
   const readManifest = async (name: string): Promise<OciManifest> =>
     parseOciJson(ociManifestSchema, await readText(name), name);
   const index = find("index.json") === undefined ? undefined : await readManifest("index.json");
-  // Docker 25 writes an empty index for an image without a tag (moby#47210).
-  if (index === undefined || (!index.manifests?.length && find("manifest.json") !== undefined)) {
-    const images = parseOciJson(dockerManifestSchema, await readText("manifest.json"), "manifest.json");
-    const { Config, Layers = [] } = chooseDockerImage(images, imageName);
+  const hasList = index === undefined || find("manifest.json") !== undefined;
+  const list = hasList ? await readText("manifest.json") : "";
+  const listed = index?.manifests?.length
+    ? (matchJson(dockerManifestSchema, list) ?? [])
+    : parseOciJson(dockerManifestSchema, list || "[]", "manifest.json");
+  const filesOf = ({ Config, Layers = [] }: (typeof listed)[number]): ArchivedImage => {
     if (Layers.length === 0) throw invalidOciImage('manifest.json: the image has no "Layers"');
     return { config: stored(Config).sha256, layers: Layers.map((name) => stored(name).sha256) };
+  };
+  // Docker's index lacks some or all of the images without a tag (moby#47210, moby#51389).
+  if (!index?.manifests?.length || index.manifests.length < listed.length) {
+    return filesOf(chooseDockerImage(listed, imageName));
   }
   const blob = (digest: string): string => {
     const sha256 = sha256OfDigest(digest);
@@ -122,5 +129,10 @@ async function findImage(directory: string, imageName: string | undefined, find:
     throw invalidOciImage("a part of it is missing or damaged");
   };
   const image = await findOciImage(index, ({ digest }) => readManifest(`blobs/sha256/${blob(digest)}`), imageName);
-  return { config: blob(image.config.digest), layers: image.layers.map(({ digest }) => blob(digest)) };
+  const config = blob(image.config.digest);
+  // Docker 25.0.0 has the right layers only in manifest.json (moby#47065, moby#47150).
+  const same = listed.find(({ Config }) => find(Config)?.sha256 === config);
+  if (same !== undefined) return filesOf(same);
+  if (image.layers.length === 0) throw invalidOciImage('its manifest has no "layers"');
+  return { config, layers: image.layers.map(({ digest }) => blob(digest)) };
 }

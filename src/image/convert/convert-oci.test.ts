@@ -38,3 +38,9 @@ test("the program of a container image gets its volumes and its stop signal", ()
   assert.equal(lines[3], `image_program() { [ $# -gt 0 ] || set -- serve 'all files'; enter /run.sh "$@"; }`);
   assert.throws(() => planProgram({}, {}), /does not say which program to start/);
 });
+
+test('an image with `ENTRYPOINT [""]` runs its command, as in Docker', () => {
+  const image = { config: { Entrypoint: [""] } };
+  assert.match(planProgram({ args: ["", "serve"] }, image), /set -- serve; enter +"\$@"/);
+  assert.throws(() => planProgram({ args: [""] }, image), /does not say which program to start/);
+});

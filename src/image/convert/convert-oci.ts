@@ -172,19 +172,21 @@ export function planProgram(
   { args = [], env = [], cwd = "/", user = {} }: z.output<typeof processSchema>,
   { config = {} }: OciConfig,
 ): string {
-  if (args.length === 0) {
+  // umoci joins the entrypoint with the command. As in Docker, `ENTRYPOINT [""]` only removes that of the base image.
+  const { Entrypoint = [] } = config;
+  const entrypoint = Entrypoint.length === 1 && Entrypoint[0] === "" ? [] : Entrypoint;
+  const command = args.slice(Entrypoint.length);
+  if (entrypoint.length + command.length === 0) {
     throw new BlixardError("IMAGE_INVALID", "the container image does not say which program to start", {
       hint: "Give it an ENTRYPOINT or a CMD.",
     });
   }
-  // umoci joins it with the command.
-  const entrypoint = args.slice(0, config.Entrypoint?.length ?? 0);
   const volumes = Object.keys(config.Volumes ?? {});
   return [
     `user=${user.uid ?? 0}:${user.gid ?? 0} stop_signal=${parseStopSignal(config.StopSignal)}`,
     `make_folders() { chroot /container /run/blixard/busybox mkdir -p ${quoteWordsForShell([cwd, ...volumes])}; }`,
     `enter_image() { enter_container ${quoteWordsForShell([cwd, "HOME=/", ...env])} "$@"; }`,
-    `image_program() { [ $# -gt 0 ] || set -- ${quoteWordsForShell(args.slice(entrypoint.length))}; enter ${quoteWordsForShell(entrypoint)} "$@"; }`,
+    `image_program() { [ $# -gt 0 ] || set -- ${quoteWordsForShell(command)}; enter ${quoteWordsForShell(entrypoint)} "$@"; }`,
     "",
   ].join("\n");
 }

@@ -72,9 +72,8 @@ export async function findOciImage(
     if (depth === MAXIMUM_NESTING) throw invalidOciImage("its indexes are nested too deeply");
     manifest = await read(chooseManifest(manifest.manifests, depth === 0 ? name : undefined));
   }
-  const { config, layers } = manifest;
-  if (layers === undefined || config === undefined)
-    throw invalidOciImage('its manifest has no "config" or no "layers"');
+  const { config, layers = [] } = manifest;
+  if (config === undefined) throw invalidOciImage('its manifest has no "config"');
   if (!/^$|^application\/vnd\.(?:oci\.image|docker\.container\.image)\b/.test(config.mediaType ?? "")) {
     throw new BlixardError("IMAGE_INVALID", `this is not a container image, but contains ${config.mediaType}`, {
       hint: "Check its name.",
@@ -88,11 +87,11 @@ export async function findOciImage(
 
 function chooseManifest(all: readonly OciDescriptor[], name: string | undefined): OciDescriptor {
   const named = withName(all, namesOf, name);
-  const usable = named.filter(({ platform }) => platform === undefined || isForGuests(platform));
+  const usable = named.filter(({ platform = {} }) => isForGuests(platform));
   // Signatures have neither a name nor a platform.
   const ours = usable.some(hasName) ? usable.filter(hasName) : usable;
   // Entries with a platform and without a name are variants of one image.
-  const images = ours.some((each) => !hasName(each) && each.platform !== undefined) ? [] : ours;
+  const images = ours.some((each) => !hasName(each) && each.platform?.architecture) ? [] : ours;
   if (new Set(images.map(({ digest }) => digest)).size > 1) throw severalImages(images.map(namesOf));
   // Variants such as v3 need newer processors.
   const [found] = ours.toSorted((left, right) => variantOf(left).localeCompare(variantOf(right)));
@@ -164,16 +163,17 @@ const variantOf = ({ platform }: OciDescriptor): string => platform?.variant ?? 
 
 type Platform = z.output<typeof platformSchema>;
 
-function isForGuests({ os, architecture }: Platform): boolean {
-  return os === "linux" && architecture === "amd64";
+/** As for containerd, an empty value means this machine. Tools that build an image without a base write such values. */
+function isForGuests({ os = "", architecture = "" }: Platform): boolean {
+  return ["", "linux"].includes(os) && ["", "amd64", "x86_64"].includes(architecture);
 }
 
 /** @throws BlixardError IMAGE_INVALID */
-export function requireOciPlatform({ os = "linux", architecture = "amd64" }: Platform): void {
+export function requireOciPlatform({ os, architecture }: Platform): void {
   if (isForGuests({ os, architecture })) return;
   throw new BlixardError(
     "IMAGE_INVALID",
-    `the container image is for ${os}/${architecture}, and guests are linux/amd64`,
+    `the container image is for ${os || "linux"}/${architecture || "amd64"}, and guests are linux/amd64`,
     { hint: "Use the variant for linux/amd64, for example with `docker pull --platform linux/amd64`." },
   );
 }
