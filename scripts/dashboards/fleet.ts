@@ -9,13 +9,13 @@ import {
   raftQuorumMargin,
   schedulerQueueSize,
   vmCount,
+  vmExits,
   vmPlacementAttempts,
-  vmPanics,
 } from "../../src/gen/telemetry/metrics.ts";
 import type { DashboardSpec, Row } from "./dashboard.ts";
 import { dashboardLink, nodeLink, uids } from "./links.ts";
 import { stat, states, table, timeSeries, yesNo } from "./panels.ts";
-import { increase, labelName, legend, max, named, rate, select, sum } from "./promql.ts";
+import { increaseFromZero, labelName, legend, max, named, rate, select, sum } from "./promql.ts";
 import { costs, room } from "./capacity.ts";
 import { objectives } from "./objectives.ts";
 import { operationPanels, recoveryPanels, timeUntilReady } from "./vm-operations.ts";
@@ -220,21 +220,26 @@ function nodes(): Row {
 }
 
 function broken(): Row {
+  const how = ["blixard.vm.exit_cause", "blixard.vm.exit_code", "blixard.vm.exit_signal"] as const;
+  const failures = {
+    "blixard.vm.exit_cause": ["program_failed", "out_of_memory", "panic", "boot_panic", "crash"],
+  } as const;
   return {
     question: "What broke?",
     panels: [
       ...recoveryPanels(6),
       timeSeries({
-        title: "Kernel panics of guests",
-        description: "Guests whose kernel panicked, by node. `blixard vm logs NAME` shows the panic.",
+        title: "Guests that failed",
+        description:
+          "Panics, crashes and failed programs of container images, with their exit code or signal. Also of VMs that are not restarted. `blixard vm logs NAME` shows the output of a guest.",
         width: 6,
         queries: [
           {
-            expr: named(`(${sum(["job", "instance"], increase(vmPanics))} > 0)`),
-            legend: legend("blixard.node.id"),
+            expr: named(`(${sum(["job", "instance", ...how], increaseFromZero(vmExits, failures))} > 0)`),
+            legend: legend("blixard.node.id", ...how),
           },
         ],
-        emptyUntil: ["a guest's kernel has panicked", "no panics yet"],
+        emptyUntil: ["a guest has failed", "no failures yet"],
       }),
     ],
   };

@@ -55,6 +55,12 @@ export function increase<M extends Metric>(metric: M, matchers: Matchers<M> = {}
   return over("increase", metric, matchers, window);
 }
 
+/** For a counter whose label values are not known in advance. Its series begin at 1, which `increase` would miss. */
+export function increaseFromZero<M extends Metric>(metric: M, matchers: Matchers<M>): string {
+  const now = select(metric, matchers);
+  return `(${now} unless ${now} offset ${WINDOW}) or ${increase(metric, matchers)}`;
+}
+
 function over(
   reader: "rate" | "increase",
   { prometheusName, instrument }: Metric,

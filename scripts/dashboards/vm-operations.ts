@@ -57,7 +57,7 @@ export function recoveryPanels(width?: number): readonly PanelSpec[] {
     timeSeries({
       title: "Restarts, by cause",
       description:
-        "Automatic restarts. `crash` and `killed`: the hypervisor ended. `panic`: the guest's kernel panicked. `boot_timeout`: the guest was not ready in time. `blixard vm logs NAME` shows the output of a guest.",
+        "Automatic restarts. `program_failed` and `out_of_memory`: the program of a container image ended. `crash` and `killed`: the hypervisor ended. `panic`: the guest's kernel panicked. `boot_timeout`: the guest was not ready in time. `blixard vm logs NAME` shows the output of a guest.",
       ...size,
       queries: [{ expr: `${sum(CAUSE, increase(vmRestarts))} > 0`, legend: legend(...CAUSE) }],
       emptyUntil: untilRestart,

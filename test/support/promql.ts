@@ -70,7 +70,7 @@ class PromqlCheck {
     // The grammar knows no variables of Grafana, and applies an offset to all operands before it. Positions stay the same.
     const plain = this.#text
       .replaceAll(/(?<=\[)\$\w+/g, (variable) => "1m".padEnd(variable.length))
-      .replaceAll(/\boffset -?(\d+[smhdw])+/g, (offset) => "".padEnd(offset.length));
+      .replaceAll(/\boffset (-?(\d+[smhdw])+|\$\w+)/g, (offset) => "".padEnd(offset.length));
     const tree = parser.parse(plain);
     for (const cursor = tree.cursor(); cursor.next();) {
       if (!cursor.type.isError) continue;
