@@ -432,3 +432,10 @@ describe("an update of a VM", () => {
     assert.equal(resumed.intent.desiredState, "running");
   });
 });
+
+test("a new VM with two values for one variable is refused, also through the API", async (t) => {
+  const { admission } = await createBench(t);
+  await assert.rejects(admission.createVm({ name: "web", spec: { ...demo, environment: ["A=1", "B=1", "A=2"] } }), {
+    message: 'spec.environment: "A" has two values',
+  });
+});

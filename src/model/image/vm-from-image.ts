@@ -13,6 +13,7 @@ import type { VmIntent } from "../vm/vm.ts";
 import type { VmSpecValues } from "../vm/vm-fields.ts";
 import type { VmSettings } from "../vm/vm-intent.ts";
 import { completeVmSpec, parseVmSpecValues, refuseHoldWithCopies, type VmSpecInput } from "../vm/vm-spec.ts";
+import { requireSingleValues } from "../vm/vm-update.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
 
@@ -55,6 +56,7 @@ export function parseNewVmSpec(
   if (image !== undefined && guest === undefined && template !== "") throw templateNotFound(template, "template", true);
   const values = parseVmSpecValues(guest === undefined ? named : fillFromTemplate(named, guest));
   refuseHoldWithCopies(spec, values.diskCopies);
+  requireSingleValues(values.environment);
   return values;
 }
 

@@ -92,8 +92,13 @@ export function requireGrowth(field: string, beforeBytes: number, afterBytes: nu
 
 /** `NAME=value` each. @throws BlixardError INVALID_ARGUMENT if `after` has two values for one name */
 export function mergeVariables(before: readonly string[] = [], after: readonly string[] = []): readonly string[] {
-  const name = findRepeatedKey(after);
-  if (name !== undefined) throw invalid("spec.environment", `"${name}" has two values`, "Give one value for it.");
+  requireSingleValues(after);
   const byName = [...before, ...after].map((variable) => [variable.split("=", 1)[0], variable] as const);
   return [...new Map(byName).values()];
+}
+
+/** The program would get only one of two values. @throws BlixardError INVALID_ARGUMENT */
+export function requireSingleValues(variables: readonly string[]): void {
+  const name = findRepeatedKey(variables);
+  if (name !== undefined) throw invalid("spec.environment", `"${name}" has two values`, "Give one value for it.");
 }
