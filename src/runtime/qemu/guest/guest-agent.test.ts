@@ -184,7 +184,9 @@ describe("parseGuestMessage", () => {
   });
 
   it("ignores a malformed trace context", () => {
-    const message = parseGuestMessage(JSON.stringify({ ...ready, traceparent: "00-zz" }));
-    assert.ok(message?.type === "ready" && message.ready.traceparent === undefined);
+    for (const traceparent of ["00-zz", null]) {
+      const message = parseGuestMessage(JSON.stringify({ ...ready, traceparent, baggage: null }));
+      assert.ok(message?.type === "ready" && message.ready.traceparent === undefined);
+    }
   });
 });

@@ -10,7 +10,7 @@ import * as z from "zod/mini";
 import { parseBaggage } from "#trace/baggage.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { matchJson } from "#base/json.ts";
+import { matchJson, omittable } from "#base/json.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { parseTraceparent } from "#trace/w3c-trace-context.ts";
 
@@ -252,7 +252,7 @@ function readSlowly(stream: Duplex, take: (chunk: Buffer) => number): void {
 const seconds = z.number().check(z.gte(0), z.lte(MAXIMUM_SECONDS));
 const bytes = z.int().check(z.gte(0));
 /** A guest with a malformed trace context is still ready, so only its type is checked here. */
-const context = z.prefault(z.string(), "");
+const context = omittable(z.string());
 
 const messageSchema = z.discriminatedUnion("type", [
   z.object({
@@ -275,8 +275,8 @@ const messageSchema = z.discriminatedUnion("type", [
 export function parseGuestMessage(line: string): GuestMessage | undefined {
   const message = matchJson(messageSchema, line);
   if (message?.type === "ready") {
-    const { bootId, uptimeSeconds, marks, baggage } = message;
-    const traceparent = parseTraceparent(message.traceparent) === undefined ? undefined : message.traceparent;
+    const { bootId, uptimeSeconds, marks, baggage = "" } = message;
+    const traceparent = parseTraceparent(message.traceparent ?? "") === undefined ? undefined : message.traceparent;
     const hasBaggage = parseBaggage(baggage).members.length > 0;
     return { type: "ready", ready: { bootId, uptimeSeconds, marks, traceparent, ...(hasBaggage ? { baggage } : {}) } };
   }
