@@ -9,6 +9,12 @@ export function vmNotFound(reference: string): BlixardError {
   });
 }
 
+export function vmHasNoNode(name: string): BlixardError {
+  return new BlixardError("VM_NOT_ON_NODE", `${name} is not on any node`, {
+    hint: `\`blixard vm get ${name}\` shows what it waits for.`,
+  });
+}
+
 export function nodeNotFound(nodeId: string): BlixardError {
   return new BlixardError("NODE_NOT_FOUND", `there is no node ${nodeId}`, {
     field: "node",

@@ -17,7 +17,7 @@ import type { PeerConnections } from "./peer-connections.ts";
 export interface ClusterMachinesOptions {
   readonly local: Machines;
   readonly peers: PeerConnections;
-  /** `host:port` of the API of the VM's node. Undefined: this node, or none. */
+  /** `host:port` of the API of the VM's node. Undefined: this node. @throws BlixardError VM_NOT_ON_NODE */
   readonly locate: (vmId: string) => string | undefined;
 }
 

@@ -106,6 +106,7 @@ testBothWays("a VM that fits on no node is pending with a reason, and --wait exi
   const waited = await user.cli(["vm", "start", "huge", "--wait", "--timeout", "500ms"]);
   assert.equal(waited.exitCode, 4, waited.stderr);
   assert.match(waited.stderr, /huge is not running after 500ms: it is pending \(.*memory/);
+  assert.match((await user.cli(["vm", "logs", "huge"])).stderr, /huge is not on any node/);
   assert.equal((await user.cli(["vm", "delete", "huge", "--wait"])).exitCode, 0);
 });
 

@@ -17,6 +17,7 @@ import { watchSilentServers } from "#control/cluster/silent-servers.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
 import { createTraceRules } from "#control/trace-rules.ts";
 import { createVotersReconciler } from "#control/cluster/voters-reconciler.ts";
+import { vmHasNoNode } from "#model/not-found.ts";
 import { createClusterMachines } from "#peer/cluster-machines.ts";
 import { collectTrace } from "#peer/collect-trace.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
@@ -205,7 +206,8 @@ function createServices(
       peers,
       locate(vmId) {
         const placedOn = view().placements.get(vmId)?.value.nodeId;
-        return placedOn === undefined || placedOn === nodeId ? undefined : addressOf(placedOn);
+        if (placedOn === undefined) throw vmHasNoNode(view().intents.get(vmId)?.value.name ?? vmId);
+        return placedOn === nodeId ? undefined : addressOf(placedOn);
       },
     }),
     manifests: createImageRepository(store),
