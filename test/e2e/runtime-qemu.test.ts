@@ -7,12 +7,13 @@ import { mkdir, readFile, readdir, stat, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { describe, it } from "node:test";
+import { describe, it, type TestContext } from "node:test";
 import { connectGuardian } from "#guardian/guardian-client.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive, readIdentity } from "#process/identity.ts";
 import { planChannels, planQemuArguments, type QemuPlan } from "#runtime/qemu/plan/qemu-arguments.ts";
 import type { Machine, MachineUsage } from "#runtime/runtime.ts";
+import { hasCapability } from "#test/support/capability.ts";
 import {
   exitOf,
   isRoot,
@@ -37,7 +38,7 @@ function usageWithGuestMemory(machine: Machine): Promise<MachineUsage> {
 describe("the QEMU runtime", () => {
   const bench = useQemuScenes();
 
-  it("runs a guest from its start to its graceful stop, with a restart of the daemon in between", async () => {
+  it("runs a guest from its start to its graceful stop, with a restart of the daemon in between", async (context) => {
     const first = await bench.scene.startRuntime();
     assert.match(first.capabilities.hypervisorVersion, /^\d+\.\d+/);
     assert.ok(first.capabilities.acceleratorReason.length > 5);
@@ -67,7 +68,7 @@ describe("the QEMU runtime", () => {
     assert.ok(ready.boot.hypervisorStartTimeMs >= machine.startTimeMs);
     assert.ok(ready.boot.receivedTimeMs - ready.boot.hypervisorStartTimeMs >= ready.boot.uptimeSeconds * 1000 - 500);
 
-    await assertConfined(machine, join(bench.scene.vmsDir, vmId));
+    await assertConfined(context, machine, join(bench.scene.vmsDir, vmId));
     await assertPublished(machine);
     assert.deepEqual(
       bench.scene.telemetry.spans.map((span) => span.name).filter((name) => !name.startsWith("node.")),
@@ -277,20 +278,22 @@ describe("a launch under QEMU", () => {
   });
 });
 
-async function assertConfined(machine: Machine, vmDir: string): Promise<void> {
+async function assertConfined(context: TestContext, machine: Machine, vmDir: string): Promise<void> {
   const status = await readFile(`/proc/${machine.pid}/status`, "utf8");
   assert.match(status, /NoNewPrivs:\t1\n/);
   assert.match(status, /Seccomp:\t2\n/);
   const disk = await stat(join(vmDir, "guest", "disk-scratch.qcow2"));
   assert.equal(disk.mode & 0o777, 0o600);
-  if (!isRoot) return;
-  assert.match(status, new RegExp(`Uid:\t${disk.uid}\t${disk.uid}\t${disk.uid}\t`));
-  assert.ok(disk.uid >= 0x70000000 || disk.uid === 65534);
-  assert.match(status, /CapEff:\t0+\n/);
-  const kvmGroup = String((await stat("/dev/kvm").catch(() => undefined))?.gid);
-  assert.ok(["", kvmGroup].includes(/^Groups:(.*)$/m.exec(status)?.[1]?.trim() ?? "unknown"), status);
-  assert.equal((await stat(vmDir)).uid, 0);
-  assert.equal((await stat(vmDir)).mode & 0o777, 0o700);
+  await context.test("a node that runs as root gives QEMU a user of its own, without rights", async (inner) => {
+    if (!hasCapability(inner, "root", isRoot)) return;
+    assert.match(status, new RegExp(`Uid:\t${disk.uid}\t${disk.uid}\t${disk.uid}\t`));
+    assert.ok(disk.uid >= 0x70000000 || disk.uid === 65534);
+    assert.match(status, /CapEff:\t0+\n/);
+    const kvmGroup = String((await stat("/dev/kvm").catch(() => undefined))?.gid);
+    assert.ok(["", kvmGroup].includes(/^Groups:(.*)$/m.exec(status)?.[1]?.trim() ?? "unknown"), status);
+    assert.equal((await stat(vmDir)).uid, 0);
+    assert.equal((await stat(vmDir)).mode & 0o777, 0o700);
+  });
 }
 
 async function assertPublished(machine: Machine): Promise<void> {
