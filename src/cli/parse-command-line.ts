@@ -2,8 +2,8 @@
  * The only file that uses commander. Converts command data to a parser and help pages. It neither exits nor prints; a
  * wrong command line is a BlixardError USAGE.
  *
- * No command gets an empty value, which usually is a variable that was not set: the API would take it for "all" or for
- * the default. And no value is dropped: an option that is given twice adds up, or is refused.
+ * Unless it asks for one, no command gets an empty value, which usually is a variable that was not set: the API would
+ * take it for "all" or for the default. And no value is dropped: an option that is given twice adds up, or is refused.
  */
 import { Argument, Command as Parser, CommanderError, Option } from "commander";
 import { suggest } from "#config/suggest.ts";

@@ -89,8 +89,7 @@ export const vmFields = {
   }),
   entrypoint: wordsField({
     title: "Entrypoint",
-    summary:
-      'Program for a container image, in place of its entrypoint and its command. In a VM file, [""] only removes these',
+    summary: 'Program for a container image, in place of its entrypoint and its command. "" only removes these',
     placeholder: "PROGRAM",
     pattern: /^[^\0]*$/,
     expectation: "text without zero bytes",
