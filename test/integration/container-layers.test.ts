@@ -88,6 +88,18 @@ test("paths and links that lead outside stay inside the image", async (context) 
   assert.deepEqual((await readdir(directory)).toSorted(), ["disk.raw", "images", "victim"]);
 });
 
+test("an image with empty fields, as Docker and other builders write them, runs its command", async (context) => {
+  if (!isRoot(context)) return;
+  const nothing = { Env: null, Labels: null, Volumes: null, ExposedPorts: null, OnBuild: null, WorkingDir: "" };
+  for (const fields of [
+    { config: { ...nothing, Entrypoint: [""], Cmd: ["/bin/app"] }, history: null },
+    { config: { Entrypoint: null, Cmd: ["/bin/app"] }, os: "", architecture: "", created: "0001-01-01T00:00:00Z" },
+  ]) {
+    const look = await importLayers(archiveOfLayers([layer(app)], { fields }));
+    assert.match(await look("cat /.blixard/program"), /set -- \/bin\/app; enter +"\$@"/);
+  }
+});
+
 test("a hard link to a file of the host does not bring it into the image", async (context) => {
   if (!isRoot(context)) return;
   const archive = archiveOfLayers([

@@ -41,12 +41,19 @@ export interface LayerImageOptions {
   readonly mediaType?: string;
   /** Default: root. */
   readonly user?: string;
+  /** Replaces fields of the image's config. */
+  readonly fields?: object;
 }
 
 /** An OCI archive of an image that runs `/bin/app`. */
 export function archiveOfLayers(
   layers: readonly Buffer[],
-  { pack = (layer) => layer, mediaType = "application/vnd.oci.image.layer.v1.tar", user = "" }: LayerImageOptions = {},
+  {
+    pack = (layer) => layer,
+    mediaType = "application/vnd.oci.image.layer.v1.tar",
+    user = "",
+    fields,
+  }: LayerImageOptions = {},
 ): Buffer {
   const blobs = new Map<string, Buffer>();
   const store = (data: Buffer | object, type: string): object => {
@@ -60,6 +67,7 @@ export function archiveOfLayers(
     architecture: "amd64",
     config: { Cmd: ["/bin/app"], User: user },
     rootfs: { type: "layers", diff_ids: layers.map(digestOf) },
+    ...fields,
   };
   const manifest = {
     schemaVersion: 2,

@@ -103,7 +103,7 @@ async function makeDisk(
   if ((await stat(configPath)).size > MAXIMUM_OCI_JSON_BYTES) throw invalidOciImage("its config is too large");
   const config = parseOciJson(ociConfigSchema, await readFile(configPath, "utf8"), `config sha256:${image.config}`);
   requireOciPlatform(config);
-  await writeLayout(directory, image.config, await prepareLayers(blobs, image.layers, options, signal));
+  await writeLayout(directory, config, await prepareLayers(blobs, image.layers, options, signal));
   await run("umoci", ["unpack", "--image", `layout:${NAME}`, "bundle"], AGAIN, join(directory, "bundle"));
   await rm(join(directory, "layout"), { recursive: true });
   const root = join(directory, "bundle", "rootfs");
@@ -122,23 +122,27 @@ export function planRootDisk({ bytes, entries }: DiskUsage): { readonly mebibyte
 }
 
 /** umoci needs a directory with one image. */
-async function writeLayout(directory: string, config: string, layers: readonly PreparedLayer[]): Promise<void> {
+async function writeLayout(directory: string, config: OciConfig, layers: readonly PreparedLayer[]): Promise<void> {
   const layout = join(directory, "layout");
   const describe = async (kind: string, sha256: string): Promise<OciDescriptor> => {
     const { size } = await stat(join(layout, "blobs", "sha256", sha256));
     return { mediaType: `application/vnd.oci.image.${kind}`, digest: `sha256:${sha256}`, size };
   };
+  const store = async (kind: string, document: object): Promise<OciDescriptor> => {
+    const text = JSON.stringify(document);
+    const sha256 = createHash("sha256").update(text).digest("hex");
+    await writeFile(join(layout, "blobs", "sha256", sha256), text);
+    return describe(kind, sha256);
+  };
   const manifest = {
     schemaVersion: 2,
     mediaType: "application/vnd.oci.image.manifest.v1+json",
-    config: await describe("config.v1+json", config),
+    // umoci refuses an image that does not name its system.
+    config: await store("config.v1+json", { ...config, os: "linux" }),
     layers: await Promise.all(layers.map(({ sha256 }) => describe("layer.v1.tar", sha256))),
   };
-  const text = JSON.stringify(manifest);
-  const sha256 = createHash("sha256").update(text).digest("hex");
-  await writeFile(join(layout, "blobs", "sha256", sha256), text);
   const annotations = { "org.opencontainers.image.ref.name": NAME };
-  const manifests = [{ ...(await describe("manifest.v1+json", sha256)), annotations }];
+  const manifests = [{ ...(await store("manifest.v1+json", manifest)), annotations }];
   await writeFile(join(layout, "index.json"), JSON.stringify({ schemaVersion: 2, manifests }));
   await writeFile(join(layout, "oci-layout"), '{"imageLayoutVersion":"1.0.0"}');
 }

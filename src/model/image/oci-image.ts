@@ -28,9 +28,11 @@ export const ociManifestSchema = z.object({
 });
 export type OciManifest = z.output<typeof ociManifestSchema>;
 
-export const ociConfigSchema = z.extend(platformSchema, {
+/** Keeps unknown fields, because umoci gets the result. */
+export const ociConfigSchema = z.looseObject({
+  ...platformSchema.shape,
   config: omittable(
-    z.object({
+    z.looseObject({
       User: text,
       Env: texts,
       Entrypoint: texts,
