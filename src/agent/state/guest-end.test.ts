@@ -25,3 +25,10 @@ test("a guest without reports counts as healthy only after its boot time, so ear
   assert.deepEqual(rebootSlowly("hypervisor"), ["failed", "reboot_loop"]);
   assert.deepEqual(rebootSlowly("guest"), ["preparing", "guest_rebooted"]);
 });
+
+test("the message about a panic says once that the kernel panicked", () => {
+  const detail = "the guest's kernel panicked: Fatal exception";
+  const exit = { cause: "panic", exitCode: undefined, signal: undefined, detail, timeMs: 0 } as const;
+  const { message } = guestEnded(newObservation(0), anAssignment(), exit, { timeMs: 0, monotonicMs: 0 });
+  assert.match(message, /^the guest's kernel panicked \(Fatal exception\); /);
+});

@@ -95,6 +95,8 @@ function stateBeforeRestart(exit: VmExit): VmState {
 function describeExit(exit: VmExit, after: string): string {
   const [firstLine = ""] = exit.detail.split("\n", 1);
   const saysMore = cannotBoot(exit) || ["program_failed", "panic", "start_failed", "boot_timeout"].includes(exit.cause);
-  const detail = saysMore && firstLine !== "" ? ` (${firstLine.slice(0, MAXIMUM_QUOTE_LENGTH)})` : "";
+  // The detail of a panic begins like the message.
+  const news = firstLine.replace(new RegExp(`^${exitMeanings.panic.message}(?:: )?`), "");
+  const detail = saysMore && news !== "" ? ` (${news.slice(0, MAXIMUM_QUOTE_LENGTH)})` : "";
   return `${exitMeanings[exit.cause].message}${detail}; ${after}`;
 }

@@ -198,7 +198,7 @@ function whatFollowed(
   const asked = intent.operations.find(
     ({ kind, timeMs }) => endingKinds.has(kind) && timeMs > (before?.timeMs ?? 0) && timeMs <= exit.timeMs,
   );
-  if (asked !== undefined) return [`${actorOf(asked.caller)} asked for it`];
+  if (asked !== undefined) return [`${actorOf(asked.caller)} had asked for its end`];
   const { restartPolicy } = intent.spec;
   const history = { readyForMs: undefined, consecutiveEnds: 0 };
   if (planRestart({ policy: restartPolicy, exit, history }).kind !== "restart") return [];
