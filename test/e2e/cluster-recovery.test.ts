@@ -1,6 +1,6 @@
 /** Saves the store of a real node, loses it, and recovers it. */
 import assert from "node:assert/strict";
-import { mkdir, readdir, rename, stat, writeFile } from "node:fs/promises";
+import { mkdir, readdir, realpath, rename, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { TestNode } from "#test/support/test-node.ts";
@@ -82,4 +82,35 @@ test("a cluster is recovered from a server's own data, and from a snapshot on an
   const second = await recover(agent, "--snapshot", file, "--yes");
   assert.equal(second.exitCode, 2);
   assert.match(second.stderr, /no usable data of its own, and 127\.0\.0\.1:\d+ of the same cluster runs/);
+});
+
+test("a store that has a disk of its own is recovered on that disk, and its old data is kept", async () => {
+  await using node = await TestNode.prepare({ toml: TOML });
+  // A link needs no privileges, and cannot be moved for the same reason as a mount point.
+  const [folder, disk] = [join(node.dataDirectory, "etcd"), join(node.directory, "disk")];
+  await mkdir(node.dataDirectory, { recursive: true, mode: 0o700 });
+  await mkdir(join(disk, "lost+found"), { recursive: true });
+  await symlink(disk, folder);
+  await node.startDaemon();
+  await node.importDisk("demo");
+  const file = join(node.directory, "blixard.snapshot");
+  await node.cli(["vm", "create", "first", "--image", "demo", "--stopped"]);
+  await node.cli(["cluster", "snapshot", file]);
+  await node.cli(["vm", "create", "second", "--image", "demo", "--stopped"]);
+  await node.endDaemon();
+
+  const recovered = await node.cli(["cluster", "recover", "--config", node.configFile, "--snapshot", file, "--yes"]);
+  assert.equal(recovered.exitCode, 0, recovered.stderr);
+  assert.equal(await realpath(folder), await realpath(disk));
+  await node.startDaemon();
+  assert.deepEqual(await vmNames(node), ["first"]);
+  await node.endDaemon();
+
+  await rename(folder, `${folder}-recovered`);
+  await rename(
+    /The data from before is in (.+)\./.exec(recovered.stdout)?.[1] ?? assert.fail(recovered.stdout),
+    folder,
+  );
+  await node.startDaemon();
+  assert.deepEqual(await vmNames(node), ["first", "second"]);
 });

@@ -8,7 +8,7 @@
  *     etcd.log, etcd.log.1    its log, capped
  *     removed                 it was removed from its cluster: never start it again
  */
-import { mkdir, readdir, readFile } from "node:fs/promises";
+import { lstat, mkdir, readdir, readFile, rename } from "node:fs/promises";
 import { join } from "node:path";
 import type { PeerMember } from "#model/cluster/consensus.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -64,6 +64,21 @@ export async function ensureMemberDirectory(paths: MemberPaths): Promise<void> {
     await mkdir(paths.data, { recursive: true, mode: 0o700 });
   } catch (cause) {
     throw toDirectoryError(paths.root, cause);
+  }
+}
+
+/**
+ * False if the folder must stay, because it gives the member a disk of its own: it is a mount point or a link.
+ * @throws file system errors
+ */
+export async function moveMemberDirectory({ root }: MemberPaths, target: string): Promise<boolean> {
+  if ((await lstat(root)).isSymbolicLink()) return false;
+  try {
+    await rename(root, target);
+    return true;
+  } catch (error) {
+    if (systemCodeOf(error) !== "EBUSY") throw error;
+    return false;
   }
 }
 

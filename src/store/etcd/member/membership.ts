@@ -9,7 +9,7 @@
  * Every step can be repeated after a crash.
  */
 import { randomBytes } from "node:crypto";
-import { copyFile, mkdir, readdir, rename, rm } from "node:fs/promises";
+import { copyFile, mkdir, readdir, rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { MemberInvitation, PeerMember } from "#model/cluster/consensus.ts";
@@ -19,6 +19,7 @@ import {
   type MemberFile,
   type MemberPaths,
   memberPathsIn,
+  moveMemberDirectory,
   readMemberFile,
   toDirectoryError,
   writeMemberFile,
@@ -110,10 +111,7 @@ export async function retireMember(dataDir: string, nowMs: number): Promise<void
   const retired = `${RETIRED}${new Date(nowMs).toISOString().replaceAll(":", "")}`;
   try {
     const target = join(dirname(root), retired);
-    await rename(root, target).catch(async (error: unknown) => {
-      if (systemCodeOf(error) !== "EBUSY") throw error;
-      await emptyMountPoint(paths, target);
-    });
+    if (!(await moveMemberDirectory(paths, target))) await emptyMemberDirectory(paths, target);
     const older = (await readdir(dirname(root))).filter((name) => name.startsWith(RETIRED) && name !== retired);
     for (const name of older) await rm(join(dirname(root), name), { recursive: true, force: true });
   } catch (cause) {
@@ -122,7 +120,7 @@ export async function retireMember(dataDir: string, nowMs: number): Promise<void
 }
 
 /** The member has a disk of its own. Its data may not fit on the other one, so only its identity is kept. */
-async function emptyMountPoint(paths: MemberPaths, target: string): Promise<void> {
+async function emptyMemberDirectory(paths: MemberPaths, target: string): Promise<void> {
   await mkdir(target, { recursive: true, mode: 0o700 });
   await copyFile(paths.member, join(target, basename(paths.member))).catch((error: unknown) => {
     if (systemCodeOf(error) !== "ENOENT") throw error;

@@ -5,19 +5,28 @@
  *   etcd/ ──copy, or a snapshot──► recovery/etcd/ ──complete──► recovery/complete
  *   etcd/ ──► etcd-before-recovery-<time>/          recovery/etcd/ ──► etcd/
  *
- * If the process crashes at the second line, `finishRecovery` completes it at the next start of the node.
+ * If `etcd/` is a disk of its own, the second line copies instead. If the process crashes there,
+ * `finishRecovery` completes it at the next start of the node.
  */
 import { constants } from "node:fs";
-import { cp, mkdir, rename, rm, stat, writeFile } from "node:fs/promises";
+import { cp, mkdir, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
+import { syncFile } from "#process/durable-file.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { kindPrefix, STORE_PREFIX } from "../../kv/keys.ts";
 import type { KeyValueStore } from "../../kv/key-value-store.ts";
 import { createEtcdConnection } from "../client/connection.ts";
 import { createEtcdKeyValueStore } from "../client/etcd-key-value-store.ts";
-import { memberPathsIn, readMemberFile, readProcessFile, toDirectoryError, writeMemberFile } from "./member-files.ts";
+import {
+  memberPathsIn,
+  moveMemberDirectory,
+  readMemberFile,
+  readProcessFile,
+  toDirectoryError,
+  writeMemberFile,
+} from "./member-files.ts";
 import { createEtcdSupervisor, type EtcdSupervisorOptions } from "./supervisor.ts";
 
 export interface RecoverMemberOptions extends Pick<
@@ -90,7 +99,7 @@ async function copyOwnMember(dataDir: string, workDir: string): Promise<boolean>
   const running = await readProcessFile(own);
   if (running !== undefined) await endProcess(running, { graceMs: END_GRACE_MS });
   await mkdir(workDir, { recursive: true, mode: 0o700 });
-  await cp(own.root, work.root, { recursive: true, mode: constants.COPYFILE_FICLONE });
+  await copyContent(own.root, work.root);
   await rm(work.process, { force: true });
   await rm(work.removed, { force: true });
   await writeMemberFile(work, { ...member, openToPeers: false, joins: undefined });
@@ -131,13 +140,46 @@ export async function finishRecovery(dataDir: string, nowMs: number): Promise<st
     if (await succeeds(stat(work.root))) {
       if (await succeeds(stat(own.root))) {
         kept = join(dataDir, `etcd-before-recovery-${new Date(nowMs).toISOString().replaceAll(":", "")}`);
-        await rename(own.root, kept);
       }
-      await rename(work.root, own.root);
+      if (kept === undefined || (await moveMemberDirectory(own, kept))) await rename(work.root, own.root);
+      else await replaceContent(own.root, workDir, kept);
     }
+    // First, because a part of the recovered data must never count as complete.
+    await rm(join(workDir, COMPLETE));
     await rm(workDir, { recursive: true });
   } catch (cause) {
     throw toDirectoryError(workDir, cause);
   }
   return kept;
+}
+
+/** For a folder that cannot be moved. It can be repeated after a crash. */
+async function replaceContent(root: string, workDir: string, kept: string): Promise<void> {
+  const [copying, old] = [join(workDir, "copying"), join(workDir, "old")];
+  if (!(await succeeds(stat(old)))) {
+    await rm(copying, { recursive: true, force: true });
+    await copyContent(root, copying);
+    await rename(copying, old);
+    await syncFile(workDir);
+  }
+  for (const name of await contentOf(root)) await rm(join(root, name), { recursive: true });
+  await copyContent(memberPathsIn(workDir).root, root);
+  await rename(old, kept);
+}
+
+/** Not the folder itself, because the copy of a link would be the same data. */
+async function copyContent(from: string, to: string): Promise<void> {
+  await mkdir(to, { recursive: true, mode: 0o700 });
+  for (const name of await contentOf(from)) {
+    const target = join(to, name);
+    await cp(join(from, name), target, { recursive: true, dereference: true, mode: constants.COPYFILE_FICLONE });
+    const inner = (await stat(target)).isDirectory() ? await readdir(target, { recursive: true }) : [];
+    for (const path of ["", ...inner]) await syncFile(join(target, path));
+  }
+  await syncFile(to);
+}
+
+/** `lost+found` belongs to the file system, and only root may read it. */
+async function contentOf(directory: string): Promise<readonly string[]> {
+  return (await readdir(directory)).filter((name) => name !== "lost+found");
 }
