@@ -73,6 +73,13 @@ test("a heartbeat is confirmed within a second while any server works, and a sil
   assert.equal(servers.current, "c:1");
 });
 
+test("with an external store and many servers, a slow heartbeat goes only to a few of them", async () => {
+  const { asked, clock, servers, controlPlane } = aCluster(["a:1"]);
+  servers.update(["a:1", ...Array.from({ length: 1_000 }, (_, index) => `server-${index}:1`)]);
+  await Promise.all([controlPlane.heartbeat("lease"), clock.advance(1_000)]);
+  assert.equal(asked.length, 6);
+});
+
 test("a heartbeat fails if no server confirms it", async () => {
   const { clock, controlPlane } = aCluster(["a:1", "b:1", "c:1"]);
   const lost = assert.rejects(controlPlane.heartbeat("lease"), { code: "DEADLINE_EXCEEDED" });

@@ -17,6 +17,9 @@ export interface FailoverControlPlaneOptions {
   readonly clock: Clock;
 }
 
+/** An embedded store has no more. With an external one, every node can be a server, and all would call all. */
+const MAXIMUM_OTHER_SERVERS = 5;
+
 export function createFailoverControlPlane(options: FailoverControlPlaneOptions): ControlPlane {
   const { servers, controlPlaneOf, clock } = options;
 
@@ -61,7 +64,8 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     const first = heartbeatAt(current, leaseId);
     const early = await atMost(clock, heartbeatTiming.askOthersAfterMs, first).catch(rethrowLostLease);
     if (early !== undefined) return early;
-    const others = all.filter((server) => server !== current).map((server) => heartbeatAt(server, leaseId));
+    const asked = all.filter((server) => server !== current).slice(0, MAXIMUM_OTHER_SERVERS);
+    const others = asked.map((server) => heartbeatAt(server, leaseId));
     try {
       return await Promise.any([first, ...others]);
     } catch {

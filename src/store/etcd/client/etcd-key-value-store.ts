@@ -147,9 +147,11 @@ export function createEtcdKeyValueStore(options: EtcdKeyValueStoreOptions): KeyV
       checkTransaction(transaction);
       const { signal, timeoutMs = defaultTimeoutMs } = callOptions;
       const request = txnRequestOf(transaction);
+      const operations = [...transaction.success, ...(transaction.failure ?? [])];
+      const kind = operations.every((operation) => operation.kind === "get") ? "read" : "write";
       const response = await withRetry(
         environment,
-        { kind: "write", what: `write ${collectionOf(firstKeyIn(transaction))}`, timeoutMs, signal },
+        { kind, what: `${kind} ${collectionOf(firstKeyIn(transaction))}`, timeoutMs, signal },
         (attemptMs) => connection.unary(KV.method.txn, request, { timeoutMs: attemptMs, signal }),
       );
       return transactionResultOf(response, transaction);
