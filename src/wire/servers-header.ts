@@ -1,6 +1,6 @@
 /** Every response to a user who has logged in names the present servers, so that the user's list follows the cluster. */
 const SERVERS_HEADER = "blixard-servers";
-/** A cluster has at most six servers at a time. */
+/** With an external store, every node can be a server, and headers have a limit. */
 const MAXIMUM_SERVERS = 16;
 
 /** `host:port` of each server. Empty if the node did not send them. */
@@ -9,5 +9,5 @@ export function readServersHeader(header: Headers): readonly string[] {
 }
 
 export function writeServersHeader(header: Headers, servers: readonly string[]): void {
-  if (servers.length > 0) header.set(SERVERS_HEADER, servers.join(","));
+  if (servers.length > 0) header.set(SERVERS_HEADER, servers.slice(0, MAXIMUM_SERVERS).join(","));
 }

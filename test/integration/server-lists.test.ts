@@ -1,6 +1,8 @@
 /** A laptop that has logged in follows the servers of its cluster. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
+import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -48,4 +50,20 @@ test("a laptop learns of later servers, forgets former ones, and its watch goes 
   assert.equal(await watching, 130, watch.errors);
   assert.equal(watch.output.match(/web/g)?.length, 1, "what has not changed is not printed again");
   assert.deepEqual(await known(), [two, one], "the address of the login is kept: it may be the only way in");
+
+  const silent = createServer((socket) => socket.resume()).listen(0, "127.0.0.1");
+  context.after(() => silent.close());
+  await once(silent, "listening");
+  const files = openContextFiles(laptop);
+  const login = await files.read("test");
+  await files.setServers(login, [`127.0.0.1:${(silent.address() as AddressInfo).port}`, two]);
+  servers = [two, ...Array.from({ length: 2_000 }, (_, index) => `127.0.0.1:${10_000 + index}`)];
+  const startMs = performance.now();
+  await run(laptop, "vm", "list");
+  assert.ok(performance.now() - startMs < 5_000, "a command does not wait for the timeout of a silent server");
+  const learned = await known();
+  assert.equal(learned.length, 17, "with an external store, every node can be a server");
+
+  await files.setServers({ ...login, clusterId: "earlier" }, [one]);
+  assert.deepEqual(await known(), learned, "a command of an earlier login to another cluster changes nothing");
 });

@@ -1,5 +1,6 @@
 /** Opens a TLS connection to the first server of a cluster that responds. */
 import { X509Certificate } from "node:crypto";
+import { setTimeout as delay } from "node:timers/promises";
 import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
@@ -18,6 +19,8 @@ export interface ClusterServers {
 }
 
 const CONNECT_TIMEOUT_MS = 5_000;
+/** Servers name the addresses of their own network, from which this machine may never get an answer. */
+const NEXT_SERVER_MS = 1_000;
 
 /**
  * @returns an open connection for HTTP/1.1, and a function that connects to the same server again
@@ -29,19 +32,33 @@ export async function connectToCluster(cluster: ClusterServers, nowMs: number, s
     ...clientTlsOptions(cluster.trust, { clusterId: cluster.clusterId, now: () => nowMs }),
   };
   const failures: string[] = [];
-  for (const server of cluster.servers) {
+  const connected = new AbortController();
+  const until = AbortSignal.any([signal, connected.signal]);
+
+  /** Undefined if it has failed, or another server was faster. */
+  async function attempt(server: string) {
     const address = parseServerAddress(server);
-    if (address === undefined) continue;
+    if (address === undefined || until.aborted) return undefined;
     const open = (protocol: string): TLSSocket =>
       limited(connect({ ...options, ...address, ALPNProtocols: [protocol] }));
     try {
-      const socket = await secured(open("http/1.1"), signal);
+      const socket = await secured(open("http/1.1"), until);
+      connected.abort();
       return { baseUrl: `https://${COMMON_SERVER_NAME}`, address, socket, open };
     } catch (error) {
-      signal.throwIfAborted();
       failures.push(`${server}: ${error instanceof Error ? error.message : String(error)}`);
+      return undefined;
     }
   }
+
+  const attempts: ReturnType<typeof attempt>[] = [];
+  for (const server of cluster.servers) {
+    attempts.push(attempt(server));
+    await Promise.race([attempts.at(-1), delay(NEXT_SERVER_MS, undefined, { ref: false })]);
+  }
+  const first = (await Promise.all(attempts)).find((opened) => opened !== undefined);
+  if (first !== undefined) return first;
+  signal.throwIfAborted();
   throw new BlixardError("NODE_UNREACHABLE", "no server of the cluster answers", {
     cause: new Error(failures.join("; ")),
     hint: "Check the network. To log in at another server: `blixard login TOKEN@HOST:PORT`.",

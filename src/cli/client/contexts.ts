@@ -47,7 +47,7 @@ export interface ContextFiles {
    * Replaces the list of servers. The address of the login stays at its end, because it may be the only one that this
    * machine can reach from some networks. Resolves with the new list.
    */
-  setServers(name: string, servers: readonly string[]): Promise<readonly string[]>;
+  setServers(login: Pick<ClusterContext, "name" | "clusterId">, servers: readonly string[]): Promise<readonly string[]>;
   remove(name: string): Promise<void>;
   /** `local` if the user has selected none. */
   current(): Promise<string>;
@@ -122,8 +122,10 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
       await writeTrustMaterial(trustFilesIn(own, "user"), trust);
       await writeContext(context);
     },
-    async setServers(name, present) {
+    async setServers({ name, clusterId }, present) {
       const context = await read(name);
+      // The user has logged in to another cluster under this name while the command ran.
+      if (context.clusterId !== clusterId) return present;
       const { loginServer = context.servers[0] ?? "" } = context;
       const servers = [...new Set([...present, loginServer])];
       if (servers.join() !== context.servers.join()) await writeContext({ ...context, servers, loginServer });

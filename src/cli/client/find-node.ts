@@ -75,7 +75,7 @@ async function findContext(name: string, target: NodeTarget, host: FindNodeHost)
   if (name === LOCAL_CONTEXT) return findByDataDirectory(target, host);
   const files = openContextFiles(host.environment);
   const { clusterId, servers } = await files.read(name);
-  const saveServers = (present: readonly string[]) => files.setServers(name, present);
+  const saveServers = (present: readonly string[]) => files.setServers({ name, clusterId }, present);
   return { kind: "cluster", context: name, saveServers, clusterId, servers, trust: await files.readTrust(name) };
 }
 
