@@ -90,7 +90,8 @@ export interface ApiServer {
   /** Result of health checks. Initially false. */
   setServing(serving: boolean): void;
   /**
-   * New calls go to these services, and calls in progress stay with the earlier ones. Resolves when those have ended.
+   * New calls go to these services, and calls in progress stay with the earlier ones. Resolves when the calls of
+   * the replaced services have ended.
    * Streams that other nodes keep open to their server never end by themselves, so a former server ends them.
    */
   replaceServices(services: readonly ServedService[]): Promise<void>;

@@ -170,6 +170,19 @@ function collect(watch: AsyncIterable<WatchVmsResponse>): {
   return { events, ended };
 }
 
+test("a watch that outlasts changes of the role holds only the services that it uses", async (context) => {
+  const api = await start(context);
+  const leaving = new AbortController();
+  const watch = collect(api.client(VmService).watchVms({}, { signal: leaving.signal }));
+  await waitFor("the watch", () => watch.events.length > 0);
+  let isReleased = false;
+  void api.server.replaceServices([]).then(() => (isReleased = true));
+  await api.server.replaceServices([]);
+  assert.equal(isReleased, false);
+  leaving.abort();
+  await waitFor("the first services to be released", () => isReleased);
+});
+
 test("a watch returns the existing VMs, a marker, and then every change and deletion", async (context) => {
   const api = await start(context);
   await withImage(api);

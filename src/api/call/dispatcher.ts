@@ -64,6 +64,8 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   let table = createTable(options.routes);
   /** The promises resolve when the calls have ended. */
   const active = new Map<Call, Promise<void>>();
+  /** Calls that began before the routes were last replaced. */
+  const outlasting = new WeakSet<Call>();
   const shares = createCallShares(limits);
   const turns = createTurnQueue(options.clock);
   const heartbeatTurns = createTurnQueue(options.clock);
@@ -166,7 +168,10 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
         const isForServer = call.rules.requiredRole === "node" && routes.forwardedPaths.has(`/${call.rpcMethod}`);
         if (isForServer && isStream(call.method)) call.abort.abort(noLongerServer());
       }
-      await Promise.all(earlier.map(([, served]) => served));
+      // Otherwise, one open watch would keep the store client and the cache of every later period as a server.
+      const replaced = earlier.filter(([call]) => !outlasting.has(call));
+      for (const [call] of replaced) outlasting.add(call);
+      await Promise.all(replaced.map(([, served]) => served));
     },
     drain() {
       draining = true;

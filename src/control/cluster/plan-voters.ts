@@ -15,7 +15,7 @@ export interface VoterNode {
   readonly id: string;
   readonly alive: boolean;
   readonly cordoned: boolean;
-  /** Others can reach the cluster through it. With a new vote, a node first restarts for this. */
+  /** Others can reach the cluster through it. With a new vote, a node first starts its server parts. */
   readonly server: boolean;
   /** Peer address of its member. Undefined: the node must not have one. */
   readonly peerUrl: string | undefined;

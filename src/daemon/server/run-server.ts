@@ -9,6 +9,7 @@
  * import or a followed log, and use the member of another server meanwhile.
  */
 import { once } from "node:events";
+import { storeReachable } from "#gen/telemetry/metrics.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { pause, succeeds, unlessAborted } from "#base/waiting.ts";
 import { findTool } from "#process/find-tool.ts";
@@ -71,6 +72,8 @@ export async function runServer(environment: StartEnvironment, options: RunServe
   async function stop(): Promise<void> {
     const callsEnded = succeeds(unlessAborted(link.setServer(undefined), stopping));
     const failures = [...(await duties.stop())];
+    // The removed member may have left it at 0, and an agent would never set it again.
+    telemetry.metrics.bind(storeReachable, {}).remove();
     const stopClients = callsEnded.then(() => clients.stop());
     if (stopping.aborted) failures.push(...(await stopClients));
     failures.push(...(await member.stop()));

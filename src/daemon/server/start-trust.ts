@@ -28,6 +28,7 @@ import type { ClusterLink } from "../cluster/cluster-link.ts";
 import { createKeeper } from "../cluster/keep-certificate.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import { forgetCertificates } from "../telemetry/certificate-expirations.ts";
 
 export interface ServerTrust {
   readonly access: Access;
@@ -98,7 +99,11 @@ export async function startTrust(
   const renew: Renew = async (requestPem, signal) =>
     issuer.forPeer(await issuer.readRequest(requestPem, "node"), node, { signal });
   const keeper = createKeeper(environment, { name: "peer", material: await ensure("peer", renew), renew });
-  lifecycle.started({ name: "peer certificate", stop: () => keeper.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
+  const stop = async (): Promise<void> => {
+    await keeper.stop();
+    forgetCertificates(environment.telemetry.metrics, "peer");
+  };
+  lifecycle.started({ name: "peer certificate", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
   environment.telemetry.tracing.run(undefined, () => keeper.start());
   const access = createAccess({
     repository,

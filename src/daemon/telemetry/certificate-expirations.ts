@@ -22,6 +22,11 @@ export function reportCertificates(
   metrics.bind(nodeCertificateExpirationTimestamp, { "blixard.certificate.role": role }).set(Math.min(...expirations));
 }
 
+/** For certificates that are no longer used. Nobody renews them, so they would trigger the alert. */
+export function forgetCertificates(metrics: Metrics, role: CertificateRole): void {
+  metrics.bind(nodeCertificateExpirationTimestamp, { "blixard.certificate.role": role }).remove();
+}
+
 /**
  * A chain is invalid as soon as one certificate expires. A bundle of authorities is valid until the last one expires,
  * because old and new ones overlap.
