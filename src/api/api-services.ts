@@ -49,7 +49,7 @@ export interface ApiServicesOptions
     OrphanHandlerOptions,
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
-    Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "maximumVmsPerNode" | "ping">,
+    Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "maximumVmsPerNode" | "imagesAt">,
     ControlPlaneHandlerOptions {
   readonly manifests: ImageHandlerOptions["manifests"] & TemplateHandlerOptions["manifests"];
   readonly nodeId: string;

@@ -20,6 +20,8 @@ export interface GuestReceiver {
 export interface ChunkReader {
   /** @throws BlixardError IMAGE_CORRUPT if it is missing or damaged */
   readChunk(sha256: string): Promise<Uint8Array>;
+  /** Of the images whose content is complete here. */
+  keptManifests(): Promise<readonly ImageManifest[]>;
 }
 
 /** Chunks and files on this node: the image store. */

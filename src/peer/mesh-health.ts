@@ -5,7 +5,6 @@
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
-import { succeeds } from "#base/waiting.ts";
 import type { NodeLink } from "#model/cluster/node-link.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 
@@ -25,8 +24,6 @@ export interface PeerHealth {
 export interface MeshHealth {
   /** Pings every peer once. */
   check(signal: AbortSignal): Promise<readonly PeerHealth[]>;
-  /** Whether the node with this API address responds now. */
-  readonly ping: (address: string, signal: AbortSignal) => Promise<boolean>;
   /** To peers that responded to the last ping. */
   readonly links: readonly NodeLink[];
 }
@@ -63,7 +60,6 @@ export function createMeshHealth({ peers, addresses, clock }: MeshHealthOptions)
 
   return {
     check,
-    ping: (address, signal) => succeeds(ask(address, signal)),
     get links() {
       return [...known.values()].flatMap(({ misses, answer }) => (misses > 0 || answer === undefined ? [] : [answer]));
     },

@@ -1,6 +1,6 @@
 /** Real nodes with simulated guests become servers and agents. `test/cluster/role-change.test.ts` has real guests. */
 import assert from "node:assert/strict";
-import { appendFile, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { appendFile, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findCacheDir } from "#config/paths.ts";
@@ -75,6 +75,9 @@ test("the only server hands the cluster over and takes it back; guests, watches 
   await createOn("node-1", second, "later", "upload-1");
   for (const watch of watches) await watch("a new VM", reports("later"));
   assert.equal((await readdir(first.dataDirectory)).includes("etcd"), false, "the removed member is not started again");
+  const page = await (await fetch((await first.endpoints()).metrics)).text();
+  const lastValues = /^blixard_store_reachable|^blixard_raft_has_leader|blixard_certificate_role="peer"/m;
+  assert.doesNotMatch(page, lastValues, "no alert is about the parts that have stopped");
   assert.equal(await memberStarts(second), 1, "the new member is not restarted for its vote");
 
   await first.json(["cluster", "readmit", "node-1"]);
@@ -95,6 +98,27 @@ test("the only server hands the cluster over and takes it back; guests, watches 
     assert.equal(output.match(/api unix:/g)?.length, 1, "the node has started once");
   }
   assert.deepEqual(await Promise.all(nodes.map((node) => node.endDaemon())), [0, 0]);
+});
+
+test("the drained server of two nodes can be switched off only when the other one has its images", async () => {
+  const port = await freePort();
+  await using first = await prepareNode(1, port);
+  await using second = await prepareNode(2, port);
+  await first.startDaemon();
+  await first.importDisk("demo");
+  await second.startDaemon(["--join", await first.invite()]);
+  // The copy takes as long as the chunks are away.
+  const chunks = join(first.dataDirectory, "images", "chunks");
+  await rename(chunks, `${chunks}-away`);
+  const drain = first.cli(["node", "drain", "node-1", "--wait"]);
+  await waitForServers("node-2", first);
+  const { stdout } = await second.cli(["explain", "node", "node-1"]);
+  await rename(`${chunks}-away`, chunks);
+  const { exitCode, stderr } = await drain;
+  assert.match(stdout, /no other server has a copy of these images yet: demo/);
+  assert.equal(exitCode, 0, stderr);
+  await first.endDaemon("SIGKILL");
+  await createOn("node-2", second, "web", "demo");
 });
 
 test("nodes join at once while images are imported, and a server whose etcd starts slowly keeps it and works meanwhile", async () => {

@@ -16,7 +16,7 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
   const handler = createMachineHandler({
     machines: { ...noMachines, listSnapshots: there.listSnapshots, changeSnapshots: there.changeSnapshots },
     traces: { trace: () => undefined },
-    images: { readChunk: () => Promise.reject(new Error("not asked for here")) },
+    images: { keptManifests: async () => [], readChunk: () => Promise.reject(new Error("not asked for here")) },
     controlLoops: () => [],
     nodeId: "node-2",
     clock,

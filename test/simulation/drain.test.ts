@@ -34,7 +34,8 @@ async function aCluster(
   /** As `node drain --wait`. */
   async function wait(nodeId: string): Promise<SwitchOff> {
     for (let passedMs = 0; passedMs < 120_000; passedMs += 100) {
-      const facts = { remaining: explainDrain(view(), nodeId, 1000), answers: true, members: [] };
+      const images = { here: [], onServers: [] };
+      const facts = { remaining: explainDrain(view(), nodeId, 1000), answers: true, members: [], images };
       const verdict = judgeSwitchOff(view(), view().node(nodeId) ?? assert.fail(nodeId), facts);
       for (const { message } of verdict.obstacles) said.add(message);
       if (verdict.obstacles.every(({ temporary }) => !temporary)) return verdict;

@@ -296,7 +296,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       }),
     contact: { clusterId: CLUSTER_ID, clusterName: "test", ownAddress, serverAddresses: () => [ownAddress()] },
     nodeLinks: () => [],
-    ping: async () => true,
+    imagesAt: async () => [],
     maximumVmsPerNode: 1000,
     machines,
     localMachines: { ...noMachines, ...machines },

@@ -73,6 +73,7 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
     },
     ping: () => ({ nodeId: options.nodeId, unixTimeMs: options.clock.now() }),
     readChunk: async ({ sha256 }) => ({ data: await images.readChunk(sha256) }),
+    listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
     readTrace({ traceId }) {
       const trace = traces.trace(traceId);
       if (trace === undefined) return {};

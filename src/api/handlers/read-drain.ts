@@ -1,20 +1,21 @@
 /** Collects what `judgeSwitchOff` needs to know about a node, for NodeService and ExplainService. */
 import { create } from "@bufbuild/protobuf";
 import { type SwitchOff, SwitchOffSchema } from "#gen/api/blixard/v1/node_pb.ts";
-import { judgeSwitchOff } from "#control/moves/judge-switch-off.ts";
+import { judgeSwitchOff, stayingServers } from "#control/moves/judge-switch-off.ts";
 import { explainDrain, type RemainingVm } from "#control/moves/plan-drain.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { findNode } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { ConsensusReader } from "../ports.ts";
+import type { ChunkReader, ConsensusReader } from "../ports.ts";
 
 export interface DrainSource {
   readonly cache: Pick<WatchCache, "snapshot" | "outdatedSinceMs">;
   readonly consensus: ConsensusReader;
   readonly nodeId: string;
   readonly maximumVmsPerNode: number;
-  /** Whether the node with this API address answers now. */
-  readonly ping: (address: string, signal: AbortSignal) => Promise<boolean>;
+  readonly images: Pick<ChunkReader, "keptManifests">;
+  /** Digests of the images on the node with this API address. Undefined: it cannot tell. @throws if it does not answer */
+  readonly imagesAt: (address: string, signal: AbortSignal) => Promise<readonly string[] | undefined>;
 }
 
 export interface Drain {
@@ -23,19 +24,43 @@ export interface Drain {
   readonly switchOff: SwitchOff;
 }
 
+/** With an external store, every node can be a server. */
+const MAXIMUM_ASKED_SERVERS = 5;
+
 /** @throws BlixardError NODE_NOT_FOUND */
 export async function readDrain(source: DrainSource, reference: string, signal: AbortSignal): Promise<Drain> {
   const { cache, consensus } = source;
-  const { id, alive, apiAddress } = findNode(cache.snapshot(), reference);
-  const [listed, answers] = await Promise.all([
+  const drained = findNode(cache.snapshot(), reference);
+  const { id } = drained;
+  const servers = stayingServers(cache.snapshot(), id).slice(0, MAXIMUM_ASKED_SERVERS);
+  const [listed, own, ...others] = await Promise.all([
     consensus.kind === "external" ? [] : consensus.members(signal).catch(() => undefined),
-    id === source.nodeId || apiAddress === undefined || (alive && source.ping(apiAddress, signal)),
+    ...[drained, ...servers].map((asked) => readImages(source, asked, signal)),
   ]);
+  const images = { here: own?.digests, onServers: others.map(({ digests }) => digests) };
   const view = cache.snapshot();
   const node = findNode(view, id);
   const remaining = explainDrain(view, id, source.maximumVmsPerNode);
   const members = cache.outdatedSinceMs === undefined ? listed : undefined;
-  const { safe, obstacles, warnings } = judgeSwitchOff(view, node, { remaining, answers, members });
+  const { safe, obstacles, warnings } = judgeSwitchOff(view, node, {
+    remaining,
+    answers: own?.answers === true,
+    members,
+    images,
+  });
   const switchOff = create(SwitchOffSchema, { safe, obstacles: [...obstacles], warnings: [...warnings] });
   return { node, remaining, switchOff };
+}
+
+async function readImages(source: DrainSource, { id, alive, apiAddress }: Node, signal: AbortSignal) {
+  if (id === source.nodeId) {
+    return { answers: true, digests: (await source.images.keptManifests()).map(({ digest }) => digest) };
+  }
+  if (apiAddress === undefined) return { answers: true, digests: undefined };
+  const silent = { answers: false, digests: [] };
+  if (!alive) return silent;
+  return source.imagesAt(apiAddress, signal).then(
+    (digests) => ({ answers: true, digests }),
+    () => silent,
+  );
 }

@@ -8,7 +8,7 @@ import { judgeSwitchOff } from "./judge-switch-off.ts";
 
 /**
  * Judges the first node, which is drained.
- * @param cluster the nodes a, b, c …, each as words: `voter`, `learner` or `agent`; `drained`, `cordoned`, `off`, or
+ * @param cluster the nodes a, b, c …, each as words: `voter`, `learner`, `agent`, or `server` of an external store; `drained`, `cordoned`, `off`, or
  * `restarting` for a member that does not answer on a live node
  */
 async function judge(cluster: string, answers = true): Promise<string> {
@@ -17,13 +17,14 @@ async function judge(cluster: string, answers = true): Promise<string> {
   const members = [];
   for (const [index, words] of `drained ${cluster}`.split(",").entries()) {
     const nodeId = "abcdefgh".charAt(index);
-    const registration = aRegistration({ id: nodeId, peerUrl: `https://${nodeId}`, location: nodeId });
+    const server = !words.includes("agent");
+    const registration = aRegistration({ id: nodeId, peerUrl: `https://${nodeId}`, location: nodeId, server });
     const { leaseId } = await nodes.register({ registration, instanceId: nodeId, leaseTtlMs: 60_000 });
     const change = words.includes("drained") ? "drain" : words.includes("cordoned") ? "cordon" : "uncordon";
     await nodes.changePolicy({ nodeId, change, operationId: nodeId, timeMs: 1, caller: "owner", trace: undefined });
     if (words.includes("off")) await scene.store.revokeLease(leaseId);
     const healthy = !/off|restarting/.test(words);
-    if (!words.includes("agent"))
+    if (/voter|learner/.test(words))
       members.push({ memberId: nodeId, nodeId, learner: words.includes("learner"), healthy });
   }
   const view = (await scene.openCache()).snapshot();
@@ -31,6 +32,7 @@ async function judge(cluster: string, answers = true): Promise<string> {
     remaining: [],
     answers,
     members,
+    images: { here: [], onServers: [] },
   });
   const [obstacle] = obstacles;
   if (obstacle === undefined) return ["yes", ...warnings].join(": ");
@@ -58,6 +60,8 @@ const cases: readonly (readonly [what: string, cluster: string, verdict: RegExp]
   ["two drained servers of five nodes wait for their successors", "voter, drained voter, voter, agent, agent", /^wait/],
   ["a node waits until it has left as a learner", "learner, voter, voter, voter", /^wait: /],
   ["one of five servers can while a second is down", "voter, off voter, voter, voter, voter, agent, agent", /^yes: /],
+  ["a server of an external store can if another one stays", "server, server, agent", /^yes$/],
+  ["the last server of an external store cannot while agents run", "server, off server, agent", /^no: .*only server/],
   ["nobody can tell without a majority", "agent, voter, off voter, off voter", /^wait: no majority/],
 ];
 

@@ -1,7 +1,8 @@
 /**
  * Decides whether the machine of a drained node can be switched off, and says what is in the way. Pure.
  *
- * It can if no guest runs there, no guest elsewhere writes to a disk copy there, and the other servers have a majority.
+ * It can if no guest runs there, no guest elsewhere writes to a disk copy there, another server has its images, and the
+ * other servers have a majority.
  * Servers that are drained too count as switched off, because somebody may have been told that they can be.
  */
 import { quorumOf } from "#model/cluster/consensus.ts";
@@ -26,6 +27,7 @@ export interface Obstacle {
     | "guest_running"
     | "saved_memory"
     | "disk_copy"
+    | "image_copy"
     | "store_unavailable"
     | "server_replacement"
     | "quorum";
@@ -59,7 +61,11 @@ export interface SwitchOffFacts {
   readonly answers: boolean;
   /** Members of the consensus, none for an external store. Undefined: the store does not answer. */
   readonly members: readonly SwitchOffMember[] | undefined;
+  /** Digests of the images on the node, and on each of `stayingServers`. Undefined: an earlier release cannot tell. */
+  readonly images: { readonly here: Digests; readonly onServers: readonly Digests[] };
 }
+
+type Digests = readonly string[] | undefined;
 
 /** A string is a warning. */
 type Finding = Obstacle | string;
@@ -81,7 +87,13 @@ export function judgeSwitchOff(view: StoreView, node: Node, facts: SwitchOffFact
   };
 }
 
-function findAll(view: StoreView, node: Node, { remaining, answers, members }: SwitchOffFacts): readonly Finding[] {
+/** The other servers, unless they are lost or drained. */
+export function stayingServers(view: Pick<StoreView, "nodes">, nodeId: string): readonly Node[] {
+  return view.nodes().filter(({ id, server, alive, draining }) => id !== nodeId && server && alive && !draining);
+}
+
+function findAll(view: StoreView, node: Node, facts: SwitchOffFacts): readonly Finding[] {
+  const { remaining, answers, members } = facts;
   const { id } = node;
   const voters = members?.filter(({ learner }) => !learner) ?? [];
   const hasQuorum = voters.length === 0 || voters.filter(({ healthy }) => healthy).length >= quorumOf(voters.length);
@@ -104,7 +116,8 @@ function findAll(view: StoreView, node: Node, { remaining, answers, members }: S
     ...findInVms(view, node, remaining),
     ...findOtherGuests(view, id),
     ...findInDiskCopies(view, id),
-    ...(members.length === 0 ? [] : findInConsensus(view, id, members)),
+    ...findInImages(view, id, facts.images),
+    ...(members.length === 0 ? findAgentsWithoutServer(view, node) : findInConsensus(view, id, members)),
   ];
 }
 
@@ -119,8 +132,12 @@ function findInVms(view: StoreView, node: Node, remaining: readonly RemainingVm[
     return obstacle ?? [];
   });
   if (resting.length === 0) return obstacles;
-  const more = resting.length > MAXIMUM_NAMES ? ` and ${resting.length - MAXIMUM_NAMES} more` : "";
-  return [...obstacles, `VMs that do not run stay on ${node.id}: ${resting.slice(0, MAXIMUM_NAMES).join(", ")}${more}`];
+  return [...obstacles, `VMs that do not run stay on ${node.id}: ${listNames(resting)}`];
+}
+
+function listNames(names: readonly string[]): string {
+  const more = names.length > MAXIMUM_NAMES ? ` and ${names.length - MAXIMUM_NAMES} more` : "";
+  return `${names.slice(0, MAXIMUM_NAMES).join(", ")}${more}`;
 }
 
 function judgeVm(vm: Vm, left: RemainingVm, node: Node, isOnlyNode: boolean): Obstacle | undefined {
@@ -235,7 +252,29 @@ function judgeDiskCopy({ intent, placement, status }: Vm, last: VmDiskCopy, node
   return isRunning ? temporary("disk_copy", `${name} gets a new copy of its disks`) : undefined;
 }
 
+// --- Images
+
+/** A new server copies the images only after it has got its vote, and a new image is on one server at first. */
+function findInImages(view: StoreView, nodeId: string, images: SwitchOffFacts["images"]): readonly Finding[] {
+  const { here, onServers } = images;
+  if (onServers.length === 0 || onServers.includes(undefined)) return [];
+  const onlyHere = new Set(here).difference(new Set(onServers.flat()));
+  const names = [...view.images.values()].flatMap(({ value }) => (onlyHere.has(value.digest) ? [value.name] : []));
+  if (names.length === 0) return [];
+  const message = `no other server has a copy of these images yet: ${listNames(names)}`;
+  return [temporary("image_copy", message, "If this lasts, the logs of the other servers say why.")];
+}
+
 // --- Consensus
+
+/** With an external store, no node takes the place of a server. Agents without one end their guests. */
+function findAgentsWithoutServer(view: StoreView, { id, server }: Node): readonly Finding[] {
+  if (!server || stayingServers(view, id).length > 0) return [];
+  if (!view.nodes().some((other) => other.alive && !other.server)) return [];
+  const hint =
+    "Start another node with `[store] endpoints`. To switch off the whole cluster, begin with the other nodes.";
+  return [lasting("quorum", `${id} is the only server, and the other nodes reach the store through it`, hint)];
+}
 
 function findInConsensus(view: StoreView, nodeId: string, known: readonly SwitchOffMember[]): readonly Finding[] {
   if (!known.some((member) => member.nodeId === nodeId)) return [];

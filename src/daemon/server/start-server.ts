@@ -24,6 +24,7 @@ import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import type { EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
+import { joinReads } from "#store/kv/joined-reads.ts";
 import { joinTransactions } from "#store/kv/joined-transactions.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
@@ -40,6 +41,7 @@ import { createVmRepository } from "#store/repositories/vm-repository.ts";
 import type { Clock } from "#base/clock.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { createTurns } from "#base/turns.ts";
+import { readKeptImages } from "#peer/kept-images.ts";
 import { readLeaderLoops } from "#peer/leader-loops.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import type { ImageStore } from "#image/image-store.ts";
@@ -133,7 +135,7 @@ function createControlPlanes(
   clock: Clock,
 ): (nodeId: string, instanceId: string) => ControlPlane {
   const repositories = {
-    nodes: createNodeRepository(store, heartbeatStore),
+    nodes: createNodeRepository(store, joinReads(heartbeatStore, clock)),
     assignments: createAssignmentRepository(store),
     statuses: createStatusRepository(requestStore, (nodeId, vmId) => cache.snapshot().status(nodeId, vmId)),
     images: createImageRepository(store),
@@ -198,7 +200,7 @@ function createServices(
       serverAddresses: () => [...new Set([ownAddress(), ...link.otherServers()])],
     },
     nodeLinks: () => mesh.links,
-    ping: mesh.ping,
+    imagesAt: (address, signal) => readKeptImages(peers, address, signal),
     maximumVmsPerNode: config.node.maxVms,
     localMachines: agent,
     machines: createClusterMachines({

@@ -462,7 +462,8 @@ export const GetDrainResponseSchema: GenMessage<GetDrainResponse> = /*@__PURE__*
  */
 export type SwitchOff = Message<"blixard.v1.SwitchOff"> & {
   /**
-   * No guest runs there, no guest writes to a disk copy there, and the other servers have a majority.
+   * No guest runs there, no guest writes to a disk copy there, another server has its images, and the other servers
+   * have a majority.
    *
    * @generated from field: bool safe = 1;
    */
@@ -496,7 +497,8 @@ export const SwitchOffSchema: GenMessage<SwitchOff> = /*@__PURE__*/
 export type SwitchOffObstacle = Message<"blixard.v1.SwitchOffObstacle"> & {
   /**
    * Machine-readable: "not_drained", "node_lost", "node_silent", "vm_leaving", "no_room", "migration_failed",
-   * "guest_running", "saved_memory", "disk_copy", "store_unavailable", "server_replacement" or "quorum".
+   * "guest_running", "saved_memory", "disk_copy", "image_copy", "store_unavailable", "server_replacement" or
+   * "quorum".
    *
    * @generated from field: string reason = 1;
    */
