@@ -16,6 +16,7 @@ import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
 import { recoverMember } from "#store/etcd/member/recover-member.ts";
 import type { MemberExit } from "#store/etcd/member/keep-member.ts";
 import { createEtcdSupervisor } from "#store/etcd/member/supervisor.ts";
+import { joinReads } from "#store/kv/joined-reads.ts";
 import { createLeadership } from "#store/writes/leadership.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -169,6 +170,19 @@ test("members restart one after the other for a new peer authority, while the cl
   await Promise.all(trustFiles.map((file) => rm(file)));
   for (const { supervisor } of members)
     assert.equal(await supervisor.hasOldAuthorities(), false, "a member goes on without files that somebody removed");
+});
+
+test("a leader that has just lost its majority confirms no heartbeat", async (t) => {
+  const cluster = await createTestCluster(t);
+  const first = await cluster.first();
+  await first.supervisor.openToPeers();
+  const second = await cluster.prepare(2);
+  await joinCluster(second, first);
+  await put(first, "/live");
+  const store = joinReads(first.store(), createSystemClock());
+  assert.notEqual(await store.get("/live"), undefined);
+  await second.supervisor.stop();
+  await assert.rejects(store.get("/live"), { code: /QUORUM_LOST|STORE_UNAVAILABLE/ });
 });
 
 test("after a power failure, a member waits for days until the others return", async (t) => {
