@@ -87,8 +87,11 @@ export interface Runtime {
    * @throws BlixardError VM_NOT_ON_NODE
    */
   openCopy(vmId: string, channel: number): Promise<Duplex>;
-  /** What is wrong with the files of a copy. Undefined: nothing. A damaged copy accepts no more writes. */
-  checkCopy(vmId: string): Promise<string | undefined>;
+  /**
+   * What is wrong with the files of a copy. Undefined: nothing. A damaged copy accepts no more writes.
+   * @param when `start`: a guest is about to start from it, so the check may take longer, and ends all writes
+   */
+  checkCopy(vmId: string, when: "idle" | "start"): Promise<string | undefined>;
   readonly diskSets: DiskSets;
   /** IDs of the VMs that have data here, with or without a machine. */
   keptVmIds(): Promise<readonly string[]>;

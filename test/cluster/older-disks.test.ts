@@ -1,6 +1,6 @@
 /** Real nodes and real guests: the last good disks are never deleted, and a broken copy never stops a guest for long. */
 import assert from "node:assert/strict";
-import { glob, rename, rm } from "node:fs/promises";
+import { glob, readFile, rename, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -133,4 +133,22 @@ test("a guest's writes do not wait longer than the limit, if the copy's file is 
     await until("a new copy", isWhole);
     await second.suspend(() => write("hanging"));
     await until("a new copy", isWhole);
+  }));
+
+test("a VM does not start from a copy that was truncated unnoticed, and goes back to its intact disk", (context) =>
+  withScene(context, async ({ first, second, until, inGuest }) => {
+    const path = await onlyDiskFile(second);
+    const record = join(path, "../../copy-files.json");
+    const earlier = await readFile(record);
+    await inGuest("dd if=/dev/urandom of=/dev/vda bs=1M seek=1 count=8; sync");
+    await Promise.all([first.crash(), second.node.endDaemon("SIGKILL")]);
+    // As if the file had grown only after the last check.
+    await writeFile(record, earlier);
+    await truncate(path, (await stat(path)).size / 2);
+    await second.start();
+    const { status } = await until("the refusal", (vm) => vm.status?.state === VmState.FAILED);
+    assert.match(status?.message ?? "", /disk-data.qcow2 is corrupt/);
+    await first.start();
+    await until("the VM to be back", (vm) => isWhole(vm) && vm.status?.nodeId === first.id);
+    assert.equal(await inGuest("head -n 1 /dev/vda"), "precious\n");
   }));

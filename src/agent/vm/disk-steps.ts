@@ -16,7 +16,7 @@ export async function keepCopy(context: StepContext, order: StepOrder, signal: A
   const { assignment } = order;
   const { vmId, vmName } = assignment;
   const { hasDisks, copyCheckAtMs } = vm.life.observed;
-  let damage = hasDisks ? await runtime.checkCopy(vmId) : undefined;
+  let damage = hasDisks ? await runtime.checkCopy(vmId, "idle") : undefined;
   if (damage === undefined && copyCheckAtMs === undefined) damage = await prepareCopy(context, order, signal);
   if (damage === undefined) return vm.observe(copyKept(vm.life.observed, assignment, momentOf(clock)));
   const message = `the copy of the disks of VM ${vmName} is damaged: ${damage}. The cluster makes a new one`;
@@ -55,7 +55,7 @@ export async function chooseDisks(context: StepContext, assignment: VmAssignment
   await readSetAsideDisks(context);
   const mayBeCopy = spec.diskCopies > 1 && (hasDisks || restoredEpoch !== undefined) && lastExit === undefined;
   const isCopy = mayBeCopy && (await diskSets.readMark(vmId))?.hasRun !== true;
-  return isCopy ? runtime.checkCopy(vmId) : undefined;
+  return isCopy ? runtime.checkCopy(vmId, "start") : undefined;
 }
 
 /** It happens before it is reported. After a crash in between, repeating it has no effect. */

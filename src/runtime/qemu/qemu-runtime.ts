@@ -119,7 +119,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       ),
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
     openCopy: async (vmId, channel) => parts().copies.open(vmId, channel),
-    checkCopy: async (vmId) => parts().copies.check(vmId),
+    checkCopy: async (vmId, when) => parts().copies.check(vmId, when),
     diskSets: createDiskSets(vmsDir, async (vmId) => parts().copies.end(vmId)),
     keptVmIds: () => listKeptVmIds(vmsDir),
     describe: (vmId) => readKeptVm(directoryOf(vmId)),

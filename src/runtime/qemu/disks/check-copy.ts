@@ -9,6 +9,7 @@ import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile, syncFile } from "#process/durable-file.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
+import { runQemuImg, type VmFiles } from "./confined-qemu-img.ts";
 import { QCOW2_MAGIC } from "./vm-disks.ts";
 
 interface CopyFile {
@@ -21,6 +22,9 @@ interface CopyFile {
   readonly isUsable: boolean;
   readonly isQcow2: boolean;
 }
+
+/** Exit code of `qemu-img check`. It has another one for unused clusters, which each crash can leave. */
+const CORRUPT = 2;
 
 /** The files are new, or are from a release that kept no record. */
 export async function recordCopy(directory: VmDirectory, names: readonly string[]): Promise<void> {
@@ -49,6 +53,21 @@ export async function checkCopy(directory: VmDirectory): Promise<string | undefi
   const hasGrown = files.some(({ sizeBytes }, index) => sizeBytes !== recorded[index]?.sizeBytes);
   // On a full disk, the earlier sizes still serve.
   if (hasGrown) await succeeds(writeRecord(directory, files));
+  return undefined;
+}
+
+/**
+ * What is wrong with the tables of the files, to which nobody may write. A file may have lost what it got after the last
+ * record. QEMU would open it and read zeros.
+ * @throws as `runQemuImg`
+ */
+export async function checkTables(files: VmFiles): Promise<string | undefined> {
+  for (const { name } of (await readRecord(files.directory)) ?? []) {
+    const { code, stderr } = await runQemuImg(files, ["check", "-q", "-U"], name);
+    const path = join(files.directory.guest, name);
+    if (code === CORRUPT) return `${path} is corrupt`;
+    if (stderr.includes("Could not open")) return `${path} cannot be opened as a disk`;
+  }
   return undefined;
 }
 

@@ -1,7 +1,6 @@
 /**
  * The snapshots of a VM are in the files of its disks, which stay as they are: no chain of files grows, and nothing is
- * copied. QEMU changes them while the guest runs, and qemu-img otherwise. A guest may have taken over its QEMU and
- * written anything into these files, so qemu-img is confined in the same way.
+ * copied. QEMU changes them while the guest runs, and qemu-img otherwise.
  */
 import { readdir, readFile } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
@@ -9,12 +8,10 @@ import { parseJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { noSnapshots, type SnapshotGuest, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import { findTool, toolEnvironment } from "#process/find-tool.ts";
-import { runCommand } from "#process/run.ts";
-import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
+import { messageOf } from "#process/tool-failure.ts";
 import type { SnapshotDisks } from "../../change-snapshots.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
-import { diskTables } from "../plan/qemu-arguments.ts";
+import { runQemuImg } from "../disks/confined-qemu-img.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { isSuspended } from "./suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
@@ -29,29 +26,14 @@ export interface SnapshotDisksOptions {
   readonly host: Pick<LaunchHost, "confinement" | "tools" | "telemetry">;
 }
 
-/** The work grows with the data on the disk. */
-const TIMEOUT_MS = 10 * 60_000;
-
 export function openSnapshotDisks({ vmId, directory, machine, host }: SnapshotDisksOptions): SnapshotDisks {
-  const { confinement, tools, telemetry } = host;
+  const { telemetry } = host;
 
   /** @param disk its name */
   async function qemuImg(args: readonly string[], disk: string): Promise<string> {
-    const program = findTool("qemu-img", tools);
-    const file = { driver: "file", filename: diskFileName(disk) };
-    // Never open the backing file that the header of the disk names.
-    const node = `json:${JSON.stringify({ driver: "qcow2", file, backing: null, ...diskTables })}`;
-    const wrapper = confinement.wrapperFor(vmId, { needsHostNetwork: false });
-    const [command, ...rest] = [...wrapper, program, ...args, node];
-    const environment = toolEnvironment(program, tools);
-    const result = await runCommand({
-      ...{ command, args: rest, environment },
-      cwd: directory.guest,
-      timeoutMs: TIMEOUT_MS,
-    });
+    const result = await runQemuImg({ vmId, directory, host }, args, diskFileName(disk));
     if (result.code === 0) return result.stdout;
-    const failure = hostFailureOf("qemu-img", result);
-    throw failure ?? new BlixardError("TOOL_FAILED", `disk ${disk}: ${messageOf("qemu-img", result)}`);
+    throw new BlixardError("TOOL_FAILED", `disk ${disk}: ${messageOf("qemu-img", result)}`);
   }
 
   async function listDisks(): Promise<readonly string[]> {

@@ -17,7 +17,7 @@ import type { Confinement } from "../host/confinement.ts";
 import type { QemuDisk } from "../plan/qemu-arguments.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 import { ensureDisks, withStorageErrors } from "../disks/vm-disks.ts";
-import { checkCopy, recordCopy } from "../disks/check-copy.ts";
+import { checkCopy, checkTables, recordCopy } from "../disks/check-copy.ts";
 
 export interface CopyServer {
   /** As `Runtime.keepCopy`. */
@@ -25,7 +25,7 @@ export interface CopyServer {
   /** As `Runtime.openCopy`. */
   open(vmId: string, channel: number): Promise<Duplex>;
   /** As `Runtime.checkCopy`. */
-  check(vmId: string): Promise<string | undefined>;
+  check(vmId: string, when: "idle" | "start"): Promise<string | undefined>;
   /** Nobody writes to the copy any more. Its disks remain. */
   end(vmId: string): Promise<void>;
   stop(): Promise<void>;
@@ -100,10 +100,12 @@ export function createCopyServer(vmsDir: string, host: () => CopyHost): CopyServ
       server.catch(connected.reject);
       return connected.promise;
     },
-    async check(vmId) {
-      const damage = await checkCopy(vmDirectoryOf(vmsDir, vmId));
-      if (damage !== undefined) await end(vmId);
-      return damage;
+    async check(vmId, when) {
+      const directory = vmDirectoryOf(vmsDir, vmId);
+      const damage = await checkCopy(directory);
+      if (damage === undefined && when === "idle") return undefined;
+      await end(vmId);
+      return damage ?? checkTables({ vmId, directory, host: host() });
     },
     end,
     async stop() {

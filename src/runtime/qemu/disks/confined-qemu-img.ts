@@ -1,0 +1,34 @@
+/** A guest may have taken over its QEMU and written anything into the files of its disks, so qemu-img is confined like it. */
+import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
+import { runCommand, type RunResult } from "#process/run.ts";
+import { hostFailureOf } from "#process/tool-failure.ts";
+import type { Confinement } from "../host/confinement.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import { diskTables } from "../plan/qemu-arguments.ts";
+
+export interface VmFiles {
+  readonly vmId: string;
+  readonly directory: VmDirectory;
+  readonly host: { readonly confinement: Confinement; readonly tools: FindToolOptions };
+}
+
+/** The work grows with the data on the disk. */
+const TIMEOUT_MS = 10 * 60_000;
+
+/** @throws BlixardError TOOL_MISSING, and as `hostFailureOf`. Any other exit code is about the file */
+export async function runQemuImg(
+  { vmId, directory, host: { confinement, tools } }: VmFiles,
+  args: readonly string[],
+  filename: string,
+): Promise<RunResult> {
+  const program = findTool("qemu-img", tools);
+  // Never open the backing file that the header of the disk names.
+  const node = { driver: "qcow2", file: { driver: "file", filename }, backing: null, ...diskTables };
+  const wrapper = confinement.wrapperFor(vmId, { needsHostNetwork: false });
+  const [command, ...rest] = [...wrapper, program, ...args, `json:${JSON.stringify(node)}`];
+  const environment = toolEnvironment(program, tools);
+  const result = await runCommand({ command, args: rest, environment, cwd: directory.guest, timeoutMs: TIMEOUT_MS });
+  const failure = hostFailureOf("qemu-img", result);
+  if (failure !== undefined) throw failure;
+  return result;
+}
