@@ -6,7 +6,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Moment } from "#base/clock.ts";
 import type { VmAssignment, VmMigration, VmPlacement } from "#model/vm/vm.ts";
-import { endAssignments, endMigration, type MigrationEnd, nextEpoch } from "#model/vm/vm-migration.ts";
+import { endAssignments, endMigration, type MigrationEnd } from "#model/vm/vm-migration.ts";
+import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
 import {
   arrivalFailed,

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, test, type TestContext } from "node:test";
 import { vmOlderDisks } from "#gen/telemetry/metrics.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
+import { judgeSwitchOff } from "#control/moves/judge-switch-off.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import type { OlderDisks } from "#model/vm/vm.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
@@ -27,9 +28,14 @@ function named({ nodeId: node, epoch }: OlderDisks | undefined = assert.fail("th
   return { vm: "db", node, epoch };
 }
 
-async function until(cluster: SimulatedCluster, what: string, isReached: () => boolean): Promise<void> {
+async function until(
+  cluster: SimulatedCluster,
+  what: string,
+  isReached: () => boolean,
+  limitMs = 120_000,
+): Promise<void> {
   for (let passedMs = 0; !isReached(); passedMs += 100) {
-    assert.ok(passedMs < 120_000, `waited in vain for ${what}`);
+    assert.ok(passedMs < limitMs, `waited in vain for ${what}`);
     await cluster.pass(100);
   }
 }
@@ -59,6 +65,16 @@ async function loseBoth(t: TestContext) {
   first.start();
   await cluster.pass(100_000);
   return { ...scene, before };
+}
+
+/** Takes a snapshot of the store. The result restores it, like `cluster recover`. */
+async function saveStore({ store, clock }: SimulatedCluster): Promise<() => Promise<void>> {
+  const prefixes = (["placements", "assign", "status"] as const).map(kindPrefix);
+  const saved = (await Promise.all(prefixes.map((prefix) => store.range(prefix)))).flatMap(({ entries }) => entries);
+  return async () => {
+    await store.transact({ compare: [], success: saved.map(({ key, value }) => ({ kind: "put", key, value })) });
+    await createDiskCopyRepository(store).endAll("the cluster was recovered", clock.now());
+  };
 }
 
 describe("the last good disks", () => {
@@ -220,17 +236,44 @@ describe("the last good disks", () => {
     assert.deepEqual([vmOf(cluster, "db").status.state, [...first.host.keptVmIds]], ["running", []]);
   });
 
+  test("stay if a guest that used to report is silent after the failover, although it counts as running", async (t) => {
+    const { cluster, vmId, first, second } = await startScene(t);
+    const [before] = writesOn(first, vmId);
+    second.host.silentVmIds.add(vmId);
+    first.crash();
+    await cluster.pass(30_000);
+    first.start();
+    await until(cluster, "the boot timeout", () => vmOf(cluster, "db").status.readiness === "hypervisor", 900_000);
+    await cluster.pass(20_000);
+    assert.equal(vmOf(cluster, "db").placement?.diskCopy?.state, "complete");
+    assert.ok(writesOn(first, vmId).includes(before));
+    await request(cluster, ({ olderDisks }) => olderDisks.delete(named(olderOf(cluster)[0])), 2000);
+    await change(cluster, "stop", "db");
+    await change(cluster, "start", "db");
+    await until(cluster, "the boot timeout", () => vmOf(cluster, "db").status.readiness === "hypervisor", 900_000);
+    // The user has accepted that the guest is silent.
+    await assertWhole(cluster, second);
+  });
+
+  test("are named when their node is drained while the VM does not run", async (t) => {
+    const { cluster, first } = await loseBoth(t);
+    await request(cluster, ({ admission }) => admission.drainNode({ node: first.id }), 1000);
+    const view = viewOf(cluster);
+    const facts = { remaining: [], answers: true, members: [], images: { here: [], onServers: [] } };
+    const { warnings } = judgeSwitchOff(view, view.node(first.id) ?? assert.fail("it is a node"), facts);
+    assert.match(warnings.join(), /db is lost, and its older disks on node-\d may be the only good ones/);
+  });
+});
+
+describe("disks that a restored store does not know", () => {
   test("stay if the store is restored from before the VM started from its copy", async (t) => {
     const { cluster, vmId, first, second } = await startScene(t);
-    const { store } = cluster;
-    const prefixes = (["placements", "assign", "status"] as const).map(kindPrefix);
-    const saved = (await Promise.all(prefixes.map((prefix) => store.range(prefix)))).flatMap(({ entries }) => entries);
+    const restoreStore = await saveStore(cluster);
     first.crash();
     await cluster.pass(40_000);
     const [newest = 0] = writesOn(second, vmId);
     second.crash();
-    await store.transact({ compare: [], success: saved.map(({ key, value }) => ({ kind: "put", key, value })) });
-    await createDiskCopyRepository(store).endAll("the cluster was recovered", cluster.clock.now());
+    await restoreStore();
     cluster.writes.set(vmId, writesOn(first, vmId)[0] ?? 0);
     for (const member of cluster.members) member.start();
     await cluster.pass(100_000);
@@ -244,6 +287,23 @@ describe("the last good disks", () => {
     cluster.writes.set(vmId, newest);
     await change(cluster, "start", "db");
     await assertWhole(cluster, second);
+  });
+
+  test("stay if they are a copy that is newer than the restored store, and the VM's node is destroyed", async (t) => {
+    const { cluster, vmId, first, second } = await startScene(t);
+    const restoreStore = await saveStore(cluster);
+    await change(cluster, "stop", "db");
+    await change(cluster, "start", "db");
+    await assertWhole(cluster, first);
+    for (const member of cluster.members) member.crash();
+    await cluster.pass(40_000);
+    await restoreStore();
+    second.start();
+    await cluster.pass(100_000);
+    assert.deepEqual(writesOn(second, vmId), [cluster.writes.get(vmId)]);
+    assert.match(olderOf(cluster)[0]?.reason ?? "", /no record of this copy/);
+    await request(cluster, ({ olderDisks }) => olderDisks.restore(named(olderOf(cluster)[0])));
+    assert.deepEqual([vmOf(cluster, "db").status.state, cluster.violations], ["running", []]);
   });
 });
 

@@ -2,7 +2,8 @@
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { PlacementRefusal, Vm, VmDiskCopy, VmPlacement } from "#model/vm/vm.ts";
-import { currentMigration, nextEpoch } from "#model/vm/vm-migration.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
+import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import type { PlannedDiskCopy } from "#store/repositories/disk-copy-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";

@@ -7,12 +7,13 @@ import {
   type DiskReport,
   disksToReturnTo,
   hasLastingData,
+  hasReported,
   obsoleteDisks,
   planOlderDisks,
   restoreDisks,
 } from "#model/vm/older-disks.ts";
 import { addCounts, addExits, exitsOf } from "#model/vm/vm-history.ts";
-import { nextEpoch } from "#model/vm/vm-migration.ts";
+import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import type { OlderDisks, Vm, VmDiskCopy, VmIntent, VmPlacement } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
@@ -25,7 +26,7 @@ export interface PlacedVm {
   readonly previous: Versioned<VmPlacement>;
 }
 
-/** The VM goes back to older disks, or its list of them changes. Undefined: neither. */
+/** The VM goes back to older disks, or what it records about them changes. Undefined: neither. */
 export function planPlacement(view: StoreView, vmId: string, timeMs: number): PlacementWrite | undefined {
   const [joined, vm, previous] = [view.vm(vmId), view.intents.get(vmId), view.placements.get(vmId)];
   if (joined === undefined || vm === undefined || previous === undefined) return undefined;
@@ -45,8 +46,10 @@ export function planPlacement(view: StoreView, vmId: string, timeMs: number): Pl
   const copy = completeDiskCopy(placement);
   const hasGoodCopy = copy !== undefined && damageOf(view, vmId, copy) === undefined;
   const olderDisks = planOlderDisks({ placement, spec, status, hasGoodCopy, reports }, timeMs);
-  if (isDeepStrictEqual(olderDisks, placement.olderDisks ?? [])) return undefined;
-  return { vm, previous, placement: { ...placement, olderDisks }, assignment: undefined };
+  const { guestReports: known = false } = placement;
+  const guestReports = known || (spec.diskCopies > 1 && hasReported(status));
+  if (guestReports === known && isDeepStrictEqual(olderDisks, placement.olderDisks ?? [])) return undefined;
+  return { vm, previous, placement: { ...placement, olderDisks, guestReports }, assignment: undefined };
 }
 
 /** Assignments that tell nodes which disks they may delete. */

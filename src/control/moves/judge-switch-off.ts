@@ -8,6 +8,7 @@
 import { quorumOf } from "#model/cluster/consensus.ts";
 import { hasStopped, type Node } from "#model/cluster/node.ts";
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
 import type { Vm, VmDiskCopy } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
@@ -116,6 +117,7 @@ function findAll(view: StoreView, node: Node, facts: SwitchOffFacts): readonly F
     ...findInVms(view, node, remaining),
     ...findOtherGuests(view, id),
     ...findInDiskCopies(view, id),
+    ...findInOlderDisks(view, id),
     ...findInImages(view, id, facts.images),
     ...(members.length === 0 ? findAgentsWithoutServer(view, node) : findInConsensus(view, id, members)),
   ];
@@ -250,6 +252,17 @@ function judgeDiskCopy({ intent, placement, status }: Vm, last: VmDiskCopy, node
   if (last.toNodeId === "") return `${name} has no second copy of its disks: ${last.reason}`;
   if (last.fromNodeId !== nodeId && last.toNodeId !== nodeId) return undefined;
   return isRunning ? temporary("disk_copy", `${name} gets a new copy of its disks`) : undefined;
+}
+
+/** They survive a switch-off, but the machine must not be given away. */
+function findInOlderDisks(view: StoreView, nodeId: string): readonly Finding[] {
+  return [...view.assignmentsOf(nodeId).keys()].flatMap((vmId) => {
+    const vm = view.vm(vmId);
+    if (vm === undefined || !olderDisksOf(vm.placement).some((older) => older.nodeId === nodeId)) return [];
+    const { intent, status } = vm;
+    if (status.state === "running" || intent.desiredState === "deleted") return [];
+    return `${intent.name} is ${status.state}, and its older disks on ${nodeId} may be the only good ones`;
+  });
 }
 
 // --- Images

@@ -19,7 +19,7 @@ import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import type { VmDiskCopy, VmStatus, VmIntent, VmMove, VmPlacement } from "#model/vm/vm.ts";
-import { nextEpoch } from "#model/vm/vm-migration.ts";
+import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "#model/vm/vm-history.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { PlacementRepository, PlacementWrite } from "#store/repositories/placement-repository.ts";
@@ -319,8 +319,8 @@ function carriedOver(
   if (previous?.nodeId === undefined) return {};
   if (nodeId !== undefined && move !== undefined) return leaveDisks(previous, spec, move, nodeId);
   // The assignments still contain the migration and the copy, so they must be ended, not forgotten.
-  const { migration, diskCopy, olderDisks, earlierEpochs, restoredEpoch } = previous;
-  return { migration, diskCopy, olderDisks, earlierEpochs, restoredEpoch };
+  const { migration, diskCopy, olderDisks, earlierEpochs, restoredEpoch, guestReports } = previous;
+  return { migration, diskCopy, olderDisks, earlierEpochs, restoredEpoch, guestReports };
 }
 
 function linksOfMove({ origin }: VmIntent, loss: TraceContext | undefined): readonly SpanLink[] {

@@ -12,7 +12,7 @@ import {
   type DiskCopyChange,
 } from "./disk-copy.ts";
 import type { VmDiskCopy, VmPlacement } from "./vm.ts";
-import { nextEpoch } from "./vm-migration.ts";
+import { nextEpoch } from "./vm-epoch.ts";
 
 interface World {
   readonly placement: VmPlacement;

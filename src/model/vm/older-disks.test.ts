@@ -17,7 +17,7 @@ import {
   planOlderDisks,
   restoreDisks,
 } from "./older-disks.ts";
-import { nextEpoch } from "./vm-migration.ts";
+import { nextEpoch } from "./vm-epoch.ts";
 import { parseVmSpec } from "./vm-spec.ts";
 import type { OlderDisks, VmPlacement } from "./vm.ts";
 
@@ -121,7 +121,7 @@ function* stepsOfLeader(world: World, mistake: Mistake): Generator<World> {
   });
   const state = isLost ? "lost" : ({ none: "scheduled", running: "running", unusable: "failed" } as const)[guest];
   const wanted = mistake === "takes_a_boot_as_proof" ? { diskCopies: 1 } : spec;
-  const facts = { placement, spec: wanted, status: { state, hasDisks: true }, reports } as const;
+  const facts = { placement, spec: wanted, status: { state, hasDisks: true, readiness: undefined }, reports } as const;
   yield {
     ...world,
     placement: { ...placement, olderDisks: planOlderDisks({ ...facts, hasGoodCopy: copy !== undefined }, 0) },
@@ -219,9 +219,19 @@ test("a VM has few older disks, however often it moves: the first ones and the l
   );
 });
 
+test("a user can try one set of older disks after the other, and none is deleted for that", () => {
+  const sets = [1, 2, 3, 4].map((epoch) => ({ nodeId: "b", epoch, timeMs: 0, reason: "", isUnknown: false }));
+  let placement: VmPlacement = { ...placed, epoch: 5, olderDisks: sets, earlierEpochs: [4, 3, 2, 1] };
+  for (const set of sets) {
+    placement = restoreDisks(placement, spec, set, { epoch: nextEpoch(placement), timeMs: 0, trace: undefined });
+    const setAside = sets.map(({ epoch }) => ({ epoch, hasRun: true }));
+    assert.deepEqual(obsoleteDisks(placement, { nodeId: "b", setAside }), []);
+  }
+});
+
 test("disks on which a guest ran without a record in the store stay until a user deletes them", () => {
   const report = { nodeId: "b", setAside: [{ epoch: 2, hasRun: true }], hasLeft: true, isOrphan: false };
-  const status = { state: "running", hasDisks: true } as const;
+  const status = { state: "running", hasDisks: true, readiness: undefined } as const;
   const plan = (placement: VmPlacement): VmPlacement => {
     const facts: DiskFacts = { placement, spec, status, hasGoodCopy: true, reports: [report] };
     return { ...placement, olderDisks: planOlderDisks(facts, 0) };

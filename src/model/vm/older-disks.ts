@@ -10,6 +10,7 @@
  * known by it. A node never decides to delete disks, and never writes to those of another life. It reports what it has
  * set aside, and deletes what the leader names. So a lost, late or forgotten record can only keep data for longer.
  */
+import { nextEpoch } from "./vm-epoch.ts";
 import { addPlacement } from "./vm-history.ts";
 import { keptDisk } from "./vm-spec.ts";
 import type { OlderDisks, SetAsideDisks, VmMove, VmPlacement, VmSpec, VmStatus } from "./vm.ts";
@@ -22,11 +23,11 @@ export const COPY_UNUSABLE = "copy_unusable";
 /** In place of an epoch: the files that a node keeps as an orphan. */
 export const ORPHAN_EPOCH = 0;
 
-/** For each VM. Beyond that, the middle ones go: the first have proved good, and the last have the newest data. */
+/** For each VM. Beyond that, the middle ones go, but never for a restore: the first have proved good, and the last have the newest data. */
 export const MAXIMUM_OLDER_DISKS = 4;
 const MAXIMUM_EARLIER_EPOCHS = 32;
 
-type DiskRecord = Pick<VmPlacement, "olderDisks" | "earlierEpochs">;
+type DiskRecord = Pick<VmPlacement, "olderDisks" | "earlierEpochs" | "guestReports">;
 
 /** The user has not asked for ephemeral disks to be kept. */
 export function hasLastingData(spec: Pick<VmSpec, "rootDisk" | "disks">): boolean {
@@ -43,7 +44,7 @@ export function addOlderDisks(known: readonly OlderDisks[] = [], added: OlderDis
 
 /** The fields of the next placement when the VM leaves this one. */
 export function leaveDisks(placement: VmPlacement, spec: VmSpec, move: VmMove, toNodeId: string): DiskRecord {
-  const { epoch, olderDisks, earlierEpochs = [] } = placement;
+  const { epoch, olderDisks, earlierEpochs = [], guestReports } = placement;
   if (!hasLastingData(spec)) return {};
   const { fromNodeId: nodeId, timeMs } = move;
   const reason = {
@@ -55,6 +56,7 @@ export function leaveDisks(placement: VmPlacement, spec: VmSpec, move: VmMove, t
   return {
     olderDisks: addOlderDisks(olderDisks, { nodeId, epoch, timeMs, reason, isUnknown: false }),
     earlierEpochs: [epoch, ...earlierEpochs].slice(0, MAXIMUM_EARLIER_EPOCHS),
+    guestReports,
   };
 }
 
@@ -74,7 +76,7 @@ export interface DiskFacts {
   readonly placement: VmPlacement;
   readonly spec: Pick<VmSpec, "diskCopies">;
   /** For this placement, as `joinVm` makes it. */
-  readonly status: Pick<VmStatus, "state" | "hasDisks">;
+  readonly status: Pick<VmStatus, "state" | "hasDisks" | "readiness">;
   /** The second node has a complete copy, and has not found it damaged. */
   readonly hasGoodCopy: boolean;
   /** Of each node that has reported about the VM. */
@@ -90,8 +92,17 @@ export interface DiskReport {
   readonly isOrphan: boolean;
 }
 
-/** A copy begins only when the guest runs, so a complete one shows that the VM has booted. */
-function hasProvedGood({ spec, status, hasGoodCopy }: DiskFacts): boolean {
+/** The guest itself has shown that it has booted. */
+export function hasReported({ readiness = "hypervisor" }: Pick<VmStatus, "readiness">): boolean {
+  return readiness !== "hypervisor";
+}
+
+/**
+ * A copy begins only when the VM runs, so a complete one shows that it has booted. But a silent guest counts as running
+ * after its boot timeout, also if it hangs on a damaged disk.
+ */
+function hasProvedGood({ placement, spec, status, hasGoodCopy }: DiskFacts): boolean {
+  if (placement.guestReports === true && !hasReported(status)) return false;
   return spec.diskCopies > 1 ? hasGoodCopy && status.state !== "lost" : status.state === "running";
 }
 
@@ -101,29 +112,40 @@ export function planOlderDisks(facts: DiskFacts, timeMs: number): readonly Older
   const isGone = ({ nodeId, epoch }: OlderDisks): boolean =>
     facts.reports.some((at) => at.nodeId === nodeId && at.hasLeft && !at.setAside.some((set) => set.epoch === epoch));
   const kept = hasProvedGood(facts) ? [] : olderDisks.filter((older) => !older.isUnknown && !isGone(older));
-  const reason = "the cluster has no record of them, so they may be newer than the VM's disks";
   const unknown = facts.reports
-    .flatMap((report) => unknownEpochs(facts, report).map((epoch) => ({ nodeId: report.nodeId, epoch })))
+    .flatMap((report) => unknownDisks(facts, report).map((set) => ({ ...set, nodeId: report.nodeId })))
     .filter((found) => !kept.some((older) => isSame(older, found)))
-    .map((found) => {
+    .map(({ hasRun, ...found }) => {
       const known = olderDisks.find((older) => older.isUnknown && isSame(older, found));
+      const reason = hasRun
+        ? "the cluster has no record of them, so they may be newer than the VM's disks"
+        : "the cluster has no record of this copy, so it may be newer than the VM's disks, or incomplete";
       return known ?? { ...found, timeMs, reason, isUnknown: true };
     });
   return [...unknown, ...kept];
 }
 
-/** A guest has run on them, but the store was restored from before that. Nothing is known to be their successor. */
-function unknownEpochs({ placement, status }: DiskFacts, report: DiskReport): readonly number[] {
-  const { nodeId, epoch: own, earlierEpochs = [], olderDisks = [] } = placement;
-  if (report.isOrphan) return report.nodeId === nodeId || expectsDisks(placement, report.nodeId) ? [] : [ORPHAN_EPOCH];
+/** The store was restored from before a guest ran on these disks, or before this copy began. */
+function isForgotten(placement: VmPlacement, { epoch, hasRun }: SetAsideDisks): boolean {
+  return placement.earlierEpochs?.includes(epoch) !== true && (hasRun || epoch >= nextEpoch(placement));
+}
+
+/** Nothing is known to be their successor. */
+function unknownDisks({ placement, status }: DiskFacts, report: DiskReport): readonly SetAsideDisks[] {
+  const { nodeId, epoch: own, olderDisks = [] } = placement;
+  if (report.isOrphan) {
+    return report.nodeId === nodeId || expectsDisks(placement, report.nodeId)
+      ? []
+      : [{ epoch: ORPHAN_EPOCH, hasRun: true }];
+  }
   // A restored store gives their epoch to another placement later.
   const wasUnknown = (epoch: number): boolean =>
     olderDisks.some((older) => older.isUnknown && isSame(older, { nodeId: report.nodeId, epoch }));
   // A drain stops the VM before it places it again.
   const isLeaving = (epoch: number): boolean => report.nodeId === nodeId && epoch === own && !status.hasDisks;
-  return report.setAside
-    .filter(({ epoch, hasRun }) => wasUnknown(epoch) || (hasRun && !earlierEpochs.includes(epoch) && !isLeaving(epoch)))
-    .map(({ epoch }) => epoch);
+  return report.setAside.filter(
+    (set) => wasUnknown(set.epoch) || (isForgotten(placement, set) && !isLeaving(set.epoch)),
+  );
 }
 
 /**
@@ -135,12 +157,12 @@ export function obsoleteDisks(
   { nodeId, setAside }: Pick<DiskReport, "nodeId" | "setAside">,
 ): readonly number[] {
   if (placement === undefined) return setAside.map(({ epoch }) => epoch);
-  const { olderDisks = [], earlierEpochs = [], diskCopy } = placement;
+  const { olderDisks = [], diskCopy } = placement;
   // The node takes these back: it set them aside after a crash, or for a drain.
   const current = [placement.epoch, diskCopy?.state === "ended" ? undefined : diskCopy?.epoch];
   return setAside
     .filter(({ epoch }) => !current.includes(epoch) && !olderDisks.some((older) => isSame(older, { nodeId, epoch })))
-    .filter(({ epoch, hasRun }) => !hasRun || earlierEpochs.includes(epoch))
+    .filter((set) => !isForgotten(placement, set))
     .map(({ epoch }) => epoch);
 }
 
@@ -169,22 +191,24 @@ export function restoreDisks(
   const move = { fromNodeId: placement.nodeId ?? "", reason: "older_disks", timeMs, trace } as const;
   // They stay in the list, because the node uses them only when the VM starts.
   const others = (placement.olderDisks ?? []).filter((older) => !isSame(older, restored));
-  const olderDisks = [{ ...restored, isUnknown: false }, ...others];
+  const left = leaveDisks({ ...placement, olderDisks: [] }, spec, move, nodeId);
   return {
     ...placement,
-    ...leaveDisks({ ...placement, olderDisks }, spec, move, nodeId),
+    ...left,
+    olderDisks: [{ ...restored, isUnknown: false }, ...others, ...(left.olderDisks ?? [])],
     ...{ nodeId, epoch, timeMs, move, refusals: [], restoredEpoch: restored.epoch },
     history: addPlacement(placement.history, { timeMs, nodeId, epoch, choiceCount: 0, refusals: [], move }),
   };
 }
 
-/** A user gives these disks up. */
+/** A user gives these disks up, and so accepts the guest as it is. */
 export function discardDisks(placement: VmPlacement, discarded: OlderDisks): VmPlacement {
   const { olderDisks = [], earlierEpochs = [] } = placement;
   return {
     ...placement,
     olderDisks: olderDisks.filter((older) => !isSame(older, discarded)),
     earlierEpochs: [...earlierEpochs.slice(0, MAXIMUM_EARLIER_EPOCHS - 1), discarded.epoch],
+    guestReports: false,
   };
 }
 

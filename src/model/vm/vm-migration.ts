@@ -35,12 +35,6 @@ export function currentMigration(
   return migration !== undefined && migration.failure === "" && migration.epoch > epoch ? migration : undefined;
 }
 
-/** No placement, migration or copy of the VM has had it. */
-export function nextEpoch(placement: Pick<VmPlacement, "epoch" | "migration" | "diskCopy"> | undefined): number {
-  const { epoch = 0, migration, diskCopy } = placement ?? {};
-  return Math.max(epoch, migration?.epoch ?? 0, diskCopy?.epoch ?? 0) + 1;
-}
-
 /**
  * The placement after the end. Undefined: this migration is over already.
  * @param status on the node that the VM leaves

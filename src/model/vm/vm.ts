@@ -108,6 +108,8 @@ export interface VmPlacement {
   readonly earlierEpochs?: readonly number[] | undefined;
   /** The VM continues from the older disks with this epoch on its node. */
   readonly restoredEpoch?: number | undefined;
+  /** A guest has reported that it is ready, so a silent one has not booted. Only for VMs with two disk copies. */
+  readonly guestReports?: boolean | undefined;
 }
 
 /** All disks of a VM on one node, which get no more writes. */

@@ -39,6 +39,7 @@ export function placementFromMessage(message: PlacementRecord): VmPlacement {
     ...(message.olderDisks.length === 0 ? {} : { olderDisks: message.olderDisks.map(olderDisksFromMessage) }),
     ...(message.earlierEpochs.length === 0 ? {} : { earlierEpochs: message.earlierEpochs.map(Number) }),
     ...(message.restoredEpoch === undefined ? {} : { restoredEpoch: Number(message.restoredEpoch) }),
+    ...(message.guestReports && { guestReports: true }),
   };
 }
 
@@ -59,6 +60,7 @@ export function placementToMessage(placement: VmPlacement): PlacementRecord {
     olderDisks: placement.olderDisks?.map(olderDisksToMessage) ?? [],
     earlierEpochs: placement.earlierEpochs?.map(BigInt) ?? [],
     restoredEpoch: placement.restoredEpoch === undefined ? undefined : BigInt(placement.restoredEpoch),
+    guestReports: placement.guestReports ?? false,
   });
 }
 

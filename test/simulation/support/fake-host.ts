@@ -36,6 +36,8 @@ export interface FakeHost {
   readonly snapshotVmIds: Set<string>;
   /** VMs whose saved memory does not fit this host any more. */
   readonly unusableMemoryVmIds: Set<string>;
+  /** VMs whose guests never become ready here, and are not killed for that. */
+  readonly silentVmIds: Set<string>;
   /** The guest of one VM ends by itself. */
   endGuest(vmId: string, cause: VmExitCause): void;
   /** Ends the guardian and all guests. */
@@ -56,6 +58,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
   const snapshotVmIds = new Set<string>();
   const suspendedVmIds = new Set<string>();
   const unusableMemoryVmIds = new Set<string>();
+  const silentVmIds = new Set<string>();
   const logFiles = createMemoryLogFiles();
   const violations: string[] = [];
   let launches = 0;
@@ -91,7 +94,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
     };
     if (arriving === undefined) write();
     const receive = (lastWrite: number): void => void (own.lastWrite = lastWrite);
-    const guest = new HostGuest(request, { ...world, write, receive }, (exit) => {
+    const guest = new HostGuest(request, { ...world, isSilent: silentVmIds.has(vmId), write, receive }, (exit) => {
       guests.delete(request.vmId);
       ended.set(request.vmId, { instanceId: request.instanceId, exit });
       if (guest.isSaved) suspendedVmIds.add(vmId);
@@ -107,6 +110,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
     logFiles,
     snapshotVmIds,
     unusableMemoryVmIds,
+    silentVmIds,
     get runningVmIds() {
       return new Set(
         guests
@@ -166,8 +170,9 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
           }
           return machineOf(guest, world, life);
         },
-        async keepCopy({ vmId, spec, image }, signal) {
+        async keepCopy({ vmId, spec, image, hasDisks }, signal) {
           await clock.delay(world.random.between(0, 50), signal);
+          if (hasDisks && !disks.has(vmId)) throw new BlixardError("DISK_MISSING", "a disk is missing");
           disksOf(vmId);
           kept.set(vmId, { vmName: vmId, spec, imageDigest: image.digest });
         },

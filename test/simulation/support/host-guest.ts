@@ -26,6 +26,8 @@ export interface World {
 }
 
 interface GuestWorld extends World {
+  /** It is never ready, and its image is not known to report, like one that a user has downloaded. */
+  readonly isSilent: boolean;
   /** The guest writes to its disks. */
   readonly write: () => void;
   /** Its disks arrive from another host, up to this write. */
@@ -38,6 +40,7 @@ export class HostGuest {
   readonly startTimeMs: number;
   /** The VM may start on another node. */
   readonly isFenced: boolean;
+  readonly isSilent: boolean;
   readonly write: () => void;
   readonly receive: (lastWrite: number) => void;
   readonly #world: GuestWorld;
@@ -57,13 +60,14 @@ export class HostGuest {
     this.instanceId = request.instanceId;
     this.startTimeMs = clock.now();
     this.isFenced = mayStartElsewhere(request.spec);
+    this.isSilent = world.isSilent;
     this.write = world.write;
     this.receive = world.receive;
     this.#world = world;
     this.#onEnd = onEnd;
     this.#isElsewhere = request.arriving !== undefined;
     this.#isReady = this.#isElsewhere;
-    if (this.#isReady || random.chance(faults.hangingBoot)) return;
+    if (this.#isReady || this.isSilent || random.chance(faults.hangingBoot)) return;
     clock.delay(random.between(50, 3000), this.#over.signal).then(
       () => this.#becomeReady(),
       () => undefined,

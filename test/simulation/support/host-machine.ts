@@ -42,7 +42,7 @@ export function machineOf(guest: HostGuest, world: World, life: Life): Machine {
     startTimeMs: guest.startTimeMs,
     pid: undefined,
     publishedPorts: [],
-    mustReport: true,
+    mustReport: !guest.isSilent,
     readinessSoFar: "hypervisor",
     events: life.items(stream.events),
     migration: migrationOf(guest, world, life),
