@@ -146,6 +146,8 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
         },
         recover: async () => {
           await clock.delay(1);
+          // As with QEMU: see `planAdoption`.
+          for (const guest of guests.values()) if (guest.isArriving) guest.end("killed");
           const running = [...guests.values()].map((guest): RecoveredMachine => ({
             kind: "running",
             vmId: guest.vmId,

@@ -50,6 +50,8 @@ export class HostGuest {
   readonly #exit = Promise.withResolvers<VmExit>();
   /** Its memory is saved, and it has not run since. */
   isSaved = false;
+  /** Another host sends it, and it has not run here yet. */
+  isArriving: boolean;
   #isReady: boolean;
   #isPaused = false;
   #isElsewhere: boolean;
@@ -65,7 +67,7 @@ export class HostGuest {
     this.receive = world.receive;
     this.#world = world;
     this.#onEnd = onEnd;
-    this.#isElsewhere = request.arriving !== undefined;
+    this.#isElsewhere = this.isArriving = request.arriving !== undefined;
     this.#isReady = this.#isElsewhere;
     if (this.#isReady || this.isSilent || random.chance(faults.hangingBoot)) return;
     clock.delay(random.between(50, 3000), this.#over.signal).then(
@@ -115,7 +117,7 @@ export class HostGuest {
 
   arrive(): void {
     this.refuseWhenGone();
-    this.#isElsewhere = false;
+    this.#isElsewhere = this.isArriving = false;
     this.write();
   }
 
