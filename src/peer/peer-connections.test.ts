@@ -44,7 +44,7 @@ test("an error because of a clock that is years ahead suggests to compare the cl
 test("a peer that accepts a connection but never answers is unreachable", async () => {
   const { code, hint = "" } = await callPeer(Date.now());
   assert.equal(code, "NODE_UNREACHABLE");
-  assert.match(hint, /whether the node is running/);
+  assert.match(hint, /may be busy, restarting or cut off/);
 });
 
 test("a connection whose certificate has expired is replaced by one with the renewed certificate", async (context) => {

@@ -27,6 +27,7 @@ const migration = { why: "needs another node; test/simulation/migration.test.ts"
 const diskCopy = { why: "needs another node; test/simulation/disk-copy.test.ts" };
 const nodeLoss = { why: "needs a node that is lost with its VMs; test/simulation/cluster.test.ts" };
 const diskFault = { why: "needs a host's disk that is full; test/e2e/guest-states.test.ts has one" };
+const programEnd = { why: "needs the program of a container image; test/e2e/container-image.test.ts" };
 const place = { why: "only in a container, or where the firmware says it; src/telemetry/resource", varies: true };
 const mistake = { why: "only when a program measures what is no number; src/telemetry/metrics has the tests" };
 
@@ -73,6 +74,8 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "attribute container.id": place,
   "attribute host.type": place,
   "attribute blixard.vm.disk_fault": diskFault,
+  "attribute blixard.vm.exit_code": programEnd,
+  "attribute blixard.vm.exit_signal": programEnd,
   "attribute blixard.store.member_id": lone,
   "attribute blixard.store.leader_id": lone,
   "attribute blixard.telemetry.attribute": { why: "names a log attribute that is not registered" },

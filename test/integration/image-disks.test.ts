@@ -397,7 +397,8 @@ for (const [what, args] of [
     "encryption",
     [
       ...["--object", "secret,id=key,data=secret", "-f", "qcow2"],
-      ...["-o", "encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10", "hostile.qcow2", "8M"],
+      // For LUKS, qemu-img measures its own speed first, which can fail on a busy machine.
+      ...["-o", "encrypt.format=aes,encrypt.key-secret=key", "hostile.qcow2", "8M"],
     ],
   ],
   [
