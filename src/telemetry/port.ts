@@ -167,6 +167,8 @@ export interface ObservableGroupOptions {
   readonly intervalMs: number;
   /** Maximum time of a collection. After that, the last values stay and their age grows. */
   readonly timeoutMs: number;
+  /** So many failures in a row are counted, but not logged. Default 0. */
+  readonly toleratedFailures?: number;
   readonly collect: (observer: Observer, signal: AbortSignal) => Promise<void>;
   /** The objects that the series describe, if they can end. Their series end with them, before the next read. */
   readonly subjects?: SeriesSubjects | undefined;

@@ -54,7 +54,7 @@ export async function useOtherMembers(
   lifecycle: Lifecycle,
 ): Promise<void> {
   if (choice === undefined) return;
-  const { connection, own, other } = choice;
+  const { connection, own, isOwnRemoved, other } = choice;
   const relay = await startStoreRelay({
     socketPath: endpointAddress(other),
     peers,
@@ -63,7 +63,7 @@ export async function useOtherMembers(
   const probe = createEtcdConnection({ endpoints: [other] });
   const choosing = createMemberChoice({
     connection,
-    own: { endpoint: own, maintenance },
+    own: { endpoint: own, maintenance, isRemoved: isOwnRemoved },
     other: {
       endpoint: other,
       maintenance: createEtcdMaintenance(probe),

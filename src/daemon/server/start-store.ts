@@ -65,6 +65,7 @@ export interface NodeStore {
 export interface MemberEndpoints {
   readonly connection: EtcdConnection;
   readonly own: EtcdEndpoint;
+  readonly isOwnRemoved: () => boolean;
   /** Socket of the relay to another server. */
   readonly other: EtcdEndpoint;
 }
@@ -155,7 +156,9 @@ export async function startStore(
     { maintenance, members, socketPath, peerTls, nodeIdOf, servers, consensus, takeTurn },
     duties,
   );
-  const choice = { connection, own: supervisor.endpoint, other };
+  // It is stopped after its removal, while the last calls still end.
+  const isOwnRemoved = (): boolean => supervisor.state.kind === "removed" || supervisor.state.kind === "stopped";
+  const choice = { connection, own: supervisor.endpoint, isOwnRemoved, other };
   const memberFailure = (): BlixardError | undefined => {
     const { state } = supervisor;
     return "error" in state ? state.error : undefined;

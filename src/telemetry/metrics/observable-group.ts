@@ -24,6 +24,7 @@ export interface CollectionTask {
   readonly intervalMs: number;
   /** Maximum time of a collection. After that, the last values stay and their age grows. */
   readonly timeoutMs: number;
+  readonly toleratedFailures: number;
   readonly collect: (collection: Collection, signal: AbortSignal) => Promise<void>;
   /** Series that end if a collection did not report them. */
   readonly families: () => Iterable<Family>;
@@ -59,6 +60,7 @@ export class ObservableGroup {
   readonly #stopped = new AbortController();
   #freshSinceMs: number;
   #collection = 0;
+  #failuresInRow = 0;
   /** A group that fails every second is reported once. */
   #reportedErrorType: string | undefined;
 
@@ -152,6 +154,8 @@ export class ObservableGroup {
     this.#context
       .bind(telemetryCollectionDuration, { "blixard.telemetry.group": name, "error.type": errorType })
       .record(Math.max(0, durationMs) / 1000);
+    this.#failuresInRow = outcome.kind === "done" ? 0 : this.#failuresInRow + 1;
+    if (outcome.kind !== "done" && this.#failuresInRow <= this.#task.toleratedFailures) return;
     const isNews = errorType !== this.#reportedErrorType;
     this.#reportedErrorType = errorType;
     if (!isNews || outcome.kind === "done") return;

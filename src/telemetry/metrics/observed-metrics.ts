@@ -37,6 +37,7 @@ export function observeMetrics(options: ObservableGroupOptions, context: Observe
     name: options.name,
     intervalMs: options.intervalMs,
     timeoutMs: options.timeoutMs,
+    toleratedFailures: options.toleratedFailures ?? 0,
     families: () => options.metrics.map((descriptor) => context.familyOf(descriptor)),
     subjects: options.subjects,
     async collect(collection, signal) {

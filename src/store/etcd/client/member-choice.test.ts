@@ -26,7 +26,7 @@ function aServer(context: TestContext) {
       },
       use: async (next) => void (endpoint = next),
     },
-    own: { endpoint: own, maintenance: check(() => "own") },
+    own: { endpoint: own, maintenance: check(() => "own"), isRemoved: () => broken.has("removed") },
     other: {
       endpoint: relay,
       maintenance: check(() => others[0]),
@@ -72,6 +72,16 @@ test("a server waits for a member that restarts", async (context) => {
   await server.after(0.5);
   server.broken.clear();
   assert.equal(await server.after(30), "own");
+  assert.deepEqual(server.news(), []);
+});
+
+test("a server whose member is removed uses another one without a warning", async (context) => {
+  const server = aServer(context);
+  server.broken.add("own");
+  server.failCall();
+  await server.after(1.5);
+  server.broken.add("removed");
+  assert.equal(await server.after(30), "node-2");
   assert.deepEqual(server.news(), []);
 });
 

@@ -24,7 +24,10 @@ export interface CandidateMember {
 
 export interface MemberChoiceOptions {
   readonly connection: Pick<EtcdConnection, "endpoint" | "use">;
-  readonly own: CandidateMember;
+  readonly own: CandidateMember & {
+    /** The cluster has removed it, so nobody expects it to serve. */
+    readonly isRemoved: () => boolean;
+  };
   readonly other: CandidateMember & {
     /** The name of its node. Undefined: there is no other server. */
     readonly nodeId: () => string | undefined;
@@ -52,7 +55,9 @@ export function createMemberChoice({ connection, own, other, clock, logger }: Me
   function report(): void {
     const wasAway = isAway;
     const otherNode = connection.endpoint === own.endpoint ? undefined : other.nodeId();
-    isAway = otherNode !== undefined;
+    // A member that was removed needs a moment to end, and only then says why.
+    const hasFailed = misses > MISSES_UNTIL_AWAY && !own.isRemoved();
+    isAway = otherNode !== undefined && (wasAway || hasFailed);
     if (isAway === wasAway) return;
     if (isAway) logger.warn(`this node's consensus member does not serve: the node uses the member of ${otherNode}`);
     else logger.info("this node uses its own consensus member again");

@@ -50,6 +50,8 @@ export interface RaftMetricsSource {
 
 const STATUS_INTERVAL_MS = 1000;
 const PAGE_INTERVAL_MS = 10_000;
+/** A member is away for seconds when it restarts as planned, and when the node becomes an agent. */
+const TOLERATED_ABSENCE_MS = 10_000;
 
 const histograms = [
   { metric: raftWalFsyncDuration, source: "etcd_disk_wal_fsync_duration_seconds" },
@@ -96,6 +98,7 @@ export function registerRaftMetrics(telemetry: Telemetry, source: RaftMetricsSou
       metrics: [raftIsLeader, raftHasLeader, raftTerm, raftLogIndex, raftStorageUsage],
       intervalMs: STATUS_INTERVAL_MS,
       timeoutMs: STATUS_INTERVAL_MS,
+      toleratedFailures: TOLERATED_ABSENCE_MS / STATUS_INTERVAL_MS,
       collect: async (observer, signal) => {
         const status = await source.maintenance.status(signal);
         observeStatus(observer, status);
@@ -121,6 +124,7 @@ export function registerRaftMetrics(telemetry: Telemetry, source: RaftMetricsSou
       ],
       intervalMs: PAGE_INTERVAL_MS,
       timeoutMs: PAGE_INTERVAL_MS / 2,
+      toleratedFailures: TOLERATED_ABSENCE_MS / PAGE_INTERVAL_MS,
       collect: async (observer, signal) => {
         const [page, members, status] = await Promise.all([
           readMetricsPage(source.socketPath, signal),
