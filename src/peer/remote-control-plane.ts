@@ -66,7 +66,8 @@ export function createRemoteControlPlane({ client, instanceId, tracing }: Remote
     changeDiskCopy: (vmId, change) =>
       translateRpcErrors(async () => {
         const endReason = change.kind === "ended" ? change.reason : "";
-        return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), endReason })).accepted;
+        const failed = change.kind === "ended" && change.hasFailed === true;
+        return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), endReason, failed })).accepted;
       }),
     async findLogDestination(vmId) {
       const { kind, address } = await translateRpcErrors(() => client.findLogDestination({ vmId }));

@@ -72,8 +72,10 @@ export function migrationText({ migration }: Vm): string {
 /** `complete on node-2 since 2026-01-01T12:00:00.000Z` */
 export function diskCopyText({ diskCopy, spec }: Vm): string {
   if (diskCopy === undefined) return (spec?.diskCopies ?? 1) > 1 ? "none yet" : "";
-  const { state, nodeId, time, reason } = diskCopy;
-  if (state === "ended") return `none since ${timestampText(time)}: ${reason}`;
+  const { state, nodeId, time, reason, retryTime } = diskCopy;
+  const pause =
+    retryTime === undefined ? "" : `. Copies keep failing, so the next one waits until ${timestampText(retryTime)}`;
+  if (state === "ended") return `none since ${timestampText(time)}: ${reason}${pause}`;
   return `${state === "complete" ? "complete" : "incomplete"} on ${nodeId} since ${timestampText(time)}`;
 }
 

@@ -6,7 +6,7 @@ import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
 export function diskCopyFromRecord(message: DiskCopyRecord): VmDiskCopy {
-  const { fromNodeId, toNodeId, toAddress, epoch, state, time, reason } = message;
+  const { fromNodeId, toNodeId, toAddress, epoch, state, time, reason, failures, retryTime } = message;
   const copy: VmDiskCopy = {
     fromNodeId,
     toNodeId,
@@ -16,11 +16,20 @@ export function diskCopyFromRecord(message: DiskCopyRecord): VmDiskCopy {
     state: state === "complete" || state === "copying" ? state : "ended",
     timeMs: timeFromMessage(time),
     reason,
+    ...(failures > 0 && { failures }),
+    ...(retryTime !== undefined && { retryTimeMs: timeFromMessage(retryTime) }),
   };
   return keepUnknown(copy, message);
 }
 
-export function diskCopyToRecord({ epoch, timeMs, ...copy }: VmDiskCopy): DiskCopyRecord {
-  const message = create(DiskCopyRecordSchema, { ...copy, epoch: BigInt(epoch), time: timeToMessage(timeMs) });
+export function diskCopyToRecord({ epoch, timeMs, failures = 0, retryTimeMs, ...copy }: VmDiskCopy): DiskCopyRecord {
+  const retryTime = retryTimeMs === undefined ? undefined : timeToMessage(retryTimeMs);
+  const message = create(DiskCopyRecordSchema, {
+    ...copy,
+    epoch: BigInt(epoch),
+    time: timeToMessage(timeMs),
+    failures,
+    retryTime,
+  });
   return restoreUnknown(copy, message);
 }

@@ -48,8 +48,9 @@ function migrationToMessage({ toNodeId, timeMs, trace, failure }: VmMigration): 
   return create(VmMigrationSchema, { toNodeId, time: timeToMessage(timeMs), failure, trace: context });
 }
 
-function diskCopyToMessage({ toNodeId: nodeId, state, timeMs, reason }: VmDiskCopy): VmDiskCopyMessage {
-  return create(VmDiskCopySchema, { nodeId, state, time: timeToMessage(timeMs), reason });
+function diskCopyToMessage({ toNodeId: nodeId, state, timeMs, reason, retryTimeMs }: VmDiskCopy): VmDiskCopyMessage {
+  const retryTime = retryTimeMs === undefined ? undefined : timeToMessage(retryTimeMs);
+  return create(VmDiskCopySchema, { nodeId, state, time: timeToMessage(timeMs), reason, retryTime });
 }
 
 /** Baggage belongs to its caller and is not shown to others. */

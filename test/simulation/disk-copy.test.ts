@@ -85,6 +85,29 @@ describe("a VM with two disk copies", () => {
     assert.deepEqual(cluster.violations, []);
   });
 
+  test("waits longer and longer for the next copy if they keep failing, and not after one that has lasted", async (t) => {
+    const cluster = await startCluster(t, { nodes: 2 });
+    const { intent, placement } = await createVm(cluster, "db");
+    const { host } = memberOf(cluster, placement?.diskCopy?.toNodeId);
+    const copy = () => vmOf(cluster, "db").placement?.diskCopy ?? assert.fail("it had a copy");
+    async function secondsWithoutCopy(): Promise<number> {
+      const { epoch } = copy();
+      host.damageDisks(intent.id);
+      let seconds = 0;
+      for (; copy().epoch === epoch && seconds < 600; seconds++) await cluster.pass(1000);
+      await cluster.pass(10_000);
+      assert.equal(copy().state, "complete");
+      return seconds;
+    }
+    for (const pause of [0, 10, 20, 40, 80]) {
+      const seconds = await secondsWithoutCopy();
+      assert.ok(seconds >= pause && seconds < pause + 20, `${seconds} s instead of ${pause} s`);
+    }
+    await cluster.pass(600_000);
+    assert.ok((await secondsWithoutCopy()) < 10);
+    assert.deepEqual(cluster.violations, []);
+  });
+
   test("moves while it runs, also to the node with the copy", async (t) => {
     const cluster = await startCluster(t);
     const { placement } = await createVm(cluster, "db");

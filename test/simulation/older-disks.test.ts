@@ -169,6 +169,24 @@ describe("the last good disks", () => {
     await assertWhole(cluster, second);
   });
 
+  test("are all real after several restores, with and without a boot in between", async (t) => {
+    const { cluster, vmId, first, second } = await startScene(t);
+    await request(cluster, ({ admission }) => admission.drainNode({ node: first.id }), 40_000);
+    const writes = new Map(cluster.members.map((member) => [member.id, writesOn(member, vmId)]));
+    async function restore(older: OlderDisks | undefined): Promise<void> {
+      await request(cluster, ({ olderDisks }) => olderDisks.restore(named(older)));
+      const sets = cluster.members.flatMap((member) => writesOn(member, vmId));
+      assert.equal(olderOf(cluster).length, sets.length - 1, JSON.stringify(olderOf(cluster)));
+    }
+    const onSecond = () => olderOf(cluster).find(({ nodeId }) => nodeId === second.id);
+    await change(cluster, "stop", "db");
+    await restore(onSecond());
+    cluster.writes.set(vmId, writes.get(second.id)?.at(-1) ?? 0);
+    await change(cluster, "start", "db");
+    await change(cluster, "stop", "db");
+    for (let round = 0; round < 3; round++) await restore(onSecond());
+  });
+
   test("end when the VM is deleted, also on a node that returns only afterwards", async (t) => {
     const { cluster, first, second } = await startScene(t);
     first.crash();
@@ -304,6 +322,41 @@ describe("disks that a restored store does not know", () => {
     assert.match(olderOf(cluster)[0]?.reason ?? "", /no record of this copy/);
     await request(cluster, ({ olderDisks }) => olderDisks.restore(named(olderOf(cluster)[0])));
     assert.deepEqual([vmOf(cluster, "db").status.state, cluster.violations], ["running", []]);
+  });
+
+  test("stay if they are a copy that became complete after the snapshot, and the VM's node is destroyed", async (t) => {
+    const { cluster, vmId, first, second } = await startScene(t);
+    await change(cluster, "stop", "db");
+    await request(cluster, ({ admission }) => admission.changeVm("start", { vm: "db" }), 100);
+    await until(cluster, "the new copy", () => vmOf(cluster, "db").placement?.diskCopy?.state === "copying");
+    const restoreStore = await saveStore(cluster);
+    await assertWhole(cluster, first);
+    for (const member of cluster.members) member.crash();
+    await cluster.pass(40_000);
+    await restoreStore();
+    second.start();
+    await cluster.pass(10_000);
+    const restore = () => request(cluster, ({ olderDisks }) => olderDisks.restore(named(olderOf(cluster).at(-1))));
+    assert.deepEqual(writesOn(second, vmId), [cluster.writes.get(vmId)]);
+    assert.match(olderOf(cluster).at(-1)?.reason ?? "", /may be incomplete/);
+    await cluster.pass(60_000);
+    await restore();
+    assert.deepEqual([vmOf(cluster, "db").status.state, cluster.violations], ["running", []]);
+  });
+
+  test("are not restored while the guest may still run on a node that the server has not seen yet", async (t) => {
+    const { cluster, first, second } = await startScene(t);
+    const restoreStore = await saveStore(cluster);
+    for (const member of cluster.members) member.crash();
+    await cluster.pass(40_000);
+    await restoreStore();
+    second.start();
+    await cluster.pass(10_000);
+    const restore = () => request(cluster, ({ olderDisks }) => olderDisks.restore(named(olderOf(cluster)[0])));
+    await assert.rejects(restore(), new RegExp(`has not heard from ${first.id} yet`));
+    await cluster.pass(40_000);
+    await restore();
+    assert.equal(vmOf(cluster, "db").status.state, "running");
   });
 });
 

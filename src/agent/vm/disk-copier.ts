@@ -115,17 +115,22 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     } catch (error) {
       const reason = causeChain(error).join(": ");
       // If the signal is aborted, what follows decides about the jobs.
-      if (signal.aborted || !(await succeeds(forgetCopies(current.assignment, reason, signal)))) return;
+      if (signal.aborted || !(await succeeds(forgetCopies(current.assignment, reason, signal, true)))) return;
       await endJobs(target);
       const message = `the copy of the disks of VM ${name} on ${copy.toNodeId} has ended: ${reason}`;
       telemetry.logger.event(vmDiskCopyEnded, message, attributes);
     }
   }
 
-  async function forgetCopies(from: VmAssignment, reason: string, signal: AbortSignal): Promise<void> {
+  async function forgetCopies(
+    from: VmAssignment,
+    reason: string,
+    signal: AbortSignal,
+    hasFailed = false,
+  ): Promise<void> {
     if (from.spec.diskCopies === 1) return;
     const known = assignment?.diskCopy?.epoch ?? 0;
-    if (!(await ask(from.vmId, { kind: "ended", epoch: from.epoch, reason }, signal))) {
+    if (!(await ask(from.vmId, { kind: "ended", epoch: from.epoch, reason, hasFailed }, signal))) {
       throw new BlixardError("VM_NOT_ON_NODE", `VM ${from.vmName} has another node now`);
     }
     endedEpoch = Math.max(endedEpoch, known);

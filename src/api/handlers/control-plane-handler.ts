@@ -119,8 +119,8 @@ export function createControlPlaneHandler({
           : ({ kind: "called_off", failure } as const);
       return { stays: await portOf(context).endMigration(vmId, Number(epoch), end) };
     },
-    async changeDiskCopy({ vmId, epoch, endReason: reason }, context) {
-      const change = reason === "" ? ({ kind: "complete" } as const) : ({ kind: "ended", reason } as const);
+    async changeDiskCopy({ vmId, epoch, endReason: reason, failed: hasFailed }, context) {
+      const change = reason === "" ? ({ kind: "complete" } as const) : ({ kind: "ended", reason, hasFailed } as const);
       return { accepted: await portOf(context).changeDiskCopy(vmId, { ...change, epoch: Number(epoch) }) };
     },
     findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),

@@ -41,7 +41,12 @@ export function createDiskCopyReconciler(options: DiskCopyReconcilerOptions): Re
       if (plan.kind === "begin") begun.push(plan.planned);
       if (plan.kind === "refuse" && placement !== undefined) refused.push({ placement, reason: plan.reason });
       if (plan.kind !== "end") continue;
-      const change = { kind: "ended", epoch: placement?.value.epoch ?? 0, reason: plan.reason } as const;
+      const change = {
+        kind: "ended",
+        epoch: placement?.value.epoch ?? 0,
+        reason: plan.reason,
+        hasFailed: plan.hasFailed,
+      } as const;
       await diskCopies.change(
         { vmId, nodeId: plan.copy.fromNodeId, change, timeMs: clock.now() },
         { signal: term.signal },

@@ -1,5 +1,7 @@
 /** Accepts users' requests to continue a VM from its older disks, or to delete them. The nodes do the rest. */
+import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { parseNodeId, parseVmReference } from "#model/names.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
@@ -32,7 +34,7 @@ export interface OlderDisksRequests {
 export interface OlderDisksRequestsOptions extends OperationSource {
   readonly repository: Pick<PlacementRepository, "request">;
   readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Parameters<typeof readBack>[1];
+  readonly clock: Clock;
   readonly telemetry: Telemetry;
 }
 
@@ -44,6 +46,7 @@ interface Found extends PlacedVm {
 
 export function createOlderDisksRequests(options: OlderDisksRequestsOptions): OlderDisksRequests {
   const { repository, cache, clock, telemetry } = options;
+  const startMs = clock.monotonicMs();
 
   const accept =
     (verb: string, plan: (found: Found) => PlacementWrite) =>
@@ -63,7 +66,7 @@ export function createOlderDisksRequests(options: OlderDisksRequestsOptions): Ol
 
   return {
     restore: accept("restore older disks of", (found) => {
-      checkRestore(found);
+      checkRestore(found, startMs + PLANNED_ABSENCE_MS - clock.monotonicMs());
       return planRestore(found.view, found, found.older, { timeMs: clock.now(), trace: telemetry.tracing.active() });
     }),
     delete: accept("delete older disks of", ({ vm, previous, joined, older }) => {
@@ -87,8 +90,11 @@ function find(view: StoreView, reference: string, nodeId: string, epoch: number)
   return { view, joined, vm, previous, older };
 }
 
-/** The VM must not run twice. */
-function checkRestore({ view, joined, older }: Found): void {
+/**
+ * The VM must not run twice.
+ * @param graceLeftMs for so long, guests may run on nodes whose daemons were stopped before this server started
+ */
+function checkRestore({ view, joined, older }: Found, graceLeftMs: number): void {
   const { intent, placement, status } = joined;
   const { name } = intent;
   const refusal = whyNotRestorable(view, joined, older);
@@ -107,7 +113,14 @@ function checkRestore({ view, joined, older }: Found): void {
       `Stop it first: \`blixard vm stop ${name} --wait\`.`,
     );
   }
-  if (node === undefined || node.removed || (node.fenced && mayStartElsewhere(intent.spec))) return;
+  if (node === undefined || node.removed) return;
+  if (node.fenced && mayStartElsewhere(intent.spec)) {
+    if (node.seenAlive || graceLeftMs <= 0) return;
+    throw conflict(
+      `${problem}: this server has just started and has not heard from ${node.id} yet, so the guest may still run there`,
+      `Start ${node.id}, or try again in ${Math.ceil(graceLeftMs / 1000)} s.`,
+    );
+  }
   throw conflict(
     `${problem}: ${node.id} does not answer, and the guest may still run there`,
     `Start ${node.id} again. If its machine is off and stays off: \`blixard node remove ${node.id} --force\`.`,

@@ -18,7 +18,7 @@ export type DiskCopyPlan =
   /** No node is suitable. */
   | { readonly kind: "refuse"; readonly reason: string }
   /** It is damaged, or its node leaves the cluster, or was lost before the copy was complete. */
-  | { readonly kind: "end"; readonly copy: VmDiskCopy; readonly reason: string };
+  | { readonly kind: "end"; readonly copy: VmDiskCopy; readonly reason: string; readonly hasFailed: boolean };
 
 /** For one pass: each decision takes the earlier ones into account. */
 export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) => DiskCopyPlan;
@@ -59,6 +59,8 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return NONE;
     const to = view.node(decision.nodeId ?? "");
     if (to === undefined) return refuse(placed.value, decision.refusals, from.id);
+    const { failures, retryTimeMs = 0 } = placed.value.diskCopy ?? {};
+    if (timeMs < retryTimeMs) return NONE;
     const epoch = nextEpoch(placed.value);
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
     return {
@@ -72,7 +74,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
         receiver: { ...planAssignment(intent, undefined, epoch), desiredState: "stopped" },
         // It may keep older disks, beside which the copy is made.
         receiverRevision: view.assignment(to.id, vmId)?.modRevision ?? 0n,
-        diskCopy: { ...route, epoch, state: "copying", timeMs, reason: "" },
+        diskCopy: { ...route, epoch, state: "copying", timeMs, reason: "", failures },
       },
     };
   };
@@ -89,7 +91,9 @@ export function wantsDiskCopy({ intent }: Pick<Vm, "intent">): boolean {
 function planEnd(view: StoreView, vmId: string, copy: VmDiskCopy): DiskCopyPlan {
   const damage = damageOf(view, vmId, copy);
   const why = damage === undefined ? whyUseless(view, copy) : `reports that ${damage}`;
-  return why === undefined ? NONE : { kind: "end", copy, reason: `${copy.toNodeId} ${why}` };
+  return why === undefined
+    ? NONE
+    : { kind: "end", copy, reason: `${copy.toNodeId} ${why}`, hasFailed: damage !== undefined };
 }
 
 function whyUseless(view: StoreView, { state, fromNodeId, toNodeId }: VmDiskCopy): string | undefined {

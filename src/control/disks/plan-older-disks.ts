@@ -80,6 +80,7 @@ export function planRestore(
   const ended = { kind: "ended", epoch: own, reason: "the VM went back to older disks" } as const;
   const epoch = nextEpoch(previous.value);
   const status = view.status(nodeId, vm.value.id)?.value;
+  const isAlive = view.node(nodeId)?.alive === true;
   const left = {
     ...changeDiskCopy(previous.value, ended, timeMs),
     exits: addExits(previous.value.exits, exitsOf(status)),
@@ -88,8 +89,13 @@ export function planRestore(
   return {
     vm,
     previous,
-    placement: restoreDisks(left, vm.value.spec, restored, { epoch, timeMs, trace }),
-    lostNodeId: view.node(nodeId)?.alive === true ? undefined : nodeId,
+    placement: restoreDisks(left, vm.value.spec, restored, {
+      epoch,
+      timeMs,
+      trace,
+      status: isAlive ? status : undefined,
+    }),
+    lostNodeId: isAlive ? undefined : nodeId,
     assignment: { ...planAssignment(vm.value, trace, epoch), restoredEpoch: restored.epoch },
   };
 }

@@ -10,6 +10,7 @@
  * its own epoch, and an ended one never continues, so late requests have no effect on others. A complete copy that ends is
  * kept until the next one is complete (`older-disks.ts`).
  */
+import { backoffMs } from "#base/waiting.ts";
 import { addOlderDisks } from "./older-disks.ts";
 import type { VmAssignment, VmDiskCopy, VmPlacement, VmSpec } from "./vm.ts";
 
@@ -18,10 +19,14 @@ export type DiskCopyChange =
   /** This copy has all data. */
   | { readonly kind: "complete"; readonly epoch: number }
   /** The guest is about to write without any copy. The epoch is that of the VM's placement. */
-  | { readonly kind: "ended"; readonly epoch: number; readonly reason: string };
+  | { readonly kind: "ended"; readonly epoch: number; readonly reason: string; readonly hasFailed?: boolean };
 
 /** Longer messages of hypervisors are cut. */
 const MAXIMUM_REASON_LENGTH = 500;
+/** Each copy that fails can make the guest's writes wait. So from the second in a row, the next one begins later. */
+const RETRY = { initialMs: 10_000, maximumMs: 300_000 };
+/** A copy that was complete for this long ends a row of failures. */
+const STABLE_MS = 600_000;
 
 /** The copy that gets the writes of the guest. */
 export function currentDiskCopy(
@@ -45,7 +50,8 @@ export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, t
   if (copy === undefined) return placement;
   if (change.kind === "ended") {
     const reason = change.reason.slice(0, MAXIMUM_REASON_LENGTH);
-    const ended: VmPlacement = { ...placement, diskCopy: { ...copy, state: "ended", timeMs, reason } };
+    const failures = countFailures(copy, change.hasFailed === true, timeMs);
+    const ended: VmPlacement = { ...placement, diskCopy: { ...copy, ...failures, state: "ended", timeMs, reason } };
     if (copy.state !== "complete") return ended;
     const older = { nodeId: copy.toNodeId, epoch: copy.epoch, timeMs, reason: `the copy ended: ${reason}` };
     return { ...ended, olderDisks: addOlderDisks(placement.olderDisks, { ...older, isUnknown: false }) };
@@ -54,10 +60,30 @@ export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, t
   return { ...placement, diskCopy: { ...copy, state: "complete", timeMs } };
 }
 
+function countFailures(
+  copy: VmDiskCopy,
+  hasFailed: boolean,
+  timeMs: number,
+): Pick<VmDiskCopy, "failures" | "retryTimeMs"> {
+  const wasStable = copy.state === "complete" && timeMs - copy.timeMs >= STABLE_MS;
+  const earlier = wasStable ? 0 : (copy.failures ?? 0);
+  if (!hasFailed) return wasStable ? { failures: 0 } : {};
+  return { failures: earlier + 1, ...(earlier > 0 && { retryTimeMs: timeMs + backoffMs(earlier - 1, RETRY) }) };
+}
+
+/** For a store that was recovered. It may lack that the copy has ended, and also that it has become complete. */
+export function endRecoveredDiskCopy(placement: VmPlacement, reason: string, timeMs: number): VmPlacement {
+  const copy = currentDiskCopy(placement);
+  if (copy === undefined) return placement;
+  const why = copy.state === "complete" ? reason : `${reason}, and the copy may be incomplete`;
+  const kept = changeDiskCopy(placement, { kind: "complete", epoch: copy.epoch }, timeMs);
+  return changeDiskCopy(kept, { kind: "ended", epoch: placement.epoch, reason: why }, timeMs);
+}
+
 /** There is no copy, because no node is suitable. */
 export function refusedDiskCopy({ nodeId, epoch, diskCopy }: VmPlacement, reason: string, timeMs: number): VmDiskCopy {
   const nowhere = { fromNodeId: nodeId ?? "", toNodeId: "", toAddress: "" };
-  return { ...nowhere, epoch: diskCopy?.epoch ?? epoch, state: "ended", timeMs, reason };
+  return { ...diskCopy, ...nowhere, epoch: diskCopy?.epoch ?? epoch, state: "ended", timeMs, reason };
 }
 
 /** Whether the node may act on its change: let its guest write, or rely on the copy. */

@@ -108,9 +108,13 @@ function hasProvedGood({ placement, spec, status, hasGoodCopy }: DiskFacts): boo
 
 /** The older disks that the placement has to list now. */
 export function planOlderDisks(facts: DiskFacts, timeMs: number): readonly OlderDisks[] {
-  const { olderDisks = [] } = facts.placement;
-  const isGone = ({ nodeId, epoch }: OlderDisks): boolean =>
-    facts.reports.some((at) => at.nodeId === nodeId && at.hasLeft && !at.setAside.some((set) => set.epoch === epoch));
+  const { olderDisks = [], nodeId: ownNodeId, restoredEpoch } = facts.placement;
+  const isGone = ({ nodeId, epoch }: OlderDisks): boolean => {
+    const report = facts.reports.find((at) => at.nodeId === nodeId);
+    if (report === undefined || report.setAside.some((set) => set.epoch === epoch)) return false;
+    // Restored disks are the VM's own as soon as its guest runs on them.
+    return report.hasLeft || (nodeId === ownNodeId && epoch === restoredEpoch && facts.status.state === "running");
+  };
   const kept = hasProvedGood(facts) ? [] : olderDisks.filter((older) => !older.isUnknown && !isGone(older));
   const unknown = facts.reports
     .flatMap((report) => unknownDisks(facts, report).map((set) => ({ ...set, nodeId: report.nodeId })))
@@ -180,25 +184,38 @@ export function disksToReturnTo(
  * The VM continues from these disks. Those that it has until now fall under the rule like any others.
  * @param placement without a current copy or migration
  * @param epoch a new one
+ * @param status of the node that has the VM until now, unless that is lost
  */
 export function restoreDisks(
   placement: VmPlacement,
   spec: VmSpec,
   restored: OlderDisks,
-  { epoch, timeMs, trace }: Pick<VmMove, "timeMs" | "trace"> & { readonly epoch: number },
+  {
+    epoch,
+    timeMs,
+    trace,
+    status,
+  }: Pick<VmMove, "timeMs" | "trace"> & { readonly epoch: number; readonly status?: VmStatus | undefined },
 ): VmPlacement {
   const { nodeId } = restored;
   const move = { fromNodeId: placement.nodeId ?? "", reason: "older_disks", timeMs, trace } as const;
   // They stay in the list, because the node uses them only when the VM starts.
   const others = (placement.olderDisks ?? []).filter((older) => !isSame(older, restored));
   const left = leaveDisks({ ...placement, olderDisks: [] }, spec, move, nodeId);
+  const leftBehind = isRestoreUnused(placement, status) ? [] : (left.olderDisks ?? []);
   return {
     ...placement,
     ...left,
-    olderDisks: [{ ...restored, isUnknown: false }, ...others, ...(left.olderDisks ?? [])],
+    olderDisks: [{ ...restored, isUnknown: false }, ...others, ...leftBehind],
     ...{ nodeId, epoch, timeMs, move, refusals: [], restoredEpoch: restored.epoch },
     history: addPlacement(placement.history, { timeMs, nodeId, epoch, choiceCount: 0, refusals: [], move }),
   };
+}
+
+/** The VM has not started since it was last restored, so it has no disks of its own. */
+function isRestoreUnused({ epoch, restoredEpoch }: VmPlacement, status: VmStatus | undefined): boolean {
+  if (status?.epoch !== epoch || status.hasDisks) return false;
+  return status.setAsideDisks?.some((set) => set.epoch === restoredEpoch) === true;
 }
 
 /** A user gives these disks up, and so accepts the guest as it is. */

@@ -147,6 +147,10 @@ export interface VmDiskCopy {
   readonly timeMs: number;
   /** Why it ended. */
   readonly reason: string;
+  /** Number of the VM's copies that have failed in a row, including this one if it has. */
+  readonly failures?: number | undefined;
+  /** Because of these failures, the next copy does not begin earlier. */
+  readonly retryTimeMs?: number | undefined;
 }
 
 /** The guest moves to another node while it runs. */

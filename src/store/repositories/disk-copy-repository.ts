@@ -2,7 +2,13 @@
  * Copies of VMs' disks on second nodes. The leader begins them. Everything that follows is one transaction over the VM's
  * placement and the assignment of its node, by the rules in `disk-copy.ts`.
  */
-import { acceptsDiskCopyChange, changeDiskCopy, type DiskCopyChange, refusedDiskCopy } from "#model/vm/disk-copy.ts";
+import {
+  acceptsDiskCopyChange,
+  changeDiskCopy,
+  type DiskCopyChange,
+  endRecoveredDiskCopy,
+  refusedDiskCopy,
+} from "#model/vm/disk-copy.ts";
 import type { VmDiskCopy, VmPlacement } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
@@ -66,7 +72,7 @@ export function createDiskCopyRepository(store: KeyValueStore): DiskCopyReposito
       const { entries } = await store.range(kindPrefix("placements"));
       for (const entry of entries) {
         const { value: placement } = placementCodec.decode(entry);
-        const next = changeDiskCopy(placement, { kind: "ended", epoch: placement.epoch, reason }, timeMs);
+        const next = endRecoveredDiskCopy(placement, reason, timeMs);
         if (next === placement) continue;
         await store.transact({ compare: [], success: [putRecord(entry.key, placementCodec, next)] });
       }
