@@ -88,9 +88,9 @@ export function olderDisksText({ epoch, nodeId, time, reason, unknown }: VmOlder
 export function restoreLossText({ name, spec, status }: Vm, { nodeId, time, reason, unknown }: VmOlderDisks): string {
   const lost = unknown
     ? `What only its disks on ${status?.nodeId} contain is lost.`
-    : `Everything that its guest wrote after ${timestampText(time)} is lost, and so may be what it had not synced by then.`;
+    : `Everything that its guest wrote after ${timestampText(time)} is lost. Earlier writes that it had not synced may be lost, too.`;
   const proof = (spec?.diskCopies ?? 1) > 1 ? "has booted and its copy is complete" : "has booted";
-  return `${name} will boot from its older disks on ${nodeId} (${reason}). ${lost} Its disks on ${status?.nodeId} are deleted when it ${proof}.`;
+  return `${name} will boot from its older disks on ${nodeId}, which were kept because ${reason}. ${lost} Its present disks on ${status?.nodeId} are deleted when the VM ${proof}.`;
 }
 
 /** The settings that apply, from the table of fields. */

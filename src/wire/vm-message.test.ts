@@ -47,3 +47,8 @@ test("a VM names the traces of its operations, and shows nobody what baggage the
   assert.equal(operations[1]?.operationId, "create-1");
   assert.equal(operations[1].trace, undefined);
 });
+
+test("a lost VM does not seem to be lost for as long as it has run", () => {
+  assert.notEqual(vmToMessage(vm).status?.stateTime, undefined);
+  assert.equal(vmToMessage({ ...vm, status: { ...vm.status, state: "lost" } }).status?.stateTime, undefined);
+});

@@ -22,6 +22,8 @@ import { olderDisksToMessage } from "./older-disks-codec.ts";
 
 export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
   const { move, migration, diskCopy } = placement ?? {};
+  const refusals = status.state === "pending" ? (placement?.refusals ?? []) : [];
+  const shown = vmStatusToMessage(statusWithHistory({ intent, placement, status }), refusals);
   return create(VmSchema, {
     id: intent.id,
     name: intent.name,
@@ -29,10 +31,8 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
     desiredState: desiredVmStateCodec.toWire(intent.desiredState),
     generation: BigInt(intent.generation),
     createTime: timeToMessage(intent.createTimeMs),
-    status: vmStatusToMessage(
-      statusWithHistory({ intent, placement, status }),
-      status.state === "pending" ? (placement?.refusals ?? []) : [],
-    ),
+    // The time is that of the last state that the node has reported, not that of its loss.
+    status: status.state === "lost" ? { ...shown, stateTime: undefined } : shown,
     origin: traceContextToMessage(withoutBaggage(intent.origin)),
     operations: intent.operations.map((each) => vmOperationToMessage({ ...each, trace: withoutBaggage(each.trace) })),
     lastMove: move && moveToMessage({ ...move, trace: withoutBaggage(move.trace) }),

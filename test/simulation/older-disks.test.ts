@@ -5,6 +5,7 @@ import { vmOlderDisks } from "#gen/telemetry/metrics.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
 import { judgeSwitchOff } from "#control/moves/judge-switch-off.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { exitsOf } from "#model/vm/vm-history.ts";
 import type { OlderDisks } from "#model/vm/vm.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
@@ -169,24 +170,6 @@ describe("the last good disks", () => {
     await assertWhole(cluster, second);
   });
 
-  test("are all real after several restores, with and without a boot in between", async (t) => {
-    const { cluster, vmId, first, second } = await startScene(t);
-    await request(cluster, ({ admission }) => admission.drainNode({ node: first.id }), 40_000);
-    const writes = new Map(cluster.members.map((member) => [member.id, writesOn(member, vmId)]));
-    async function restore(older: OlderDisks | undefined): Promise<void> {
-      await request(cluster, ({ olderDisks }) => olderDisks.restore(named(older)));
-      const sets = cluster.members.flatMap((member) => writesOn(member, vmId));
-      assert.equal(olderOf(cluster).length, sets.length - 1, JSON.stringify(olderOf(cluster)));
-    }
-    const onSecond = () => olderOf(cluster).find(({ nodeId }) => nodeId === second.id);
-    await change(cluster, "stop", "db");
-    await restore(onSecond());
-    cluster.writes.set(vmId, writes.get(second.id)?.at(-1) ?? 0);
-    await change(cluster, "start", "db");
-    await change(cluster, "stop", "db");
-    for (let round = 0; round < 3; round++) await restore(onSecond());
-  });
-
   test("end when the VM is deleted, also on a node that returns only afterwards", async (t) => {
     const { cluster, first, second } = await startScene(t);
     first.crash();
@@ -280,6 +263,34 @@ describe("the last good disks", () => {
     const facts = { remaining: [], answers: true, members: [], images: { here: [], onServers: [] } };
     const { warnings } = judgeSwitchOff(view, view.node(first.id) ?? assert.fail("it is a node"), facts);
     assert.match(warnings.join(), /db is lost, and its older disks on node-\d may be the only good ones/);
+  });
+});
+
+describe("restored older disks", () => {
+  test("bring back no end of the guest that their node noticed only after the VM had left it", async (t) => {
+    const { cluster } = await loseBoth(t);
+    await request(cluster, ({ olderDisks }) => olderDisks.restore(named(olderOf(cluster)[0])));
+    const vm = vmOf(cluster, "db");
+    // After the next migration, it would count as a new end, and `vm migrate --wait` would fail.
+    assert.deepEqual([vm.status.state, exitsOf(vm.status)], ["running", []]);
+  });
+
+  test("leave only sets in the list that exist, with and without a boot in between", async (t) => {
+    const { cluster, vmId, first, second } = await startScene(t);
+    await request(cluster, ({ admission }) => admission.drainNode({ node: first.id }), 40_000);
+    const writes = new Map(cluster.members.map((member) => [member.id, writesOn(member, vmId)]));
+    async function restore(older: OlderDisks | undefined): Promise<void> {
+      await request(cluster, ({ olderDisks }) => olderDisks.restore(named(older)));
+      const sets = cluster.members.flatMap((member) => writesOn(member, vmId));
+      assert.equal(olderOf(cluster).length, sets.length - 1, JSON.stringify(olderOf(cluster)));
+    }
+    const onSecond = () => olderOf(cluster).find(({ nodeId }) => nodeId === second.id);
+    await change(cluster, "stop", "db");
+    await restore(onSecond());
+    cluster.writes.set(vmId, writes.get(second.id)?.at(-1) ?? 0);
+    await change(cluster, "start", "db");
+    await change(cluster, "stop", "db");
+    for (let round = 0; round < 3; round++) await restore(onSecond());
   });
 });
 

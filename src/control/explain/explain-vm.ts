@@ -105,7 +105,9 @@ function diskCopyEntry({ intent: { name }, placement }: Vm): readonly TimelineEn
     case "complete":
       return [{ ...entry, kind: "copied", message: `${toNodeId} has a complete copy of its disks` }];
     case "copying":
-      return [{ ...entry, kind: "copying", message: `began to copy the disks of ${name} to ${toNodeId}` }];
+      return [
+        { ...entry, actor: "leader", kind: "copying", message: `chose ${toNodeId} for a copy of the disks of ${name}` },
+      ];
     case "ended":
       return [{ ...entry, kind: "not_copied", message: `${name} has no complete copy of its disks` }];
   }
@@ -137,7 +139,7 @@ function whyThere({ nodeId, move, choiceCount }: PlacementEvent, placement: "spr
 const moveCauses: Readonly<Record<VmMoveReason, (nodeId: string) => string>> = {
   node_lost: (nodeId) => `${nodeId} was lost`,
   drained: (nodeId) => `${nodeId} was drained`,
-  requested: () => "it was asked for",
+  requested: () => "a user asked for the move",
   older_disks: () => "it went back to older disks",
 };
 

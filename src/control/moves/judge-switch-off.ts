@@ -306,7 +306,8 @@ function findInConsensus(view: StoreView, nodeId: string, known: readonly Switch
   const missing = others.flatMap((voter) => whyMissing(view.node(voter.nodeId ?? ""), voter) ?? []);
   const margin = others.length - missing.length - quorumOf(voters.length);
   if (margin > 0) return [];
-  if (margin === 0) return [`${nodeId} stays a server: while it is off, the cluster tolerates no further loss of one`];
+  if (margin === 0)
+    return [`${nodeId} stays a server: while it is off, the cluster tolerates no further loss of a server`];
   if (others.length === 0) return [judgeOnlyServer(view, nodeId)];
   const why = missing.map(({ message }) => message).join(", ");
   return [

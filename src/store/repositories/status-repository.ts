@@ -67,7 +67,9 @@ export function createStatusRepository(
         if (last !== undefined && (await isOvertaken(status.nodeId, last.value, status, order, options))) {
           return { value: last.modRevision };
         }
-        const earlier = earlierExits(last?.value, status.lastExit);
+        // The placement has the exits from the VM's earlier times on this node.
+        const isSameLife = last !== undefined && !isOutdated(last.value, status.epoch);
+        const earlier = earlierExits(isSameLife ? last?.value : undefined, status.lastExit);
         const next = carryUnknown(last?.value, {
           ...status,
           order,

@@ -49,24 +49,6 @@ describe("a group that is collected in the background", () => {
     assert.equal(numberOf(engine, vmUptime), 4);
   });
 
-  test("reports a failure only after those that it tolerates in a row", async () => {
-    const clock = createManualClock();
-    let [collections, reports] = [0, 0];
-    const engine = createMetricsEngine({ clock, onCollectionError: () => void reports++ });
-    using _group = engine.observeGroup({
-      ...schedule,
-      metrics: [vmUptime],
-      toleratedFailures: 2,
-      async collect() {
-        if (++collections !== 3) throw new Error("it does not answer");
-      },
-    });
-    await clock.advance(40_000);
-    assert.deepEqual([collections, reports], [5, 0]);
-    await clock.advance(30_000);
-    assert.equal(reports, 1);
-  });
-
   test("removes series that a collection no longer sets", async () => {
     const clock = createManualClock();
     const engine = createMetricsEngine({ clock });
@@ -397,4 +379,22 @@ describe("foreign counts", () => {
     assert.ok(series?.kind === "histogram");
     assert.deepEqual([...series.bucketCounts], [4, 0, 1, 0]);
   });
+});
+
+test("a group reports a failure only after those that it tolerates in a row", async () => {
+  const clock = createManualClock();
+  let [collections, reports] = [0, 0];
+  const engine = createMetricsEngine({ clock, onCollectionError: () => void reports++ });
+  using _group = engine.observeGroup({
+    ...schedule,
+    metrics: [vmUptime],
+    toleratedFailures: 2,
+    async collect() {
+      if (++collections !== 3) throw new Error("it does not answer");
+    },
+  });
+  await clock.advance(40_000);
+  assert.deepEqual([collections, reports], [5, 0]);
+  await clock.advance(30_000);
+  assert.equal(reports, 1);
 });

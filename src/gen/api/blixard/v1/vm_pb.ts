@@ -777,6 +777,8 @@ export type VmStatus = Message<"blixard.v1.VmStatus"> & {
   message: string;
 
   /**
+   * Since when it has this state. Not set for a lost VM.
+   *
    * @generated from field: google.protobuf.Timestamp state_time = 4;
    */
   stateTime?: Timestamp | undefined;
