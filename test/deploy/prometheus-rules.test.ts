@@ -323,8 +323,12 @@ describe("the runbooks", () => {
 /** Parses every `blixard …` in a line with the real CLI's parser. */
 async function checkCommands(line: string): Promise<void> {
   for (const [, command = ""] of line.matchAll(/(?:^|[|;(]|&& |sudo )\s*blixard ([^|;&)#]+)/g)) {
-    const [noun = "", verb = "", ...rest] = command.trim().split(/\s+/);
-    const entry = commandTable[noun]?.verbs[verb];
+    const [noun = "", ...afterNoun] = command.trim().split(/\s+/);
+    const verbs = commandTable[noun]?.verbs ?? {};
+    // Some verbs have two words, such as `snapshot create`.
+    const length = afterNoun.slice(0, 2).join(" ") in verbs ? 2 : 1;
+    const [verb, rest] = [afterNoun.slice(0, length).join(" "), afterNoun.slice(length)];
+    const entry = verbs[verb];
     assert.ok(entry !== undefined, `blixard ${noun} ${verb}`);
     const words = rest.map((word) => word.replaceAll(/["']/g, ""));
     parseCommandLine(`${noun} ${verb}`, entry.summary, await entry.load(), words, 100);
