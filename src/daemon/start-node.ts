@@ -41,6 +41,7 @@ import { startAgent } from "./agent/start-agent.ts";
 import { createReadinessBoard, startObservability, type Observability } from "./telemetry/start-observability.ts";
 import { startImages } from "./agent/start-images.ts";
 import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
+import { learnClusterId } from "./server/start-store.ts";
 import { keepRole } from "./role/keep-role.ts";
 import { startApi, tokenFileOf } from "./start-api.ts";
 import { startRuntime } from "./agent/start-runtime.ts";
@@ -142,7 +143,7 @@ async function prepareHost(
       ? joinByInvitation(config, { invitation, nodeId, version }, clock)
       : config.store.endpoints === undefined
         ? Promise.resolve(randomUUID())
-        : import("./server/start-store.ts").then((store) => store.learnClusterId(config, randomUUID(), clock, random));
+        : learnClusterId(config, randomUUID(), clock, random);
   const identity = await unlessAborted(ensureNodeIdentity(dataDir, config.node.id, newClusterId), signal);
   if (invitation !== undefined) {
     await learnServer(dataDir, invitation);

@@ -36,9 +36,12 @@ describe("the bundle", () => {
     assert.deepEqual(containing(loaded, "@connectrpc/connect-node/"), []);
   });
 
-  test("contains the daemon for the command that runs it", () => {
-    const everything = files.flatMap((file) => file.sources);
-    assert.notDeepEqual(containing(everything, "src/daemon/"), []);
+  test("loads a server's parts with the daemon, so an agent can become a server after an upgrade has replaced its files", () => {
+    const daemon = files.find(({ sources }) => containing(sources, "src/daemon/run-node.ts").length > 0);
+    assert.notDeepEqual(
+      containing([...sourcesLoadedBy(files, daemon?.name ?? "")], "src/daemon/server/run-server.ts"),
+      [],
+    );
   });
 
   test("contains all files that the page of the web console loads", () => {

@@ -20,6 +20,7 @@ import { refuseCopy } from "../cluster/refuse-copy.ts";
 import { readClusterPlace } from "../files/cluster-place.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
+import { runServer } from "../server/run-server.ts";
 import { joinConsensus } from "./join-consensus.ts";
 
 export interface Role {
@@ -80,8 +81,6 @@ export async function keepRole(
   async function serve(): Promise<void> {
     const replaced = new AbortController();
     starting = { memberId: await readOwnMemberId(dataDir), replaced };
-    // Most nodes of a large cluster never need this code.
-    const { runServer } = await import("../server/run-server.ts");
     await runServer(environment, {
       link,
       images,
