@@ -1,5 +1,5 @@
 /** Without it, Node.js 25 and 26 compute wrong results in some long loops (`findings/node-26-counter-in-closure.sh`). */
 export const COMPILER_GUARD = "--no-maglev-optimistic-peeled-loops";
 
-/** Flags of every Node.js process of Blixard. `bin/blixard` has the same list. The size of the young generation is in MiB. */
-export const NODE_FLAGS = [COMPILER_GUARD, "--max-semi-space-size=4"] as const;
+/** Flags of every Node.js process of Blixard. `bin/blixard` has the same list. The young generation grows up to this many MiB. */
+export const NODE_FLAGS = [COMPILER_GUARD, "--max-semi-space-size=32"] as const;
