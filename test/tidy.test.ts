@@ -11,7 +11,7 @@ const MAX_LINES = 500;
 const MAX_SOURCES_IN_FOLDER = 30;
 
 const SIGNALS = ["telemetry/port.ts", "gen/telemetry"];
-const PORTS_OF_NODE = ["runtime/runtime.ts", "agent/control-plane.ts", "agent/machines.ts"];
+const PORTS_OF_NODE = ["runtime/runtime.ts", "network/network-plane.ts", "agent/control-plane.ts", "agent/machines.ts"];
 
 /**
  * The folders under `src/` from the lowest layer up, with what each may import besides `base`. ARCHITECTURE.md describes
@@ -29,10 +29,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   view: ["model", "wire", "gen/api"],
   store: ["model", "process", "wire", ...SIGNALS, "gen/api", "gen/etcd", "gen/store"],
   guardian: ["model", "process", ...SIGNALS],
-  runtime: ["model", "trace", "process", "guardian", ...SIGNALS],
+  network: ["model", "process", ...SIGNALS],
+  runtime: ["model", "trace", "process", "guardian", "network", ...SIGNALS],
   image: ["model", "process", ...SIGNALS],
   trust: ["model", "process"],
-  agent: ["model", "runtime", "image", ...SIGNALS],
+  agent: ["model", "runtime", "network/network-plane.ts", "image", ...SIGNALS],
   control: ["model", "store", "trust", "agent/control-plane.ts", ...SIGNALS],
   peer: ["model", "wire", "image", "trust", ...PORTS_OF_NODE, ...SIGNALS, "gen/api"],
   api: [
@@ -56,6 +57,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "telemetry",
     "wire",
     "store",
+    "network",
     "runtime",
     "image",
     "trust",

@@ -39,6 +39,16 @@ export function parseVmName(value: unknown, field = "name"): string {
   return value;
 }
 
+/** One label of a DNS name, as for VMs. The words with which `--network` chooses another kind are reserved. */
+export function parseNetworkName(value: unknown, field = "name"): string {
+  if (typeof value === "string" && VM_NAME.test(value) && !["none", "user", "bridge"].includes(value)) return value;
+  throw invalid(
+    field,
+    `${describe(value)} is not a name for a network`,
+    "Use 1 to 63 lower-case letters, digits and '-', starting with a letter, but not none, user or bridge.",
+  );
+}
+
 /** 1 to 63 lower-case letters, digits, `-`, `_` and `.`, starting with a letter or a digit. */
 export function parseImageName(value: unknown, field = "name"): string {
   if (typeof value === "string" && IMAGE_NAME.test(value)) return value;

@@ -166,6 +166,8 @@ function networkText(network: VmNetwork): string {
       return network.egress ? "user, with egress" : "user, no egress";
     case "bridge":
       return joined(`bridge ${network.bridge}`, network.macAddress ?? "");
+    case "private":
+      return network.network;
   }
 }
 

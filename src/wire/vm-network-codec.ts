@@ -2,9 +2,10 @@
 import { create } from "@bufbuild/protobuf";
 import {
   BridgeNetworkSchema,
-  NetworkSchema,
-  type Network as NetworkMessage,
+  VmNetworkSchema,
+  type VmNetwork as NetworkMessage,
   NoNetworkSchema,
+  PrivateNetworkSchema,
   PublishedPortSchema,
   type PublishedPort as PublishedPortMessage,
   UserNetworkSchema,
@@ -29,6 +30,8 @@ export function networkFromMessage(message: NetworkMessage | undefined): VmNetwo
       const network: VmNetwork = { kind: "bridge", bridge, macAddress: macAddress === "" ? undefined : macAddress };
       return keepNetworkUnknown(network, message, kind.value);
     }
+    case "private":
+      return keepNetworkUnknown({ kind: "private", network: kind.value.network }, message, kind.value);
     default:
       return message === undefined ? { kind: "none" } : keepNetworkUnknown({ kind: "none" }, message, kind?.value);
   }
@@ -44,7 +47,7 @@ function keepNetworkUnknown(
 }
 
 export function networkToMessage(network: VmNetwork): NetworkMessage {
-  return restoreUnknown(network, create(NetworkSchema, { kind: networkKindToMessage(network) }), "network");
+  return restoreUnknown(network, create(VmNetworkSchema, { kind: networkKindToMessage(network) }), "network");
 }
 
 function networkKindToMessage(network: VmNetwork): NetworkMessage["kind"] {
@@ -64,6 +67,10 @@ function networkKindToMessage(network: VmNetwork): NetworkMessage["kind"] {
         macAddress: network.macAddress ?? "",
       });
       return { case: "bridge", value: restoreUnknown(network, message) };
+    }
+    case "private": {
+      const message = create(PrivateNetworkSchema, { network: network.network });
+      return { case: "private", value: restoreUnknown(network, message) };
     }
   }
 }
@@ -94,6 +101,8 @@ export function networkInputFromMessage(message: NetworkMessage | undefined): Vm
       return { kind: "user", egress: kind.value.egress, ports: kind.value.ports.map(portInput) };
     case "bridge":
       return { kind: "bridge", bridge: kind.value.bridge, macAddress: textOrAbsent(kind.value.macAddress) };
+    case "private":
+      return { kind: "private", network: kind.value.network };
     default:
       return undefined;
   }

@@ -7,7 +7,7 @@ import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wk
 import {
   type Disk as DiskMessage,
   DiskSchema,
-  type Network as NetworkMessage,
+  type VmNetwork as NetworkMessage,
   type VmSpec as VmSpecMessage,
   VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";

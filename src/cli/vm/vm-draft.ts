@@ -11,6 +11,8 @@ export interface NetworkDraft {
   readonly egress?: boolean | undefined;
   readonly bridge?: string | undefined;
   readonly macAddress?: string | undefined;
+  /** Name of a private network. */
+  readonly network?: string | undefined;
 }
 
 /** Undefined: not given. */
@@ -45,11 +47,16 @@ export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string
 export function mergeNetworks(options: NetworkDraft, before: NetworkDraft): VmNetwork | undefined {
   const isOther = options.kind !== undefined && options.kind !== kindOf(before);
   const merged = { ...(isOther || before.kind === "none" ? {} : before), ...withoutAbsent(options) };
-  const { ports = [], egress = false, bridge, macAddress } = merged;
+  const { ports = [], egress = false, bridge, macAddress, network = "" } = merged;
   const kind = kindOf(merged) ?? before.kind;
   if (macAddress !== undefined && kind !== "bridge")
     usageError("a MAC address needs the network bridge", "Write --network bridge=br0.");
   if (kind === undefined) return undefined;
+  if (kind === "private" && ports.length > 0)
+    usageError("a VM in a private network has no published ports", "Use `blixard service create --publish`.");
+  if (kind === "private" && egress)
+    usageError("egress is a setting of the private network", `Run \`blixard network update ${network} --egress\`.`);
+  if (kind === "private") return { kind, network };
   if (kind !== "user" && (ports.length > 0 || egress))
     usageError(`published ports and egress need the network user, not ${kind}`);
   if (kind === "bridge") {

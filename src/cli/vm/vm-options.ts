@@ -3,7 +3,7 @@ import { plainFieldName, type VmField, vmFieldEntries, type VmFieldName } from "
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
 import { diskSizeLimits } from "#model/vm/vm-disk.ts";
-import { MAXIMUM_PUBLISHED_PORTS, type VmNetwork } from "#model/vm/vm-network.ts";
+import { MAXIMUM_PUBLISHED_PORTS } from "#model/vm/vm-network.ts";
 import { isChangeable } from "#model/vm/vm-update.ts";
 import { anyText, choiceOption, flag, option, type Options, repeated, repeatedByKey } from "../command.ts";
 import { usageError } from "../usage-error.ts";
@@ -21,8 +21,8 @@ interface FieldOptions {
 const networkOptions: FieldOptions = {
   options: {
     network: option(
-      "KIND",
-      "Network of the guest: none, user or bridge=NAME (default: none, or user when ports are published or egress is allowed).",
+      "NETWORK",
+      "Network of the guest: the name of a private network, none, user or bridge=NAME (default: none, or user when ports are published or egress is allowed).",
       networkOf,
       { values: ["none", "user", "bridge="] },
     ),
@@ -173,12 +173,13 @@ function yesOrNo(value: unknown): boolean | undefined {
   return value === undefined ? undefined : value === "yes";
 }
 
-function networkOf(text: string): { readonly kind: VmNetwork["kind"]; readonly bridge?: string } {
+function networkOf(text: string): NetworkDraft {
   if (text === "none" || text === "user") return { kind: text };
   const bridge = /^bridge=(.+)$/.exec(text)?.[1];
-  return bridge === undefined
-    ? usageError(`"${text}" is not a network`, "Use none, user or bridge=NAME.")
-    : { kind: "bridge", bridge };
+  if (bridge !== undefined) return { kind: "bridge", bridge };
+  return text !== "bridge" && /^[a-z][a-z0-9-]*$/.test(text)
+    ? { kind: "private", network: text }
+    : usageError(`"${text}" is not a network`, "Use the name of a private network, none, user or bridge=NAME.");
 }
 
 function portsOf(text: string) {

@@ -29,6 +29,7 @@ export function fillFromTemplate(input: VmSpecInput, { spec }: SavedGuest): VmSp
 function withoutPorts(network: VmNetwork): VmNetworkInput {
   switch (network.kind) {
     case "none":
+    case "private":
       return network;
     case "user":
       return { ...network, ports: [] };

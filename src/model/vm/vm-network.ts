@@ -1,10 +1,12 @@
-/** Network of a VM: none, the hypervisor's user network with published ports, or a bridge. */
-import { describe, invalid } from "../names.ts";
+/** Network of a VM: none, the hypervisor's user network with published ports, a bridge, or a private network. */
+import { describe, invalid, parseNetworkName } from "../names.ts";
 
 export type VmNetwork =
   | { readonly kind: "none" }
   | { readonly kind: "user"; readonly ports: readonly PublishedPort[]; readonly egress: boolean }
-  | { readonly kind: "bridge"; readonly bridge: string; readonly macAddress: string | undefined };
+  | { readonly kind: "bridge"; readonly bridge: string; readonly macAddress: string | undefined }
+  /** @param network a name in the VM's project */
+  | { readonly kind: "private"; readonly network: string };
 
 export interface PublishedPort {
   readonly hostAddress: string;
@@ -25,7 +27,8 @@ export type VmNetworkInput =
       readonly kind: "bridge";
       readonly bridge?: string | undefined;
       readonly macAddress?: string | undefined;
-    };
+    }
+  | { readonly kind: "private"; readonly network?: string | undefined };
 
 export interface PublishedPortInput {
   /** Default 127.0.0.1. */
@@ -41,6 +44,7 @@ export const MAXIMUM_PUBLISHED_PORTS = 64;
 /** All addresses of the machine. */
 export const ANY_ADDRESS = "0.0.0.0";
 
+const KINDS_HINT = "Choose none, user, bridge or private.";
 const IPV4_ADDRESS = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?!$)|$)){4}$/;
 // IFNAMSIZ is 16, including the final zero. Slashes, white space, "." and ".." are not allowed.
 const INTERFACE_NAME = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,15}$/;
@@ -50,7 +54,7 @@ const MAC_ADDRESS = /^[0-9a-f][02468ace](?::[0-9a-f]{2}){5}$/;
 export function parseVmNetwork(value: unknown, field: string): VmNetwork {
   if (value === undefined) return { kind: "none" };
   if (typeof value !== "object" || value === null) {
-    throw invalid(field, `${describe(value)} is not a network`, "Choose none, user or bridge.");
+    throw invalid(field, `${describe(value)} is not a network`, KINDS_HINT);
   }
   const network: Readonly<Record<string, unknown>> = { ...value };
   switch (network["kind"]) {
@@ -68,8 +72,10 @@ export function parseVmNetwork(value: unknown, field: string): VmNetwork {
         bridge: parseBridge(network["bridge"], `${field}.bridge.bridge`),
         macAddress: parseMacAddress(network["macAddress"], `${field}.bridge.macAddress`),
       };
+    case "private":
+      return { kind: "private", network: parseNetworkName(network["network"], `${field}.private.network`) };
     default:
-      throw invalid(field, `${describe(network["kind"])} is not a kind of network`, "Choose none, user or bridge.");
+      throw invalid(field, `${describe(network["kind"])} is not a kind of network`, KINDS_HINT);
   }
 }
 

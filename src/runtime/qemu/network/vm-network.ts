@@ -71,6 +71,8 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
       const network = { kind: "user", macAddress, forwards } as const;
       return { ...none, network, publishedPorts, needsHostNetwork: publishedPorts.length > 0 };
     }
+    case "private":
+      throw new BlixardError("UNIMPLEMENTED", "this node cannot attach guests to private networks");
     case "bridge": {
       const interfaceName = tapNameOf(vmId);
       await ensureTap(interfaceName, spec.bridge, options);

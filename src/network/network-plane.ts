@@ -1,0 +1,87 @@
+/**
+ * The data plane of private networks on one node. The daemon tells it what the cluster wants. Packets, names and
+ * published services then go on without the daemon.
+ */
+import type {
+  CheckResult,
+  NetworkMember,
+  NetworkPeer,
+  NetworkRule,
+  NetworkService,
+  PortRange,
+  PrivateNetwork,
+  TunnelEndpoint,
+} from "#model/network/network.ts";
+
+export interface NetworkPlane {
+  /** Tests the host, and takes over what an earlier daemon has left. Call this first. */
+  start(): Promise<NetworkSupport>;
+  /**
+   * Returns at once. Changes that arrive while one is being applied are joined. What fails is tried again, and
+   * `inspect` shows it. The cost depends on the size of the change, not of the network.
+   */
+  update(change: NetworkChange): void;
+  /** Called when the result of a health check of a guest on this node changes, with all results of that VM. */
+  onChecks(listener: (vmId: string, results: readonly CheckResult[]) => void): Disposable;
+  /** Undefined: this node does not have the network. */
+  inspect(networkId: string): Promise<NetworkReport | undefined>;
+  /** Sends small and full packets to another node, through the tunnel that the network uses. */
+  probePath(networkId: string, nodeId: string, signal: AbortSignal): Promise<PathReport>;
+  /** Connects to a TCP port of a guest on this node. Rules do not apply. */
+  probePort(vmId: string, port: number, signal: AbortSignal): Promise<"listening" | "refused" | "silent">;
+  /** Stops following. Traffic goes on. */
+  stop(): Promise<void>;
+}
+
+export type NetworkSupport =
+  | { readonly kind: "supported"; readonly endpoint: TunnelEndpoint }
+  /** @param reason what is missing, and how to get it */
+  | { readonly kind: "unsupported"; readonly reason: string };
+
+/** A node gets the networks in which it has a VM, and those with a published service, with all that belongs to them. */
+export interface NetworkChange {
+  /** This is everything: what it does not contain is gone. */
+  readonly isComplete: boolean;
+  readonly networks: Changed<PrivateNetwork>;
+  readonly members: Changed<NetworkMember>;
+  readonly rules: Changed<NetworkRule>;
+  readonly services: Changed<NetworkService>;
+  /** Includes this node. */
+  readonly peers: Changed<NetworkPeer>;
+}
+
+/** By ID. Undefined: it is gone. */
+export type Changed<Value> = ReadonlyMap<string, Value | undefined>;
+
+/** What one node sees of a network. */
+export interface NetworkReport {
+  /** What does not work on this node, and what to do. */
+  readonly problems: readonly string[];
+  /** Of the last minutes, to and from guests on this node. Only the node that decided about a flow reports it. */
+  readonly flows: readonly NetworkFlow[];
+  /** There were more flows than the node keeps. */
+  readonly isTruncated: boolean;
+  /** Result of the last regular probe of each node that has VMs of the network. */
+  readonly paths: readonly PathReport[];
+  /** Services whose floating address this node has. */
+  readonly floatingServiceIds: readonly string[];
+}
+
+export interface NetworkFlow {
+  readonly sourceAddress: string;
+  readonly targetAddress: string;
+  readonly protocol: PortRange["protocol"];
+  readonly port: number;
+  readonly verdict: "allowed" | "refused";
+  /** From the source to the target. */
+  readonly packets: number;
+  readonly bytes: number;
+}
+
+export interface PathReport {
+  readonly nodeId: string;
+  /** `blocked`: no packet arrives. `small_mtu`: only small ones do. */
+  readonly state: "good" | "blocked" | "small_mtu";
+  /** What was seen, and what to do. */
+  readonly message: string;
+}
