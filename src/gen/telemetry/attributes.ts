@@ -97,7 +97,7 @@ export const attributes = {
   "blixard.vm.memory_size": { type: "int", brief: "Memory of the VM in bytes." },
   "blixard.vm.disk_count": { type: "int", brief: "Additional disks of the VM." },
   "blixard.vm.disk_name": { type: "string", brief: "Name of a disk of the VM." },
-  "blixard.vm.network_kind": { type: "string", brief: "Network type of the VM.", values: ["none","user","bridge"] },
+  "blixard.vm.network_kind": { type: "string", brief: "Network type of the VM.", values: ["none","user","bridge","private"] },
   "blixard.vm.generation": { type: "int", brief: "Version of the requested state. It increases with every change by a user." },
   "blixard.vm.restart_count": { type: "int", brief: "Restarts since the VM was last asked to run." },
   "blixard.vm.restart_policy": { type: "string", brief: "What happens when the guest ends.", values: ["never","on-failure","always"] },

@@ -187,6 +187,7 @@ groups:
             - { id: none, value: none, brief: There is no network., stability: development }
             - { id: user, value: user, brief: "User-mode networking with published ports.", stability: development }
             - { id: bridge, value: bridge, brief: A bridge of the host., stability: development }
+            - { id: private, value: private, brief: A private network of the cluster., stability: development }
       - id: blixard.vm.generation
         type: int
         stability: development
