@@ -9,7 +9,7 @@ import type { VmNetwork, VmNetworkInput } from "../vm/vm-network.ts";
 import { isAbsent, type VmSpecInput } from "../vm/vm-spec.ts";
 
 const decidedFields = [
-  ...(["vcpus", "memoryBytes", "disks", "diskSizeBytes"] as const),
+  ...(["vcpus", "cpu", "memoryBytes", "disks", "diskSizeBytes"] as const),
   ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand"] as const),
   ...(["environment", "entrypoint", "command", "user"] as const),
 ] satisfies readonly VmFieldName[];

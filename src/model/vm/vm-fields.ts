@@ -48,6 +48,16 @@ export const vmFields = {
     choices: ["q35", "microvm"],
     default: undefined,
   }),
+  cpu: textField({
+    title: "Processor",
+    summary:
+      "Processor of the guest: host, or a model that `blixard node get` lists. Add features with a comma, as in host,+vmx",
+    otherwise: "the best model that all suitable nodes can run",
+    placeholder: "MODEL",
+    maximumLength: 255,
+    pattern: /^[A-Za-z0-9][\w.-]*(?:,\+[a-z0-9][a-z0-9.-]*)*$/,
+    expectation: "host or the name of a model, and maybe features, such as EPYC-Rome,+svm",
+  }),
   hostname: textField({
     title: "Host name",
     summary: "Host name of the guest",

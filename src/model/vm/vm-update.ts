@@ -18,7 +18,7 @@ export interface VmChanges {
 
 /** All others belong to the image, or to what the guest did at its first boot. */
 const changeableFields: ReadonlySet<VmFieldName> = new Set<VmFieldName>([
-  ...(["vcpus", "memoryBytes", "commandLine", "network", "disks", "diskSizeBytes"] as const),
+  ...(["vcpus", "cpu", "memoryBytes", "commandLine", "network", "disks", "diskSizeBytes"] as const),
   ...(["environment", "entrypoint", "command", "user"] as const),
   ...(["labels", "restartPolicy", "bootTimeoutMs", "stopTimeoutMs", "readyPort", "readyCommand"] as const),
   ...(["onNodeLoss", "acceptDiskLoss"] as const),

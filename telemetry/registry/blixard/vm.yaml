@@ -129,6 +129,8 @@ groups:
             - { id: killed, value: killed, brief: A signal ended the hypervisor., stability: development }
             - { id: boot_timeout, value: boot_timeout, brief: The guest was not ready in time., stability: development }
             - { id: guardian_lost, value: guardian_lost, brief: The guardian died and its guests with it., stability: development }
+            - { id: guardian_stopped, value: guardian_stopped, brief: The guardian was stopped and shut its guests down., stability: development }
+            - { id: host_shutdown, value: host_shutdown, brief: The machine was shut down in an orderly way., stability: development }
             - { id: host_rebooted, value: host_rebooted, brief: The machine was restarted., stability: development }
             - { id: fenced, value: fenced, brief: The node had lost contact with the cluster., stability: development }
             - { id: start_failed, value: start_failed, brief: The hypervisor did not start., stability: development }

@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/node.proto.
  */
 export const file_blixard_v1_node: GenFile = /*@__PURE__*/
-  fileDesc("ChVibGl4YXJkL3YxL25vZGUucHJvdG8SCmJsaXhhcmQudjEizgUKBE5vZGUSCgoCaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5ibGl4YXJkLnYxLk5vZGVTdGF0ZRITCgtzY2hlZHVsYWJsZRgDIAEoCBIrCghjYXBhY2l0eRgEIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIsCglhbGxvY2F0ZWQYBSABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgGIAEoCRIOCgZkcml2ZXIYByABKAkSEwoLYWNjZWxlcmF0b3IYCCABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAkgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgKIAEoCRIuCgpzdGFydF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYDCABKAgSEAoIdm1fY291bnQYDSABKA0SLAoHbWV0cmljcxgOIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50EjcKFGFsbG9jYXRlZF90b19zdG9wcGVkGA8gASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEhgKEHN0b3BwZWRfdm1fY291bnQYECABKA0SLAoGbGFiZWxzGBEgAygLMhwuYmxpeGFyZC52MS5Ob2RlLkxhYmVsc0VudHJ5EhAKCGRyYWluaW5nGBIgASgIEg8KB3JlbW92ZWQYEyABKAgSMgoPcm91bmRfdHJpcF90aW1lGBQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KDGNsb2NrX29mZnNldBgVIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl8KD01ldHJpY3NFbmRwb2ludBIPCgdhZGRyZXNzGAEgASgJEg4KBnNjaGVtZRgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA2pvYhgEIAEoCRIQCghpbnN0YW5jZRgFIAEoCSJICg1Ob2RlUmVzb3VyY2VzEg0KBXZjcHVzGAEgASgNEhQKDG1lbW9yeV9ieXRlcxgCIAEoBBISCgpkaXNrX2J5dGVzGAMgASgEIh4KDkdldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkiMQoPR2V0Tm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiEgoQTGlzdE5vZGVzUmVxdWVzdCI0ChFMaXN0Tm9kZXNSZXNwb25zZRIfCgVub2RlcxgBIAMoCzIQLmJsaXhhcmQudjEuTm9kZSI3ChFDb3Jkb25Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSI0ChJDb3Jkb25Ob2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSI5ChNVbmNvcmRvbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjYKFFVuY29yZG9uTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiNgoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIzChFEcmFpbk5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlIh8KD0dldERyYWluUmVxdWVzdBIMCgRub2RlGAEgASgJIoMBChBHZXREcmFpblJlc3BvbnNlEiQKA3ZtcxgBIAMoCzIXLmJsaXhhcmQudjEuUmVtYWluaW5nVm0SKQoKc3dpdGNoX29mZhgCIAEoCzIVLmJsaXhhcmQudjEuU3dpdGNoT2ZmEh4KBG5vZGUYAyABKAsyEC5ibGl4YXJkLnYxLk5vZGUiXQoJU3dpdGNoT2ZmEgwKBHNhZmUYASABKAgSMAoJb2JzdGFjbGVzGAIgAygLMh0uYmxpeGFyZC52MS5Td2l0Y2hPZmZPYnN0YWNsZRIQCgh3YXJuaW5ncxgDIAMoCSJVChFTd2l0Y2hPZmZPYnN0YWNsZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRoaW50GAMgASgJEhEKCXRlbXBvcmFyeRgEIAEoCCJyCgtSZW1haW5pbmdWbRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXlzGAMgASgIEhAKCHJlZnVzYWxzGAQgAygJEg8KB2ZhaWx1cmUYBSABKAkSFwoPZmFpbGVkX2F0dGVtcHRzGAYgASgNIkYKEVJlbW92ZU5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg0KBWZvcmNlGAMgASgIIjQKElJlbW92ZU5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlKmoKCU5vZGVTdGF0ZRIaChZOT0RFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFAoQTk9ERV9TVEFURV9SRUFEWRABEhMKD05PREVfU1RBVEVfRE9XThACEhYKEk5PREVfU1RBVEVfU1RPUFBFRBADMtkECgtOb2RlU2VydmljZRJKCgdHZXROb2RlEhouYmxpeGFyZC52MS5HZXROb2RlUmVxdWVzdBobLmJsaXhhcmQudjEuR2V0Tm9kZVJlc3BvbnNlIgb6yhgCCAISUAoJTGlzdE5vZGVzEhwuYmxpeGFyZC52MS5MaXN0Tm9kZXNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0Tm9kZXNSZXNwb25zZSIG+soYAggCElUKCkNvcmRvbk5vZGUSHS5ibGl4YXJkLnYxLkNvcmRvbk5vZGVSZXF1ZXN0Gh4uYmxpeGFyZC52MS5Db3Jkb25Ob2RlUmVzcG9uc2UiCPrKGAQIBBABElsKDFVuY29yZG9uTm9kZRIfLmJsaXhhcmQudjEuVW5jb3Jkb25Ob2RlUmVxdWVzdBogLmJsaXhhcmQudjEuVW5jb3Jkb25Ob2RlUmVzcG9uc2UiCPrKGAQIBBABElIKCURyYWluTm9kZRIcLmJsaXhhcmQudjEuRHJhaW5Ob2RlUmVxdWVzdBodLmJsaXhhcmQudjEuRHJhaW5Ob2RlUmVzcG9uc2UiCPrKGAQIBBABEk0KCEdldERyYWluEhsuYmxpeGFyZC52MS5HZXREcmFpblJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldERyYWluUmVzcG9uc2UiBvrKGAIIAhJVCgpSZW1vdmVOb2RlEh0uYmxpeGFyZC52MS5SZW1vdmVOb2RlUmVxdWVzdBoeLmJsaXhhcmQudjEuUmVtb3ZlTm9kZVJlc3BvbnNlIgj6yhgECAQQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChVibGl4YXJkL3YxL25vZGUucHJvdG8SCmJsaXhhcmQudjEiiwYKBE5vZGUSCgoCaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5ibGl4YXJkLnYxLk5vZGVTdGF0ZRITCgtzY2hlZHVsYWJsZRgDIAEoCBIrCghjYXBhY2l0eRgEIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIsCglhbGxvY2F0ZWQYBSABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgGIAEoCRIOCgZkcml2ZXIYByABKAkSEwoLYWNjZWxlcmF0b3IYCCABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAkgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgKIAEoCRIuCgpzdGFydF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYDCABKAgSEAoIdm1fY291bnQYDSABKA0SLAoHbWV0cmljcxgOIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50EjcKFGFsbG9jYXRlZF90b19zdG9wcGVkGA8gASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEhgKEHN0b3BwZWRfdm1fY291bnQYECABKA0SLAoGbGFiZWxzGBEgAygLMhwuYmxpeGFyZC52MS5Ob2RlLkxhYmVsc0VudHJ5EhAKCGRyYWluaW5nGBIgASgIEg8KB3JlbW92ZWQYEyABKAgSMgoPcm91bmRfdHJpcF90aW1lGBQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KDGNsb2NrX29mZnNldBgVIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIRCglsYWNrc19rdm0YFiABKAgSKAoJcHJvY2Vzc29yGBcgASgLMhUuYmxpeGFyZC52MS5Qcm9jZXNzb3IaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJZCglQcm9jZXNzb3ISDgoGdmVuZG9yGAEgASgJEhAKCGZlYXR1cmVzGAIgAygJEioKBm1vZGVscxgDIAMoCzIaLmJsaXhhcmQudjEuUHJvY2Vzc29yTW9kZWwiQAoOUHJvY2Vzc29yTW9kZWwSDAoEbmFtZRgBIAEoCRIPCgdhbGlhc2VzGAIgAygJEg8KB21pc3NpbmcYAyADKAkiXwoPTWV0cmljc0VuZHBvaW50Eg8KB2FkZHJlc3MYASABKAkSDgoGc2NoZW1lGAIgASgJEgwKBHBhdGgYAyABKAkSCwoDam9iGAQgASgJEhAKCGluc3RhbmNlGAUgASgJIkgKDU5vZGVSZXNvdXJjZXMSDQoFdmNwdXMYASABKA0SFAoMbWVtb3J5X2J5dGVzGAIgASgEEhIKCmRpc2tfYnl0ZXMYAyABKAQiHgoOR2V0Tm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSIxCg9HZXROb2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSISChBMaXN0Tm9kZXNSZXF1ZXN0IjQKEUxpc3ROb2Rlc1Jlc3BvbnNlEh8KBW5vZGVzGAEgAygLMhAuYmxpeGFyZC52MS5Ob2RlIjcKEUNvcmRvbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjQKEkNvcmRvbk5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlIjkKE1VuY29yZG9uTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiNgoUVW5jb3Jkb25Ob2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSI2ChBEcmFpbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjMKEURyYWluTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiHwoPR2V0RHJhaW5SZXF1ZXN0EgwKBG5vZGUYASABKAkigwEKEEdldERyYWluUmVzcG9uc2USJAoDdm1zGAEgAygLMhcuYmxpeGFyZC52MS5SZW1haW5pbmdWbRIpCgpzd2l0Y2hfb2ZmGAIgASgLMhUuYmxpeGFyZC52MS5Td2l0Y2hPZmYSHgoEbm9kZRgDIAEoCzIQLmJsaXhhcmQudjEuTm9kZSJdCglTd2l0Y2hPZmYSDAoEc2FmZRgBIAEoCBIwCglvYnN0YWNsZXMYAiADKAsyHS5ibGl4YXJkLnYxLlN3aXRjaE9mZk9ic3RhY2xlEhAKCHdhcm5pbmdzGAMgAygJIlUKEVN3aXRjaE9mZk9ic3RhY2xlEg4KBnJlYXNvbhgBIAEoCRIPCgdtZXNzYWdlGAIgASgJEgwKBGhpbnQYAyABKAkSEQoJdGVtcG9yYXJ5GAQgASgIInIKC1JlbWFpbmluZ1ZtEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDQoFc3RheXMYAyABKAgSEAoIcmVmdXNhbHMYBCADKAkSDwoHZmFpbHVyZRgFIAEoCRIXCg9mYWlsZWRfYXR0ZW1wdHMYBiABKA0iRgoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDQoFZm9yY2UYAyABKAgiNAoSUmVtb3ZlTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUqagoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIUChBOT0RFX1NUQVRFX1JFQURZEAESEwoPTk9ERV9TVEFURV9ET1dOEAISFgoSTk9ERV9TVEFURV9TVE9QUEVEEAMy2QQKC05vZGVTZXJ2aWNlEkoKB0dldE5vZGUSGi5ibGl4YXJkLnYxLkdldE5vZGVSZXF1ZXN0GhsuYmxpeGFyZC52MS5HZXROb2RlUmVzcG9uc2UiBvrKGAIIAhJQCglMaXN0Tm9kZXMSHC5ibGl4YXJkLnYxLkxpc3ROb2Rlc1JlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3ROb2Rlc1Jlc3BvbnNlIgb6yhgCCAISVQoKQ29yZG9uTm9kZRIdLmJsaXhhcmQudjEuQ29yZG9uTm9kZVJlcXVlc3QaHi5ibGl4YXJkLnYxLkNvcmRvbk5vZGVSZXNwb25zZSII+soYBAgEEAESWwoMVW5jb3Jkb25Ob2RlEh8uYmxpeGFyZC52MS5VbmNvcmRvbk5vZGVSZXF1ZXN0GiAuYmxpeGFyZC52MS5VbmNvcmRvbk5vZGVSZXNwb25zZSII+soYBAgEEAESUgoJRHJhaW5Ob2RlEhwuYmxpeGFyZC52MS5EcmFpbk5vZGVSZXF1ZXN0Gh0uYmxpeGFyZC52MS5EcmFpbk5vZGVSZXNwb25zZSII+soYBAgEEAESTQoIR2V0RHJhaW4SGy5ibGl4YXJkLnYxLkdldERyYWluUmVxdWVzdBocLmJsaXhhcmQudjEuR2V0RHJhaW5SZXNwb25zZSIG+soYAggCElUKClJlbW92ZU5vZGUSHS5ibGl4YXJkLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW1vdmVOb2RlUmVzcG9uc2UiCPrKGAQIBBABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Node
@@ -147,6 +147,20 @@ export type Node = Message<"blixard.v1.Node"> & {
    * @generated from field: google.protobuf.Duration clock_offset = 21;
    */
   clockOffset?: Duration | undefined;
+
+  /**
+   * The host could have KVM, but guests are emulated. accelerator_reason says why. The node keeps trying.
+   *
+   * @generated from field: bool lacks_kvm = 22;
+   */
+  lacksKvm: boolean;
+
+  /**
+   * Only in the reply to GetNode. Absent if the node has not reported it.
+   *
+   * @generated from field: blixard.v1.Processor processor = 23;
+   */
+  processor?: Processor | undefined;
 };
 
 /**
@@ -155,6 +169,72 @@ export type Node = Message<"blixard.v1.Node"> & {
  */
 export const NodeSchema: GenMessage<Node> = /*@__PURE__*/
   messageDesc(file_blixard_v1_node, 0);
+
+/**
+ * What a node's processor offers to guests.
+ *
+ * @generated from message blixard.v1.Processor
+ */
+export type Processor = Message<"blixard.v1.Processor"> & {
+  /**
+   * For example "AuthenticAMD".
+   *
+   * @generated from field: string vendor = 1;
+   */
+  vendor: string;
+
+  /**
+   * Features that guests can have, with QEMU's names.
+   *
+   * @generated from field: repeated string features = 2;
+   */
+  features: string[];
+
+  /**
+   * The models that its QEMU knows, the best first.
+   *
+   * @generated from field: repeated blixard.v1.ProcessorModel models = 3;
+   */
+  models: ProcessorModel[];
+};
+
+/**
+ * Describes the message blixard.v1.Processor.
+ * Use `create(ProcessorSchema)` to create a new message.
+ */
+export const ProcessorSchema: GenMessage<Processor> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_node, 1);
+
+/**
+ * @generated from message blixard.v1.ProcessorModel
+ */
+export type ProcessorModel = Message<"blixard.v1.ProcessorModel"> & {
+  /**
+   * With its version, for example "EPYC-v2".
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: repeated string aliases = 2;
+   */
+  aliases: string[];
+
+  /**
+   * Features that the node lacks for this model, at most 12. Empty: it can run the model.
+   *
+   * @generated from field: repeated string missing = 3;
+   */
+  missing: string[];
+};
+
+/**
+ * Describes the message blixard.v1.ProcessorModel.
+ * Use `create(ProcessorModelSchema)` to create a new message.
+ */
+export const ProcessorModelSchema: GenMessage<ProcessorModel> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_node, 2);
 
 /**
  * Address of a node's metrics page, and the labels of its series.
@@ -199,7 +279,7 @@ export type MetricsEndpoint = Message<"blixard.v1.MetricsEndpoint"> & {
  * Use `create(MetricsEndpointSchema)` to create a new message.
  */
 export const MetricsEndpointSchema: GenMessage<MetricsEndpoint> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 1);
+  messageDesc(file_blixard_v1_node, 3);
 
 /**
  * @generated from message blixard.v1.NodeResources
@@ -226,7 +306,7 @@ export type NodeResources = Message<"blixard.v1.NodeResources"> & {
  * Use `create(NodeResourcesSchema)` to create a new message.
  */
 export const NodeResourcesSchema: GenMessage<NodeResources> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 2);
+  messageDesc(file_blixard_v1_node, 4);
 
 /**
  * @generated from message blixard.v1.GetNodeRequest
@@ -243,7 +323,7 @@ export type GetNodeRequest = Message<"blixard.v1.GetNodeRequest"> & {
  * Use `create(GetNodeRequestSchema)` to create a new message.
  */
 export const GetNodeRequestSchema: GenMessage<GetNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 3);
+  messageDesc(file_blixard_v1_node, 5);
 
 /**
  * @generated from message blixard.v1.GetNodeResponse
@@ -260,7 +340,7 @@ export type GetNodeResponse = Message<"blixard.v1.GetNodeResponse"> & {
  * Use `create(GetNodeResponseSchema)` to create a new message.
  */
 export const GetNodeResponseSchema: GenMessage<GetNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 4);
+  messageDesc(file_blixard_v1_node, 6);
 
 /**
  * @generated from message blixard.v1.ListNodesRequest
@@ -273,7 +353,7 @@ export type ListNodesRequest = Message<"blixard.v1.ListNodesRequest"> & {
  * Use `create(ListNodesRequestSchema)` to create a new message.
  */
 export const ListNodesRequestSchema: GenMessage<ListNodesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 5);
+  messageDesc(file_blixard_v1_node, 7);
 
 /**
  * @generated from message blixard.v1.ListNodesResponse
@@ -290,7 +370,7 @@ export type ListNodesResponse = Message<"blixard.v1.ListNodesResponse"> & {
  * Use `create(ListNodesResponseSchema)` to create a new message.
  */
 export const ListNodesResponseSchema: GenMessage<ListNodesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 6);
+  messageDesc(file_blixard_v1_node, 8);
 
 /**
  * @generated from message blixard.v1.CordonNodeRequest
@@ -312,7 +392,7 @@ export type CordonNodeRequest = Message<"blixard.v1.CordonNodeRequest"> & {
  * Use `create(CordonNodeRequestSchema)` to create a new message.
  */
 export const CordonNodeRequestSchema: GenMessage<CordonNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 7);
+  messageDesc(file_blixard_v1_node, 9);
 
 /**
  * @generated from message blixard.v1.CordonNodeResponse
@@ -329,7 +409,7 @@ export type CordonNodeResponse = Message<"blixard.v1.CordonNodeResponse"> & {
  * Use `create(CordonNodeResponseSchema)` to create a new message.
  */
 export const CordonNodeResponseSchema: GenMessage<CordonNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 8);
+  messageDesc(file_blixard_v1_node, 10);
 
 /**
  * @generated from message blixard.v1.UncordonNodeRequest
@@ -351,7 +431,7 @@ export type UncordonNodeRequest = Message<"blixard.v1.UncordonNodeRequest"> & {
  * Use `create(UncordonNodeRequestSchema)` to create a new message.
  */
 export const UncordonNodeRequestSchema: GenMessage<UncordonNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 9);
+  messageDesc(file_blixard_v1_node, 11);
 
 /**
  * @generated from message blixard.v1.UncordonNodeResponse
@@ -368,7 +448,7 @@ export type UncordonNodeResponse = Message<"blixard.v1.UncordonNodeResponse"> & 
  * Use `create(UncordonNodeResponseSchema)` to create a new message.
  */
 export const UncordonNodeResponseSchema: GenMessage<UncordonNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 10);
+  messageDesc(file_blixard_v1_node, 12);
 
 /**
  * @generated from message blixard.v1.DrainNodeRequest
@@ -390,7 +470,7 @@ export type DrainNodeRequest = Message<"blixard.v1.DrainNodeRequest"> & {
  * Use `create(DrainNodeRequestSchema)` to create a new message.
  */
 export const DrainNodeRequestSchema: GenMessage<DrainNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 11);
+  messageDesc(file_blixard_v1_node, 13);
 
 /**
  * @generated from message blixard.v1.DrainNodeResponse
@@ -407,7 +487,7 @@ export type DrainNodeResponse = Message<"blixard.v1.DrainNodeResponse"> & {
  * Use `create(DrainNodeResponseSchema)` to create a new message.
  */
 export const DrainNodeResponseSchema: GenMessage<DrainNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 12);
+  messageDesc(file_blixard_v1_node, 14);
 
 /**
  * @generated from message blixard.v1.GetDrainRequest
@@ -424,7 +504,7 @@ export type GetDrainRequest = Message<"blixard.v1.GetDrainRequest"> & {
  * Use `create(GetDrainRequestSchema)` to create a new message.
  */
 export const GetDrainRequestSchema: GenMessage<GetDrainRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 13);
+  messageDesc(file_blixard_v1_node, 15);
 
 /**
  * @generated from message blixard.v1.GetDrainResponse
@@ -453,7 +533,7 @@ export type GetDrainResponse = Message<"blixard.v1.GetDrainResponse"> & {
  * Use `create(GetDrainResponseSchema)` to create a new message.
  */
 export const GetDrainResponseSchema: GenMessage<GetDrainResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 14);
+  messageDesc(file_blixard_v1_node, 16);
 
 /**
  * Whether the machine of a node can be switched off.
@@ -489,7 +569,7 @@ export type SwitchOff = Message<"blixard.v1.SwitchOff"> & {
  * Use `create(SwitchOffSchema)` to create a new message.
  */
 export const SwitchOffSchema: GenMessage<SwitchOff> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 15);
+  messageDesc(file_blixard_v1_node, 17);
 
 /**
  * @generated from message blixard.v1.SwitchOffObstacle
@@ -529,7 +609,7 @@ export type SwitchOffObstacle = Message<"blixard.v1.SwitchOffObstacle"> & {
  * Use `create(SwitchOffObstacleSchema)` to create a new message.
  */
 export const SwitchOffObstacleSchema: GenMessage<SwitchOffObstacle> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 16);
+  messageDesc(file_blixard_v1_node, 18);
 
 /**
  * @generated from message blixard.v1.RemainingVm
@@ -580,7 +660,7 @@ export type RemainingVm = Message<"blixard.v1.RemainingVm"> & {
  * Use `create(RemainingVmSchema)` to create a new message.
  */
 export const RemainingVmSchema: GenMessage<RemainingVm> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 17);
+  messageDesc(file_blixard_v1_node, 19);
 
 /**
  * @generated from message blixard.v1.RemoveNodeRequest
@@ -609,7 +689,7 @@ export type RemoveNodeRequest = Message<"blixard.v1.RemoveNodeRequest"> & {
  * Use `create(RemoveNodeRequestSchema)` to create a new message.
  */
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 18);
+  messageDesc(file_blixard_v1_node, 20);
 
 /**
  * @generated from message blixard.v1.RemoveNodeResponse
@@ -626,7 +706,7 @@ export type RemoveNodeResponse = Message<"blixard.v1.RemoveNodeResponse"> & {
  * Use `create(RemoveNodeResponseSchema)` to create a new message.
  */
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 19);
+  messageDesc(file_blixard_v1_node, 21);
 
 /**
  * @generated from enum blixard.v1.NodeState
