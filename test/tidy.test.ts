@@ -21,23 +21,25 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   gen: [],
   base: [],
   model: [],
+  kinds: ["model", "gen/api"],
   trace: ["model"],
   process: ["model"],
   config: ["model"],
   telemetry: ["model", "trace", "config/proxy.ts", "gen/telemetry", "gen/otlp"],
   wire: ["model", "gen/api", "gen/store"],
-  view: ["model", "wire", "gen/api"],
-  store: ["model", "process", "wire", ...SIGNALS, "gen/api", "gen/etcd", "gen/store"],
+  view: ["model", "kinds", "wire", "gen/api"],
+  store: ["model", "kinds", "process", "wire", ...SIGNALS, "gen/api", "gen/etcd", "gen/store"],
   guardian: ["model", "process", ...SIGNALS],
   network: ["model", "process", ...SIGNALS],
   runtime: ["model", "trace", "process", "guardian", "network", ...SIGNALS],
   image: ["model", "process", ...SIGNALS],
   trust: ["model", "process"],
-  agent: ["model", "runtime", "network/network-plane.ts", "image", ...SIGNALS],
-  control: ["model", "store", "trust", "agent/control-plane.ts", ...SIGNALS],
-  peer: ["model", "wire", "image", "trust", ...PORTS_OF_NODE, ...SIGNALS, "gen/api"],
+  agent: ["model", "kinds", "runtime", "network/network-plane.ts", "image", ...SIGNALS],
+  control: ["model", "kinds", "store", "trust", "agent/control-plane.ts", ...SIGNALS, "gen/api"],
+  peer: ["model", "kinds", "wire", "image", "trust", ...PORTS_OF_NODE, ...SIGNALS, "gen/api"],
   api: [
     "model",
+    "kinds",
     "trace",
     "wire",
     "store",
@@ -52,6 +54,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   daemon: [
     "gen",
     "model",
+    "kinds",
     "process",
     "config",
     "telemetry",
@@ -66,9 +69,10 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "peer",
     "api",
   ],
-  web: ["model", "wire", "view", "api/call/errors.ts", "api/call/write-response.ts", "gen/api"],
+  web: ["model", "kinds", "wire", "view", "api/call/errors.ts", "api/call/write-response.ts", "gen/api"],
   cli: [
     "model",
+    "kinds",
     "trace",
     "config",
     "wire",
@@ -157,11 +161,11 @@ describe("folders", () => {
     assertNoCircle(imports.keys(), (folder) => imports.get(folder) ?? []);
   });
 
-  test("base, model and control take clock, timers and randomness as parameters", () => {
+  test("base, model, kinds and control take clock, timers and randomness as parameters", () => {
     const ambient =
       /\bDate\.now\b|\bnew Date\(\)|\bset(?:Timeout|Interval|Immediate)\(|\bperformance\.now\b|\bMath\.random\b|\brandom(?:UUID|Bytes|Int)\b|["']node:timers/g;
     assertNone(
-      sources.filter((file) => ["base", "model", "control"].includes(folderOf(file)) && !isTest(file)),
+      sources.filter((file) => ["base", "model", "kinds", "control"].includes(folderOf(file)) && !isTest(file)),
       (_, text) => withoutComments(text).match(ambient) ?? [],
     );
   });
@@ -306,7 +310,7 @@ function targetOf(file: string, specifier: string): string {
 function mayImport(file: string, specifier: string): boolean {
   const folder = folderOf(file);
   if (/^(node:)?(child_process|cluster)$/.test(specifier)) return folder === "process";
-  if (specifier.startsWith("node:")) return !["base", "model"].includes(folder);
+  if (specifier.startsWith("node:")) return !["base", "model", "kinds"].includes(folder);
   if (!specifier.startsWith("#")) return true;
   return allowedFor(file).some((allowed) => specifier === `#${allowed}` || specifier.startsWith(`#${allowed}/`));
 }

@@ -51,6 +51,12 @@ export const errorCodes = {
   CANCELLED: user("CANCELLED"),
   TOO_MANY_REQUESTS: user("RESOURCE_EXHAUSTED"),
   DEADLINE_EXCEEDED: system("DEADLINE_EXCEEDED"),
+  // Objects of any kind
+  OBJECT_NOT_FOUND: user("NOT_FOUND"),
+  OBJECT_NAME_TAKEN: user("ALREADY_EXISTS"),
+  OBJECT_IN_USE: user("FAILED_PRECONDITION"),
+  OBJECT_CHANGED: user("ABORTED"),
+  VALUE_TAKEN: user("ALREADY_EXISTS"),
   // Virtual machines
   VM_NOT_FOUND: user("NOT_FOUND"),
   VM_NAME_TAKEN: user("ALREADY_EXISTS"),

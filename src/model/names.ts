@@ -22,17 +22,22 @@ export const MAXIMUM_LABEL_VALUE_LENGTH = 253;
  * ID.
  */
 export function parseVmName(value: unknown, field = "name"): string {
+  return parseObjectName("VM", value, field);
+}
+
+/** The same rule for every kind, so that each name can be a label in DNS. @param noun for example "project" */
+export function parseObjectName(noun: string, value: unknown, field = "name"): string {
   if (typeof value !== "string" || !VM_NAME.test(value)) {
     throw invalid(
       field,
-      `${describe(value)} is not a VM name`,
+      `${describe(value)} is not a ${noun} name`,
       "Use 1 to 63 lower-case letters, digits and '-', starting with a letter and not ending with '-'.",
     );
   }
   if (VM_ID.test(value)) {
     throw invalid(
       field,
-      `"${value}" has the form of a VM's id`,
+      `"${value}" has the form of a ${noun}'s id`,
       "Choose another name: this format is reserved for IDs.",
     );
   }
@@ -67,6 +72,11 @@ export function parseSnapshotName(value: unknown, field = "name"): string {
     `${describe(value)} is not a name for a snapshot`,
     "Use 1 to 63 lower-case letters, digits, '-', '_' and '.', starting with a letter or a digit.",
   );
+}
+
+/** Whether the text has the form of the ID of a VM or another object. No name has it. */
+export function isObjectId(text: string): boolean {
+  return VM_ID.test(text);
 }
 
 /** Name or ID of a VM in a request. */

@@ -31,6 +31,7 @@ interface PendingChange {
   vmIds: Set<string>;
   nodeIds: Set<string>;
   images: Set<string>;
+  objectIds: Map<string, Set<string>>;
 }
 
 interface Subscriber {
@@ -55,9 +56,13 @@ export function createChangeFeed({ maximumPendingIds }: ChangeFeedOptions): Chan
       else if (item.kind === "trace-rules") pending.traceRules = true;
       else if (item.kind === "access") pending.access = true;
       else if (item.kind === "cluster") pending.everything = true;
-      else if (item.kind !== "nothing") idsOf(pending, item.kind).add(item.id);
+      else if (item.kind === "object") {
+        const ids = pending.objectIds.getOrInsertComputed(item.of, () => new Set());
+        for (const id of item.ids) ids.add(id);
+      } else if (item.kind !== "nothing") idsOf(pending, item.kind).add(item.id);
     }
-    if (pending.vmIds.size + pending.nodeIds.size + pending.images.size > maximumPendingIds) {
+    const idSets = [pending.vmIds, pending.nodeIds, pending.images, ...pending.objectIds.values()];
+    if (idSets.reduce((sum, ids) => sum + ids.size, 0) > maximumPendingIds) {
       subscriber.pending = everythingChanged(revision);
     }
     subscriber.wake();
@@ -130,6 +135,7 @@ function emptyChange(revision: bigint): PendingChange {
     vmIds: new Set(),
     nodeIds: new Set(),
     images: new Set(),
+    objectIds: new Map(),
   };
 }
 

@@ -16,6 +16,7 @@ import { type Cluster, clusterCodec } from "../records/cluster-codec.ts";
 import { memberReportCodec, serverPartCodec } from "../records/consensus-codec.ts";
 import { imageCodec } from "../records/image-codec.ts";
 import { createNodeIndex, type NodeRecord } from "./node-index.ts";
+import { createObjectIndex } from "./object-index.ts";
 import { createNodeVms } from "./node-vms.ts";
 import { leaseHolderCodec } from "../records/node-codec.ts";
 import { placementCodec } from "../records/placement-codec.ts";
@@ -31,6 +32,8 @@ export type Touched =
   | { readonly kind: "vm"; readonly id: string; readonly assignedTo?: string }
   | { readonly kind: "node"; readonly id: string }
   | { readonly kind: "image"; readonly id: string }
+  /** `of`: the name of its kind. */
+  | { readonly kind: "object"; readonly of: string; readonly ids: readonly string[] }
   | { readonly kind: "trace-rules" }
   | { readonly kind: "access" }
   | { readonly kind: "leadership" }
@@ -48,7 +51,7 @@ export interface StoreTables {
 const nothing: Touched = { kind: "nothing" };
 const noUsers: ReadonlySet<string> = new Set();
 
-/** Records of one kind. `second` is empty, except for records about two objects. */
+/** Records of one kind. `first` is the first part of the key, and `second` is the rest, if there is any. */
 interface RecordTable {
   /** @throws BlixardError STORE_CORRUPT; then nothing has changed */
   put(first: string, second: string, entry: KeyValue): Touched;
@@ -76,6 +79,15 @@ function recordsIn<T>(
   };
 }
 
+/** Uses and claims change together with their holder, so they touch nothing themselves. */
+function links(set: (first: string, second: string, entry?: KeyValue) => void): RecordTable {
+  const change = (first: string, second: string, entry?: KeyValue): Touched => {
+    set(first, second, entry);
+    return nothing;
+  };
+  return { put: change, delete: change };
+}
+
 const imageTouched = (id: string): Touched => ({ kind: "image", id });
 
 /** @param monotonicMs time at which heartbeats and reports are received */
@@ -84,6 +96,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const vmIndex = createVmIndex();
   const nodeIndex = createNodeIndex(monotonicMs);
   const nodeVms = createNodeVms(decodeSpec);
+  const objectIndex = createObjectIndex();
   const placements = new Map<string, Versioned<VmPlacement>>();
   const images = new Map<string, Versioned<ImageManifest>>();
   const imageUsers = new Map<string, Set<string>>();
@@ -201,6 +214,12 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     cluster: recordsIn(clusters, valueOf(clusterCodec), () => ({ kind: "cluster" })),
     users: recordsIn(users, valueOf(userCodec), accessTouched),
     "node-keys": recordsIn(nodeKeys, valueOf(nodeKeysCodec), accessTouched),
+    objects: {
+      put: (of, path, entry) => ({ kind: "object", of, ids: objectIndex.setObject(of, path, entry) }),
+      delete: (of, path) => ({ kind: "object", of, ids: objectIndex.setObject(of, path) }),
+    },
+    uses: links(objectIndex.setUse),
+    claims: links(objectIndex.setClaim),
     "vm-names": ignored,
     authorities: ignored,
     tokens: ignored,
@@ -212,6 +231,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     ...vmIndex.view,
     ...nodeIndex.view,
     ...nodeVms.view,
+    ...objectIndex.view,
     strayVmIds: strays,
     get roomRevision() {
       return vmIndex.view.roomRevision + nodeChanges;
@@ -240,12 +260,12 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   return {
     view,
     put(entry) {
-      const { kind, parts: [first = "", second = ""] = [] } = parseKey(entry.key) ?? {};
-      return kind === undefined ? nothing : tables[kind].put(first, second, entry);
+      const { kind, parts: [first = "", ...rest] = [] } = parseKey(entry.key) ?? {};
+      return kind === undefined ? nothing : tables[kind].put(first, rest.join("/"), entry);
     },
     delete(key) {
-      const { kind, parts: [first = "", second = ""] = [] } = parseKey(key) ?? {};
-      return kind === undefined ? nothing : tables[kind].delete(first, second);
+      const { kind, parts: [first = "", ...rest] = [] } = parseKey(key) ?? {};
+      return kind === undefined ? nothing : tables[kind].delete(first, rest.join("/"));
     },
     setRevision(next) {
       if (next > revision) revision = next;

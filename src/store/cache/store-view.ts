@@ -1,4 +1,5 @@
 /** Interface for readers of the watch cache: all records, combined and indexed. */
+import type { KindView, ObjectName } from "#kinds/kind.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import type { MemberReport, ServerPart } from "#model/cluster/consensus.ts";
 import type { ImageManifest } from "#model/image/image.ts";
@@ -36,9 +37,14 @@ export interface Leader extends LeaseHolder {
  * A view of the cache at its `revision`. It is live and free: read it synchronously, and get a new one after every
  * `await`. The values themselves never change.
  */
-export interface StoreView {
+export interface StoreView extends KindView {
   readonly revision: bigint;
   readonly cluster: Cluster | undefined;
+
+  /** Revision of the object's last change. 0n for a built-in one that is not stored. Undefined: it does not exist. */
+  objectRevision(object: ObjectName): bigint | undefined;
+  /** Paths (`pathOf`) of what the VM or object with this ID uses. */
+  pathsUsedBy(id: string): ReadonlySet<string>;
 
   /** By ID, in no particular order. */
   readonly intents: ReadonlyMap<string, Versioned<VmIntent>>;
@@ -133,6 +139,8 @@ export interface StoreChange {
   /** Nodes whose registration, policy or liveness was changed or deleted. */
   readonly nodeIds: ReadonlySet<string>;
   readonly images: ReadonlySet<string>;
+  /** IDs of changed and deleted objects, by the name of their kind. */
+  readonly objectIds: ReadonlyMap<string, ReadonlySet<string>>;
   readonly traceRules: boolean;
   /** Users, their roles, or the keys of nodes. */
   readonly access: boolean;

@@ -2,6 +2,7 @@
  * Keys of all records. Each object has one key, and all keys have one prefix, so that a single watch sees everything.
  * Only repositories, the watch cache and leadership use keys.
  */
+import { type Claim, type ObjectName, pathOf } from "#kinds/kind.ts";
 
 export const STORE_PREFIX = "/blixard/v1/";
 
@@ -29,6 +30,9 @@ export const recordKinds = [
   "servers",
   "members",
   "leadership",
+  "objects",
+  "uses",
+  "claims",
 ] as const;
 export type RecordKind = (typeof recordKinds)[number];
 
@@ -63,15 +67,17 @@ export const tokenKey = (tokenId: string): string => `${STORE_PREFIX}tokens/${to
 export const userKey = (name: string): string => `${STORE_PREFIX}users/${name}`;
 export const nodeKeysKey = (nodeId: string): string => `${STORE_PREFIX}node-keys/${nodeId}`;
 export const leadershipKey = (role: string): string => `${STORE_PREFIX}leadership/${role}`;
+export const objectKey = (object: ObjectName): string => `${STORE_PREFIX}objects/${pathOf(object)}`;
+export const usePrefix = (used: ObjectName): string => `${STORE_PREFIX}uses/${pathOf(used)}/`;
+export const useKey = (used: ObjectName, userId: string): string => `${usePrefix(used)}${userId}`;
+export const claimKey = ({ scope, value }: Pick<Claim, "scope" | "value">): string =>
+  `${STORE_PREFIX}claims/${encodeURIComponent(scope)}/${encodeURIComponent(value)}`;
 /** Prefix of all keys of a kind. If there is only one record, this is its key. */
 export const kindPrefix = (kind: RecordKind): string => `${STORE_PREFIX}${kind}${partCounts[kind] === 0 ? "" : "/"}`;
 
 export interface ParsedKey {
   readonly kind: RecordKind;
-  /**
-   * Number of parts after the kind, separated by "/": none for `cluster` and `authorities`, two for assignments,
-   * statuses and image users.
-   */
+  /** What follows the kind, separated by "/". */
   readonly parts: readonly string[];
 }
 
@@ -98,6 +104,9 @@ const partCounts: Readonly<Record<RecordKind, number>> = {
   servers: 1,
   members: 1,
   leadership: 1,
+  objects: 3,
+  uses: 4,
+  claims: 2,
 };
 
 /** Undefined for keys that this version does not know. They are ignored. */

@@ -1,0 +1,202 @@
+/**
+ * A kind of object, such as a project, is declared once with `defineKind`. Everything else follows from `allKinds`: its
+ * keys, the cache, its service, commands, completion, a page in the console, and delivery to nodes. The API's message is
+ * also the model and the stored value, so a kind needs no codec. `proto/blixard/v1/object.proto` describes its parts, and
+ * CONTRIBUTING.md has the checklist.
+ *
+ * A declaration is pure. Its functions see the cluster through `KindView`, and never change their arguments.
+ */
+import type { DescField, DescMessage, DescMethod, DescService, Message, MessageInitShape } from "@bufbuild/protobuf";
+import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
+import type { Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type {
+  ChoiceField,
+  DurationField,
+  FlagField,
+  IntegerField,
+  SizeField,
+  TermsField,
+  TextField,
+  WordsField,
+} from "#model/vm/vm-field-kinds.ts";
+
+export interface KindMessage extends Message {
+  metadata?: Metadata | undefined;
+  spec?: Message | undefined;
+  assigned?: Message | undefined;
+  status?: Message | undefined;
+}
+
+export type SpecOf<T extends KindMessage> = NonNullable<T["spec"]>;
+/** An object that was accepted, so it has metadata and a spec. */
+export type ObjectOf<T extends KindMessage = KindMessage> = T & { metadata: Metadata; spec: SpecOf<T> };
+type InitOf<Part> = MessageInitShape<GenMessage<Extract<Part, Message>>>;
+type FieldName<T extends KindMessage> = Exclude<keyof SpecOf<T>, keyof Message>;
+
+/**
+ * In the spec's message, an integer is a `uint32`, a size a `uint64`, a duration a `Duration`, a flag a `bool`, a text
+ * or choice a `string`, and terms or words a `repeated string`. An `optional` field may stay absent.
+ */
+export type Field =
+  | IntegerField
+  | SizeField
+  | DurationField
+  | FlagField
+  | TextField
+  | ChoiceField
+  | TermsField
+  | WordsField;
+
+export interface ObjectName {
+  readonly kind: string;
+  readonly project: string;
+  readonly name: string;
+}
+
+/** An object in the same project, which must exist and cannot be deleted while it is used. */
+export interface Use {
+  readonly kind: string;
+  readonly name: string;
+  /** The field of the request that names it, for errors: `spec.network`. */
+  readonly field: string;
+}
+
+/** A value that only one object or VM in the cluster may have. */
+export interface Claim {
+  /** Among what the value is unique, for example `published-port` or `address of <ID of a network>`. */
+  readonly scope: string;
+  readonly value: string;
+  /** For errors: "port 8080". */
+  readonly description: string;
+}
+
+/** What declarations may know about the cluster. The watch cache implements it. */
+export interface KindView {
+  object<T extends KindMessage>(kind: Kind<T>, project: string, name: string): ObjectOf<T> | undefined;
+  objectById<T extends KindMessage>(kind: Kind<T>, id: string): ObjectOf<T> | undefined;
+  /**
+   * In the order of their paths (`pathOf`). Read it before the next `await`.
+   * @param range `after`: a path. Default: all objects of all projects
+   */
+  objects<T extends KindMessage>(
+    kind: Kind<T>,
+    range?: { readonly project?: string | undefined; readonly after?: string | undefined },
+  ): IteratorObject<ObjectOf<T>>;
+  /** Objects and VMs that use the object, by their ID. */
+  usersOf(used: ObjectName): ReadonlyMap<string, ObjectReference>;
+  /** Who holds each value of the scope. */
+  claims(scope: string): ReadonlyMap<string, ObjectReference>;
+  vm(vmId: string): Vm | undefined;
+}
+
+interface KindRules<T extends KindMessage> {
+  /** One lower-case word: the noun of its commands, and a part of its keys. */
+  readonly name: string;
+  readonly plural: string;
+  /** One sentence for the help and the console. */
+  readonly summary: string;
+  /** The name and the options of a typical `create`, as words. The help and the contract test use it. */
+  readonly example: readonly [name: string, ...options: string[]];
+  readonly schema: GenMessage<T>;
+  readonly service: DescService;
+  /** Each object is a project, so it belongs to itself. */
+  readonly isProject?: true;
+  /** Name of an object that always exists, in the project of the same name. */
+  readonly builtIn?: string;
+  /**
+   * Rules about several fields, after each field has been parsed. Returns the spec in its canonical form.
+   * @throws BlixardError INVALID_ARGUMENT
+   */
+  normalize?(spec: SpecOf<T>): SpecOf<T>;
+  /** The object's project is used without being named here. */
+  uses?(spec: SpecOf<T>): readonly Use[];
+  /**
+   * Chooses the part `assigned`, for a creation and for each update, in which `object` has the earlier choice. What it
+   * uses exists in the view. If another request claims the same value first, it is called again with a newer view.
+   * @throws BlixardError to refuse the request
+   */
+  assign?(object: ObjectOf<T>, view: KindView): InitOf<T["assigned"]>;
+  claims?(object: ObjectOf<T>): readonly Claim[];
+  /** Computes the part `status` for get, list and watch. */
+  status?(object: ObjectOf<T>, view: KindView): InitOf<T["status"]>;
+  /** Columns of lists, after the name. */
+  readonly columns: readonly { readonly title: string; text(object: ObjectOf<T>): string }[];
+  /** Nodes get the object, without its status, if they need its group. */
+  readonly delivery?: {
+    /** An object in the same project, which may be this one. A node needs the groups that its VMs use. */
+    group(object: ObjectOf<T>): Pick<ObjectName, "kind" | "name">;
+    /** If true, every node needs the whole group. */
+    isEverywhere?(object: ObjectOf<T>): boolean;
+  };
+}
+
+export interface KindDeclaration<T extends KindMessage> extends KindRules<T> {
+  /** Every field of the spec, with its limits, default and description. */
+  readonly fields: { readonly [Name in FieldName<T>]-?: Field };
+  readonly required?: readonly FieldName<T>[];
+  /** The others are decided when the object is created. */
+  readonly changeable?: readonly FieldName<T>[];
+  /** They are stored and delivered to nodes, but no answer contains them. */
+  readonly secret?: readonly FieldName<T>[];
+}
+
+export interface SpecField {
+  /** Its property in the spec, which is also its name in JSON. */
+  readonly name: string;
+  readonly field: Field;
+  readonly descriptor: DescField;
+  readonly isRequired: boolean;
+  readonly isChangeable: boolean;
+  readonly isSecret: boolean;
+}
+
+const verbs = ["create", "get", "list", "watch", "update", "delete"] as const;
+export type Verb = (typeof verbs)[number];
+
+export interface Kind<T extends KindMessage = KindMessage> extends KindRules<T> {
+  readonly specSchema: DescMessage;
+  readonly fields: readonly SpecField[];
+  readonly methods: Readonly<Record<Verb, DescMethod>>;
+}
+
+/** @throws Error if the proto file does not follow the conventions */
+export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T>): Kind<T> {
+  const { fields, required = [], changeable = [], secret = [], ...rules } = declaration;
+  const missing = (what: string): never => {
+    throw new Error(`the kind ${rules.name} has no ${what}`);
+  };
+  const specSchema = rules.schema.fields.find(({ name }) => name === "spec")?.message ?? missing("spec");
+  const methodOf = (verb: Verb): DescMethod =>
+    rules.service.methods.find(({ localName }) => localName.startsWith(verb)) ?? missing(`method to ${verb}`);
+  return {
+    ...rules,
+    specSchema,
+    fields: Object.entries<Field>(fields).map(([name, field]) => ({
+      name,
+      field,
+      descriptor: specSchema.field[name] ?? missing(`field ${name}`),
+      isRequired: required.includes(name as FieldName<T>),
+      isChangeable: changeable.includes(name as FieldName<T>),
+      isSecret: secret.includes(name as FieldName<T>),
+    })),
+    methods: Object.fromEntries(verbs.map((verb) => [verb, methodOf(verb)])) as Kind["methods"],
+  };
+}
+
+/** Facts about VMs that nodes get like objects, but that are not stored. Each has the ID of its VM. */
+export interface DerivedKind<T extends Message = Message> {
+  readonly name: string;
+  readonly schema: GenMessage<T>;
+  /** Called when the VM, its placement or its status changes. Undefined: there is nothing to deliver about this VM. */
+  derive(vm: Vm, view: KindView): { readonly group: ObjectName; readonly message: T } | undefined;
+}
+
+/** `kind/project/name`. It identifies an object as long as it exists. */
+export function pathOf({ kind, project, name }: ObjectName): string {
+  return `${kind}/${project}/${name}`;
+}
+
+export function nameOf(kind: Pick<Kind, "name">, { metadata }: ObjectOf): ObjectName {
+  return { kind: kind.name, project: metadata.project, name: metadata.name };
+}

@@ -1,0 +1,65 @@
+/** Refusals that are the same for every kind. They never name an object of another project. */
+import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { Claim, ObjectName } from "./kind.ts";
+import { DEFAULT_PROJECT, projectKind } from "./project.ts";
+
+const MAXIMUM_USERS_NAMED = 5;
+
+/** `network web`, or `network web in project shop`. A person who has only the default project never reads the word. */
+export function describeObject(object: ObjectName): string {
+  return `${nounOf(object.kind)} ${object.name}${isPlain(object) ? "" : ` in project ${object.project}`}`;
+}
+
+/** The command with this verb for the object's kind and project, in backticks. */
+function commandFor(object: ObjectName, words: string): string {
+  return `\`blixard ${object.kind} ${words}${isPlain(object) ? "" : ` --project ${object.project}`}\``;
+}
+
+function isPlain({ kind, project }: ObjectName): boolean {
+  return kind === projectKind.name || project === DEFAULT_PROJECT;
+}
+
+function nounOf(kind: string): string {
+  return kind === "vm" ? "VM" : kind;
+}
+
+export function objectNotFound(object: ObjectName, field = "name"): BlixardError {
+  return new BlixardError("OBJECT_NOT_FOUND", `there is no ${describeObject(object)}`, {
+    field,
+    hint: `${commandFor(object, "list")} shows those that exist.`,
+  });
+}
+
+export function objectNameTaken(object: ObjectName): BlixardError {
+  return new BlixardError("OBJECT_NAME_TAKEN", `${describeObject(object)} already exists`, {
+    field: "name",
+    hint: `Choose another name, or change it with ${commandFor(object, `update ${object.name}`)}.`,
+  });
+}
+
+export function objectChanged(object: ObjectName, generation: number, expected: number): BlixardError {
+  return new BlixardError("OBJECT_CHANGED", `${describeObject(object)} has generation ${generation}, not ${expected}`, {
+    field: "generation",
+    hint: "Someone has changed it meanwhile. Read it again, and repeat the request.",
+  });
+}
+
+export function objectInUse(object: ObjectName, users: ReadonlyMap<string, ObjectReference>): BlixardError {
+  const named = users
+    .values()
+    .take(MAXIMUM_USERS_NAMED)
+    .map(({ kind, name }) => `${nounOf(kind)} ${name}`)
+    .toArray();
+  const rest = users.size > named.length ? ` and ${users.size - named.length} more` : "";
+  const relation = object.kind === projectKind.name ? "still has" : "is used by";
+  return new BlixardError("OBJECT_IN_USE", `${describeObject(object)} ${relation} ${named.join(", ")}${rest}`, {
+    hint: `Delete ${users.size === 1 ? "it" : "them"} first.`,
+  });
+}
+
+/** @param project of the object that wants the value */
+export function valueTaken(claim: Claim, holder: ObjectName, project: string): BlixardError {
+  const by = holder.project === project ? ` by ${nounOf(holder.kind)} ${holder.name}` : "";
+  return new BlixardError("VALUE_TAKEN", `${claim.description} is already used${by}`, { hint: "Choose another one." });
+}

@@ -1,0 +1,112 @@
+/** The cache's tables for all kinds: objects by path and by ID, who uses them, and who holds which unique value. */
+import { create } from "@bufbuild/protobuf";
+import { MetadataSchema, type ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
+import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
+import { type Kind, type KindMessage, type ObjectOf, pathOf } from "#kinds/kind.ts";
+import { parseSpec } from "#kinds/spec.ts";
+import type { KeyValue } from "../kv/key-value-store.ts";
+import { holderCodec, objectCodec } from "../records/object-codec.ts";
+import type { Versioned } from "../records/record-codec.ts";
+import { compareStrings, createSortedSet } from "./sorted-set.ts";
+import type { StoreView } from "./store-view.ts";
+
+/** The parameters are the parts of a key, and its entry. Without an entry, the key was deleted. */
+export interface ObjectIndex {
+  readonly view: Pick<
+    StoreView,
+    "object" | "objectById" | "objects" | "objectRevision" | "usersOf" | "pathsUsedBy" | "claims"
+  >;
+  /** Returns the IDs of the objects that changed. @throws BlixardError STORE_CORRUPT */
+  setObject(kindName: string, rest: string, entry?: KeyValue): readonly string[];
+  setUse(kindName: string, rest: string, entry?: KeyValue): void;
+  setClaim(scope: string, value: string, entry?: KeyValue): void;
+}
+
+const BUILT_IN_ID = "00000000-0000-8000-8000-000000000000";
+const noHolders: ReadonlyMap<string, ObjectReference> = new Map();
+const noPaths: ReadonlySet<string> = new Set();
+
+export function createObjectIndex(): ObjectIndex {
+  const byPath = new Map<string, Versioned<ObjectOf>>();
+  /** By `kind/id`. */
+  const byId = new Map<string, ObjectOf>();
+  const paths = createSortedSet(compareStrings);
+  const users = new Map<string, Map<string, ObjectReference>>();
+  const usedPaths = new Map<string, Set<string>>();
+  const claims = new Map<string, Map<string, ObjectReference>>();
+
+  function replace(kind: Kind, path: string, next: Versioned<ObjectOf> | undefined): readonly string[] {
+    const before = byPath.get(path)?.value.metadata.id;
+    byId.delete(`${kind.name}/${before}`);
+    if (next === undefined) {
+      byPath.delete(path);
+      paths.delete(path);
+    } else {
+      byPath.set(path, next);
+      byId.set(`${kind.name}/${next.value.metadata.id}`, next.value);
+      paths.add(path);
+    }
+    return [before, next?.value.metadata.id].filter((id) => id !== undefined);
+  }
+
+  // A built-in object is stored only when someone changes it, so no start of a cluster has to create it.
+  for (const kind of allKinds) {
+    const { builtIn: name } = kind;
+    if (name === undefined) continue;
+    const metadata = create(MetadataSchema, { id: BUILT_IN_ID, name, project: name, generation: 1 });
+    const value = { ...create(kind.schema), metadata, spec: parseSpec(kind, undefined) };
+    replace(kind, pathOf({ kind: kind.name, project: name, name }), { value, modRevision: 0n });
+  }
+
+  return {
+    view: {
+      object: <T extends KindMessage>(kind: Kind<T>, project: string, name: string) =>
+        byPath.get(pathOf({ kind: kind.name, project, name }))?.value as ObjectOf<T> | undefined,
+      objectById: <T extends KindMessage>(kind: Kind<T>, id: string) =>
+        byId.get(`${kind.name}/${id}`) as ObjectOf<T> | undefined,
+      *objects<T extends KindMessage>(
+        kind: Kind<T>,
+        { project, after = "" }: Parameters<StoreView["objects"]>[1] = {},
+      ) {
+        const prefix = project === undefined ? `${kind.name}/` : `${kind.name}/${project}/`;
+        for (const path of paths.from(after > prefix ? after : prefix)) {
+          if (!path.startsWith(prefix)) return;
+          if (path !== after) yield byPath.get(path)?.value as ObjectOf<T>;
+        }
+      },
+      objectRevision: (object) => byPath.get(pathOf(object))?.modRevision,
+      usersOf: (used) => users.get(pathOf(used)) ?? noHolders,
+      pathsUsedBy: (id) => usedPaths.get(id) ?? noPaths,
+      claims: (scope) => claims.get(scope) ?? noHolders,
+    },
+    setObject(kindName, rest, entry) {
+      // A newer release may have more kinds.
+      const kind = kindNamed(kindName);
+      return kind === undefined ? [] : replace(kind, `${kindName}/${rest}`, entry && objectCodec(kind).decode(entry));
+    },
+    setUse(kindName, rest, entry) {
+      const [project = "", name = "", userId = ""] = rest.split("/");
+      const path = pathOf({ kind: kindName, project, name });
+      setHolder(users, path, userId, entry);
+      if (entry === undefined) deleteIn(usedPaths, userId, path);
+      else usedPaths.getOrInsertComputed(userId, () => new Set()).add(path);
+    },
+    setClaim: (scope, value, entry) => setHolder(claims, decodeURIComponent(scope), decodeURIComponent(value), entry),
+  };
+}
+
+function setHolder(
+  table: Map<string, Map<string, ObjectReference>>,
+  outer: string,
+  inner: string,
+  entry?: KeyValue,
+): void {
+  const holder = entry && holderCodec.decode(entry).value;
+  if (holder === undefined) deleteIn(table, outer, inner);
+  else table.getOrInsertComputed(outer, () => new Map()).set(inner, holder);
+}
+
+function deleteIn(table: Map<string, Set<string> | Map<string, unknown>>, outer: string, inner: string): void {
+  table.get(outer)?.delete(inner);
+  if (table.get(outer)?.size === 0) table.delete(outer);
+}

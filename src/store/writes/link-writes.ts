@@ -1,0 +1,72 @@
+/**
+ * The part of a transaction that keeps uses and claims true, for objects of every kind and for VMs.
+ *
+ *   uses/<kind>/<project>/<name>/<ID of the user>   written if the used object is unchanged; it is deleted only if no
+ *                                                   such key exists. So one of two racing requests fails
+ *   claims/<scope>/<value>                          written if it is absent
+ */
+import { create } from "@bufbuild/protobuf";
+import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import type { Claim, KindView, ObjectName } from "#kinds/kind.ts";
+import type { Links, UsedObject } from "#kinds/links.ts";
+import { objectNotFound, valueTaken } from "#kinds/object-errors.ts";
+import { claimKey, objectKey, useKey } from "../kv/keys.ts";
+import type { Compare, StoreOperation } from "../kv/key-value-store.ts";
+import { holderCodec } from "../records/object-codec.ts";
+import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts";
+
+export interface Holder extends ObjectName {
+  readonly id: string;
+}
+
+export interface LinkView extends Pick<KindView, "claims"> {
+  objectRevision(object: ObjectName): bigint | undefined;
+}
+
+/**
+ * Changes the holder's links from `before` to `after`. The transaction must also compare the holder's own record. If a
+ * comparison fails, wait until the view has the transaction's revision, and plan again.
+ * @throws BlixardError OBJECT_NOT_FOUND, VALUE_TAKEN
+ */
+export function planLinks(
+  view: LinkView,
+  holder: Holder,
+  before: Links,
+  after: Links,
+): { readonly compare: readonly Compare[]; readonly operations: readonly StoreOperation[] } {
+  const [had, wanted] = [byKey(holder.id, before), byKey(holder.id, after)];
+  const added = [...wanted].filter(([key]) => !had.has(key));
+  const { kind, project, name, id } = holder;
+  const reference = create(ObjectReferenceSchema, { kind, project, name, id });
+  return {
+    compare: added.map(([key, link]) => {
+      if ("scope" in link) {
+        const other = view.claims(link.scope).get(link.value);
+        if (other !== undefined) throw valueTaken(link, other, project);
+        return absent(key);
+      }
+      const modRevision = view.objectRevision(link);
+      if (modRevision === undefined) throw objectNotFound(link, link.field);
+      return unchanged(objectKey(link), { modRevision });
+    }),
+    operations: [
+      ...added.map(([key]) => putRecord(key, holderCodec, reference)),
+      ...[...had.keys()].filter((key) => !wanted.has(key)).map(deleteKey),
+    ],
+  };
+}
+
+/** The keys to delete together with their holder. */
+export function linkKeys(holderId: string, links: Links): readonly string[] {
+  return [...byKey(holderId, links).keys()];
+}
+
+function byKey(holderId: string, { uses, claims }: Links): ReadonlyMap<string, UsedObject | Claim> {
+  // A built-in object is never deleted, so its users need no keys.
+  const deletable = uses.filter(({ kind, name }) => kindNamed(kind)?.builtIn !== name);
+  return new Map<string, UsedObject | Claim>([
+    ...deletable.map((used) => [useKey(used, holderId), used] as const),
+    ...claims.map((claim) => [claimKey(claim), claim] as const),
+  ]);
+}
