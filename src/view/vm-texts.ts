@@ -5,6 +5,7 @@ import { answersOnEveryNode } from "#model/vm/port-route.ts";
 import { approximateSize, formatDuration } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
+import { formatLimit } from "#model/vm/vm-field-kinds.ts";
 import { vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
@@ -118,8 +119,8 @@ function appliedTexts({ imageDiskBytes, status }: Vm, spec: VmSpec): Partial<Rec
 }
 
 function fieldText(name: VmFieldName, spec: VmSpec): string {
-  const value = spec[name];
-  switch (vmFields[name].kind) {
+  const [value, field] = [spec[name], vmFields[name]];
+  switch (field.kind) {
     case "integer":
       return Number(value) === 0 ? "" : String(Number(value));
     case "text":
@@ -127,6 +128,8 @@ function fieldText(name: VmFieldName, spec: VmSpec): string {
       return typeof value === "string" ? value : "";
     case "size":
       return Number(value) === 0 ? "" : approximateSize(Number(value));
+    case "limit":
+      return value === undefined ? "" : formatLimit(field, Number(value));
     case "duration":
       return formatDuration(Number(value));
     case "flag":

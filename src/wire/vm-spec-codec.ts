@@ -95,6 +95,12 @@ function conversionOf(property: string, field: VmField): Conversion {
         fromMessage: (bytes: bigint) => Number(bytes) || field.default,
         toInput: same,
       };
+    case "limit":
+      return {
+        toMessage: (limit: number) => (field.unit === "bytes" ? BigInt(limit) : limit),
+        fromMessage: (limit?: number | bigint) => Number(limit ?? 0) || undefined,
+        toInput: same,
+      };
     case "duration":
       return {
         toMessage: (timeMs: number) => (timeMs === 0 ? undefined : durationFromMs(timeMs)),

@@ -27,6 +27,8 @@ function valueOf(field: VmField): fc.Arbitrary<unknown> {
       return fc.integer({ min: field.minimum, max: field.maximum });
     case "size":
       return size;
+    case "limit":
+      return fc.constantFrom(undefined, field.minimum, field.maximum);
     case "duration":
       return fc.integer({ min: 1, max: field.maximum });
     case "text":
@@ -71,6 +73,8 @@ function inputOf(field: VmField): fc.Arbitrary<unknown> {
     }
     case "size":
       return inputSize;
+    case "limit":
+      return fc.constantFrom(0, field.minimum, field.maximum, field.maximum + 1);
     case "duration":
       return fc.double({ min: field.minimum / 2, max: field.maximum + 1, noNaN: true });
     case "text":

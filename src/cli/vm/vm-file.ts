@@ -22,7 +22,7 @@ import {
 import { tableList } from "#config/table-list-kind.ts";
 import { readSubstitute } from "#config/text-files.ts";
 import { parseTomlDocument } from "#config/toml-document.ts";
-import { boolean, choice, customText, duration, integer, size, text } from "#config/value-kinds.ts";
+import { boolean, choice, customText, decimal, duration, integer, size, text } from "#config/value-kinds.ts";
 import { MAXIMUM_SSH_KEYS } from "#model/vm/cloud-init.ts";
 import { diskSizeLimits, MAXIMUM_DISKS, type VmDisk } from "#model/vm/vm-disk.ts";
 import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS } from "#model/vm/vm-field-kinds.ts";
@@ -96,6 +96,9 @@ function keyOf(field: VmField): Key<unknown> | Section {
       return optional(integer(field), description);
     case "size":
       return optional(size(sizeLimits(field)), description);
+    case "limit":
+      if (field.unit === "bytes") return optional(size(sizeLimits({ ...field, multipleOf: 1 })), description);
+      return optional(field.unit === "cpus" ? decimal(field) : integer(field), description);
     case "duration":
       return optional(duration({ minimumMs: field.minimum, maximumMs: field.maximum }), description);
     case "text":

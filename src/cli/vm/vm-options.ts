@@ -1,7 +1,7 @@
 /** Options of `vm create` for the VM's spec, derived from the table of its fields. */
 import { plainFieldName, type VmField, vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
-import { describeField } from "#model/vm/vm-field-kinds.ts";
+import { describeField, type LimitField, limitRange, parseLimit } from "#model/vm/vm-field-kinds.ts";
 import { diskSizeLimits } from "#model/vm/vm-disk.ts";
 import { MAXIMUM_PUBLISHED_PORTS } from "#model/vm/vm-network.ts";
 import { isChangeable } from "#model/vm/vm-update.ts";
@@ -101,6 +101,8 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
       return single(option(placeholder ?? "N", description, within(field, wholeNumber, String)));
     case "size":
       return single(option(placeholder ?? "SIZE", description, within(field, sizeBytes, formatSize)));
+    case "limit":
+      return single(option(placeholder ?? "N", description, (text) => limitOf(field, text)));
     case "duration":
       return single(option(placeholder ?? "DURATION", description, within(field, durationMs, formatDuration)));
     case "text":
@@ -163,6 +165,10 @@ function requireWithin(
     usageError(`"${text}" is out of range`, `Use ${format(minimum)} to ${format(maximum)}.`);
   if (value % multipleOf === 0) return value;
   return usageError(`"${text}" is not a multiple of ${format(multipleOf)}`, "Write GiB or MiB instead of GB or MB.");
+}
+
+function limitOf(field: LimitField, text: string): number {
+  return parseLimit(field, text) ?? usageError(`"${text}" is not a valid limit`, `Use ${limitRange(field)}, or none.`);
 }
 
 function nonEmpty(values: unknown): unknown {

@@ -10,7 +10,7 @@ import { isAbsent, type VmSpecInput } from "../vm/vm-spec.ts";
 
 const decidedFields = [
   ...(["vcpus", "cpu", "memoryBytes", "disks", "diskSizeBytes"] as const),
-  ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand"] as const),
+  ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand", "watchdog"] as const),
   ...(["environment", "entrypoint", "command", "user"] as const),
 ] satisfies readonly VmFieldName[];
 

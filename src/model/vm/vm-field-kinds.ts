@@ -4,7 +4,7 @@
  */
 import { parseLabelTerm } from "./label-term.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";
-import { formatDuration, formatSize } from "#base/quantity.ts";
+import { formatDuration, formatSize, parseSize } from "#base/quantity.ts";
 
 /** Description of a field for users. */
 export interface FieldWords {
@@ -163,6 +163,51 @@ export function durationField(options: FieldWords & Limits & { readonly otherwis
       );
     },
   };
+}
+
+/** An upper limit. Undefined: there is none. In a request, 0 says so, and thereby removes the limit in an update. */
+export type LimitField = FieldKind<"limit", number | undefined> & LimitOptions;
+
+interface LimitOptions extends Limits {
+  /** Only CPUs have fractions. */
+  readonly unit: "cpus" | "operations" | "bytes";
+}
+
+export function limitField(options: FieldWords & LimitOptions): LimitField {
+  return {
+    ...options,
+    kind: "limit",
+    otherwise: "none",
+    default: undefined,
+    parse(value, path) {
+      const limit = typeof value === "bigint" ? Number(value) : value;
+      if (limit === undefined || limit === 0) return undefined;
+      if (typeof limit === "number" && isWithin(options, limit)) return limit;
+      throw invalid(path, `${describe(value)} is out of range`, `Use ${limitRange(options)}, or 0 for no limit.`);
+    },
+  };
+}
+
+function isWithin({ unit, minimum, maximum }: LimitOptions, limit: number): boolean {
+  return limit >= minimum && limit <= maximum && (unit === "cpus" || Number.isInteger(limit));
+}
+
+/** Reads `1.5`, `50MiB` or `none`, which is 0. Undefined: the text is not a valid limit of this field. */
+export function parseLimit(field: LimitOptions, text: string): number | undefined {
+  if (text === "none") return 0;
+  const plain = /^\d+(\.\d+)?$/.test(text) ? Number(text) : undefined;
+  const limit = plain ?? (field.unit === "bytes" ? parseSize(text.replace(/\/s$/, "")) : undefined);
+  return limit === 0 || (limit !== undefined && isWithin(field, limit)) ? limit : undefined;
+}
+
+/** Exact form that `parseLimit` accepts. */
+export function formatLimit({ unit }: Pick<LimitOptions, "unit">, limit: number): string {
+  if (limit === 0) return "none";
+  return unit === "bytes" ? `${formatSize(limit)}/s` : String(limit);
+}
+
+export function limitRange(field: LimitOptions): string {
+  return `${formatLimit(field, field.minimum)} to ${formatLimit(field, field.maximum)}`;
 }
 
 interface TextOptions extends FieldWords {

@@ -11,6 +11,7 @@ import {
   type FieldWords,
   flagField,
   integerField,
+  limitField,
   sizeField,
   termsField,
   textField,
@@ -40,6 +41,30 @@ export const vmFields = {
     maximum: 4 * TEBIBYTE,
     multipleOf: MEBIBYTE,
     default: 256 * MEBIBYTE,
+  }),
+  cpuLimit: limitField({
+    title: "CPU limit",
+    summary: "Maximum processor time in CPUs, such as 0.5 or 2, or none",
+    placeholder: "CPUS",
+    unit: "cpus",
+    minimum: 0.1,
+    maximum: 64,
+  }),
+  diskIops: limitField({
+    title: "Disk IOPS",
+    summary: "Maximum reads and writes per second, of all disks together, or none",
+    placeholder: "N",
+    unit: "operations",
+    minimum: 10,
+    maximum: 10_000_000,
+  }),
+  diskBandwidthBytes: limitField({
+    title: "Disk bandwidth",
+    summary: "Maximum data that is read and written per second, of all disks together, such as 50MiB, or none",
+    placeholder: "SIZE",
+    unit: "bytes",
+    minimum: 64 * 1024,
+    maximum: TEBIBYTE,
   }),
   machine: choiceField({
     title: "Machine type",
@@ -232,6 +257,13 @@ export const vmFields = {
     placeholder: "COMMAND",
     maximumLength: 1024,
     expectation: "text on one line",
+  }),
+  watchdog: flagField({
+    title: "Watchdog",
+    summary:
+      "Whether the guest gets a watchdog device. If the guest starts it and then hangs, it counts as crashed, and the restart policy applies",
+    otherwise: "no",
+    default: undefined,
   }),
   guestAgent: flagField({
     title: "Guest agent",

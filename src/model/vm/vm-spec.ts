@@ -25,9 +25,13 @@ type InputOf<Name extends VmFieldName> = Loose<VmSpecValues[Name]> | undefined;
 /** Enum values are plain strings here, and are validated. */
 type Loose<Value> = Value extends string ? string : Value extends number ? number | bigint : Value;
 
-/** As in proto3: absent, zero and empty are the same. But for a flag without a fixed default, "no" is a choice. */
+/**
+ * As in proto3: absent, zero and empty are the same. But for a flag without a fixed default, "no" is a choice, and so
+ * is 0 for a limit.
+ */
 export function isAbsent(input: VmSpecInput, name: VmFieldName): boolean {
   const [value, field] = [input[name], vmFields[name]];
+  if (field.kind === "limit") return value === undefined;
   if (typeof value === "object" && value !== null) return Object.keys(value).length === 0;
   if (value === false) return field.kind !== "flag" || field.default !== undefined;
   return value === undefined || value === "" || value === 0 || value === 0n;

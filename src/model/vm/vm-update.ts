@@ -22,6 +22,7 @@ const changeableFields: ReadonlySet<VmFieldName> = new Set<VmFieldName>([
   ...(["environment", "entrypoint", "command", "user"] as const),
   ...(["labels", "restartPolicy", "bootTimeoutMs", "stopTimeoutMs", "readyPort", "readyCommand"] as const),
   ...(["onNodeLoss", "acceptDiskLoss"] as const),
+  ...(["cpuLimit", "diskIops", "diskBandwidthBytes", "watchdog"] as const),
   ...(["placement", "constraints", "affinity", "antiAffinity"] as const),
 ]);
 
