@@ -49,12 +49,17 @@ export interface LaunchRequest {
   readonly forgetsMemory: boolean;
   /** A guest of this VM has run here. If a persistent disk is missing, the launch fails instead of creating a new one. */
   readonly hasDisks: boolean;
+  /** As in `VmSettings`. An older root disk is replaced, if it does not fit the spec. */
+  readonly rootResetTimeMs?: number | undefined;
   /** The machine waits for this guest, which another host sends. It runs only after `arrive`. */
   readonly arriving?: GuestState | undefined;
 }
 
 /** The copy of a VM's disks. `hasDisks`: it was kept here before. */
-export interface CopyRequest extends Pick<LaunchRequest, "vmId" | "vmName" | "spec" | "image" | "hasDisks"> {
+export interface CopyRequest extends Pick<
+  LaunchRequest,
+  "vmId" | "vmName" | "spec" | "image" | "hasDisks" | "rootResetTimeMs"
+> {
   /** Distinguishes it from other copies of the same VM. */
   readonly epoch: number;
 }

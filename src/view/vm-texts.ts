@@ -6,7 +6,7 @@ import { approximateSize, formatDuration } from "#base/quantity.ts";
 import { quoteForShell } from "#base/shell-words.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { formatLimit } from "#model/vm/vm-field-kinds.ts";
-import { vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
+import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields } from "#model/vm/vm-fields.ts";
 import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { enumText } from "./enum-text.ts";
@@ -99,7 +99,19 @@ export function specProperties(vm: Vm): readonly (readonly [string, string])[] {
   if (vm.spec === undefined) return [];
   const spec = vmSpecFromMessage(vm.spec);
   const applied = appliedTexts(vm, spec);
-  return vmFieldEntries.map(([name, { title }]) => [title, applied[name] ?? fieldText(name, spec)]);
+  const settings = vmFieldEntries.map(([name, { title }]) => [title, applied[name] ?? fieldText(name, spec)] as const);
+  return [...settings, ["Pending", pendingText(vm)]];
+}
+
+/** ``Memory: 2 GiB; User data (after `blixard vm restart web`, with a new root disk)`` */
+export function pendingText({ name: vm, pending }: Vm): string {
+  if (pending?.spec === undefined) return "";
+  const spec = vmSpecFromMessage(pending.spec);
+  const changes = vmFieldEntries
+    .filter(([name]) => pending.fields.includes(requestFieldName(name)))
+    .map(([name, { title }]) => [title, fieldText(name, spec)].filter(Boolean).join(": "));
+  const when = pending.needsStop ? "a stop and a start" : `\`blixard vm restart ${vm}\``;
+  return `${changes.join("; ")} (after ${when}${pending.newRootDisk ? ", with a new root disk" : ""})`;
 }
 
 /** Settings whose effect depends on the image, the node or other settings. */

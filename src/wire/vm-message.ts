@@ -9,7 +9,10 @@ import {
   type Vm as VmMessage,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { Vm, VmDiskCopy, VmMigration } from "#model/vm/vm.ts";
+import type { Vm, VmDiskCopy, VmIntent, VmMigration } from "#model/vm/vm.ts";
+import { requestFieldName } from "#model/vm/vm-fields.ts";
+import { needsStop } from "#model/vm/vm-intent.ts";
+import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
 import { timeToMessage, traceContextToMessage } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
 import { statusWithHistory } from "#model/vm/vm-history.ts";
@@ -40,7 +43,20 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
     migration: migration && migrationToMessage(migration),
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
     olderDisks: olderDisksOf(placement).map(olderDisksToMessage),
+    pending: pendingToMessage(intent),
   });
+}
+
+function pendingToMessage(intent: VmIntent) {
+  const { pending } = intent;
+  return (
+    pending && {
+      spec: vmSpecToReply(pending.spec),
+      fields: differingFields(intent.spec, pending.spec).map(requestFieldName),
+      newRootDisk: findRootChange(intent, pending) !== undefined,
+      needsStop: needsStop(intent),
+    }
+  );
 }
 
 function migrationToMessage({ toNodeId, timeMs, trace, failure }: VmMigration): VmMigrationMessage {
@@ -76,5 +92,5 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   if (status.state === "pending") {
     for (const refusal of placement?.refusals ?? []) bytes += 64 + refusal.nodeId.length + 3 * refusal.message.length;
   }
-  return bytes;
+  return intent.pending === undefined ? bytes : 2 * bytes;
 }

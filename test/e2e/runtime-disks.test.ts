@@ -1,6 +1,7 @@
 /** A real guest and its disks: the image does not change, and the VM keeps what the guest writes. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { existsSync } from "node:fs";
 import { chmod, mkdtemp, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -89,6 +90,26 @@ describe("a guest's disks", () => {
     assert.match(kept, /on-root\r\non-data\r\n24576\r\n65536\r\n2048/);
     await second.shutdown({ timeoutMs: 0, force: true });
     assert.equal((await readFile(join(images, "disk.raw"))).toString("utf8", 0, 16), "original content");
+    await runtime.remove(request.vmId);
+  });
+
+  it("get a new root disk from another image, while the other disks keep their content", async () => {
+    const { runtime } = await scene.startRuntime();
+    const path = join(images, "next.raw");
+    await writeFile(path, "next version\n".padEnd(4 * MEBIBYTE, "\0"), { mode: 0o444 });
+    const next = { ...image, digest: "sha256:next", disk: { path, format: "raw", firmware: "bios" } } as const;
+    const disks = [{ name: "data", sizeBytes: MEBIBYTE, kind: "persistent" }] as const;
+    const request = launchRequest(image, { disks, rootDisk: "persistent", onNodeLoss: "hold" });
+    const first = await boot(runtime, request);
+    await runInGuest(runtime, first, "echo on-root >/dev/vda; echo on-data >/dev/vdb; sync");
+    await first.shutdown({ timeoutMs: 0, force: true });
+
+    const second = await boot(runtime, { ...request, image: next, hasDisks: true, rootResetTimeMs: 1 });
+    const seen = await runInGuest(runtime, second, "head -n 1 /dev/vda; head -n 1 /dev/vdb");
+    assert.match(seen, /next version\r\non-data/);
+    const kept = join(scene.vmsDir, request.vmId, "previous-roots");
+    await waitFor("the old root disk is deleted", () => !existsSync(kept));
+    await second.shutdown({ timeoutMs: 0, force: true });
     await runtime.remove(request.vmId);
   });
 

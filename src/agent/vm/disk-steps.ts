@@ -29,13 +29,14 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
   const { vm, environment, image } = context;
   const { runtime } = environment;
   const { assignment, trace } = order;
-  const { vmId, vmName, spec, epoch } = assignment;
+  const { vmId, vmName, spec, epoch, rootResetTimeMs } = assignment;
   const { hasDisks } = vm.life.observed;
   await claimEmptyDisks(runtime.diskSets, assignment, hasDisks);
   await readSetAsideDisks(context);
   const files = await image.materialize(assignment, trace, signal);
   try {
-    await unlessAborted(runtime.keepCopy({ vmId, vmName, spec, image: files, hasDisks, epoch }, signal), signal);
+    const request = { vmId, vmName, spec, image: files, hasDisks, epoch, rootResetTimeMs };
+    await unlessAborted(runtime.keepCopy(request, signal), signal);
     return undefined;
   } catch (error) {
     const { code, message } = toBlixardError(error);

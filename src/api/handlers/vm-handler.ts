@@ -110,11 +110,11 @@ export function createVmHandler({
     async deleteVmOlderDisks({ vm, node, epoch, operationId }, { signal }) {
       return { vm: vmToMessage(await olderDisks.delete({ vm, node, epoch: Number(epoch) }, { operationId, signal })) };
     },
-    async updateVm({ vm, spec, removedLabels, operationId, expectedNetwork: expected }, context) {
+    async updateVm({ vm, spec, removedLabels, operationId, expectedNetwork: expected, replaceRootDisk }, context) {
       const caller = callerOf(context.values);
       const expectedNetwork = networkInputFromMessage(expected);
       const input = { vm, spec: vmSpecInputFromMessage(spec), removedLabels, expectedNetwork, operationId, caller };
-      return { vm: vmToMessage(await admission.updateVm(input, context.signal)) };
+      return { vm: vmToMessage(await admission.updateVm({ ...input, replaceRootDisk }, context.signal)) };
     },
     deleteVm: change("delete"),
     createVmSnapshot: changeSnapshots("create"),

@@ -54,6 +54,8 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (from === undefined || stored === undefined || placed === undefined || sender === undefined) return NONE;
     // Its copy would end again when the guest starts or moves.
     if (status.state !== "running" || currentMigration(placement) !== undefined) return NONE;
+    // Until it has restarted, its guest may have other disks than its settings say.
+    if (status.observedRestartGeneration < intent.restartGeneration) return NONE;
     const decision = plannerFor(view, from).place(pendingOf(view, intent));
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return NONE;

@@ -19,6 +19,7 @@ export function planAssignment(intent: VmIntent, cause: TraceContext | undefined
     operationTimeMs: operation.timeMs,
     imageDigest: intent.imageDigest,
     imageDiskBytes: intent.imageDiskBytes,
+    ...(intent.rootResetTimeMs !== undefined && { rootResetTimeMs: intent.rootResetTimeMs }),
     epoch,
   };
 }

@@ -1,45 +1,137 @@
-/** Decides whether the settings of a VM can change now. Pure. */
+/**
+ * Decides whether the settings of a VM can change, and when. Pure.
+ *
+ *   no guest has the settings ──► they change now
+ *   a guest runs or is suspended ──► they are pending ──► a user starts or restarts the VM ──► they change
+ *
+ * Automatic restarts and moves keep the settings, so a failure never replaces a root disk.
+ */
 import { isDeepStrictEqual } from "node:util";
 import { currentDiskCopy, mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { NodeResources } from "#model/cluster/node.ts";
 import { parseVmNetwork } from "#model/vm/vm-network.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
-import { applyVmChanges, changedFields, requireGrowth, type VmChanges } from "#model/vm/vm-update.ts";
-import { vmFields } from "#model/vm/vm-fields.ts";
-import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import {
+  applyVmChanges,
+  differingFields,
+  findRootChange,
+  refuseFixedFields,
+  requireGrowth,
+  requireKeptDisks,
+  type VmChanges,
+} from "#model/vm/vm-update.ts";
+import { requestFieldName, vmFieldEntries, vmFields, type VmSpecValues } from "#model/vm/vm-fields.ts";
+import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { VmSettings } from "#model/vm/vm-intent.ts";
-import { fitToImage } from "#model/image/vm-from-image.ts";
-import { isSuspended, stateConflict } from "./operation-legality.ts";
+import { needsStop, type UpdatedSettings, wantedSettings } from "#model/vm/vm-intent.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import { diskBytesOfImage, fitToImage } from "#model/image/vm-from-image.ts";
+import { invalid } from "#model/names.ts";
+import { type ChangeKind, isSuspended, stateConflict } from "./operation-legality.ts";
+import { checkUserData } from "./user-data.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import type { SchedulableNode } from "../scheduler/nodes-and-vms.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 
-/** The new settings. @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT */
-export function planVmUpdate(view: StoreView, vm: Vm, changes: VmChanges): VmSettings {
+/** The whole spec after the changes. @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT */
+export function mergeVmChanges(intent: VmIntent, changes: VmChanges, image: ImageManifest): VmSpecValues {
+  requireExpectedNetwork(intent, changes);
+  const values = applyVmChanges(wantedSettings(intent), changes);
+  // Without a disk in the image, the stored value is a default that says nothing.
+  const isDecided = intent.imageDiskBytes > 0 && diskBytesOfImage(image) > 0;
+  return { ...values, rootDisk: isDecided ? intent.spec.rootDisk : undefined };
+}
+
+export interface WantedSpec {
+  readonly values: VmSpecValues;
+  /** The image that the values name. */
+  readonly image: ImageManifest;
+  /** The user accepts that the content of a persistent root disk is lost. */
+  readonly replaceRootDisk: boolean;
+  readonly timeMs: number;
+}
+
+const immediateFields = vmFieldEntries.flatMap(([name, { change }]) => (change === "at-once" ? name : []));
+
+/** @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT, DISK_WOULD_BE_LOST */
+export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): UpdatedSettings {
   const { intent, placement } = vm;
   if (intent.desiredState === "deleted") throw stateConflict("update", vm);
-  requireExpectedNetwork(intent, changes);
-  // An image cannot be deleted while a VM uses it.
-  const image = view.images.get(intent.spec.image)?.value;
-  if (image === undefined)
-    throw new BlixardError("IMAGE_NOT_FOUND", `image ${intent.spec.image} of VM ${intent.name} is unknown`);
-  const next = fitToImage(applyVmChanges(intent, changes), image);
-  requireGrowth("spec.diskSizeBytes", intent.imageDiskBytes, next.imageDiskBytes);
-  const field = [...changedFields(changes)].find((name) => name !== "labels");
+  const next = planSettings(intent, wanted);
   // A VM without a node does not run, and is placed with its new settings.
-  if (field === undefined || placement?.nodeId === undefined) return next;
-  requireStopped(vm, vmFields[field].title);
-  if (vm.status.snapshots.length > 0 && mayStartElsewhere(next.spec)) throw wouldLoseSnapshots(vm);
-  const nodeIds = [placement.nodeId, currentDiskCopy(placement)?.toNodeId].filter((id) => id !== undefined);
+  if (placement?.nodeId === undefined) return { ...next, pending: undefined };
+  const changed = differingFields(wantedSettings(intent).spec, next.spec);
+  if (changed.some((name) => name !== "labels")) requirePossibleOnNode(view, vm, next);
+  const waits = differingFields(intent.spec, next.spec).some((name) => !immediateFields.includes(name));
+  if (!waits) return { ...next, pending: undefined };
+  // Pending settings stay pending, because the start checks them again.
+  if (isStopped(vm) && intent.pending === undefined) return { ...next, pending: undefined };
+  const { spec, imageDigest, imageDiskBytes, isNodeLossDefault, rootResetTimeMs } = intent;
+  const immediate = Object.fromEntries(immediateFields.map((name) => [name, next.spec[name]]));
+  const active = { imageDigest, imageDiskBytes, isNodeLossDefault, rootResetTimeMs };
+  return { ...active, spec: { ...spec, ...immediate }, pending: next };
+}
+
+function planSettings(intent: VmIntent, { values, image, replaceRootDisk, timeMs }: WantedSpec): VmSettings {
+  const next = fitToImage(values, image);
+  const changed = differingFields(intent.spec, next.spec);
+  const keepsRoot = intent.imageDiskBytes > 0 && next.imageDiskBytes > 0;
+  refuseFixedFields(changed.filter((name) => name !== "rootDisk" || keepsRoot));
+  requireKeptDisks(intent.spec.disks, next.spec.disks);
+  if (changed.includes("userData")) checkUserData(next.spec.userData);
+  if (changed.includes("image") && image.guest !== undefined) {
+    const hint = "Use an image, or create another VM from the template.";
+    throw invalid("spec.image", `${image.name} is a template, whose guest only a new VM can continue`, hint);
+  }
+  const field = findRootChange(intent, next);
+  if (field === undefined) {
+    requireGrowth("spec.diskSizeBytes", intent.imageDiskBytes, next.imageDiskBytes);
+    return { ...next, rootResetTimeMs: intent.rootResetTimeMs };
+  }
+  const isAccepted = replaceRootDisk || (intent.pending !== undefined && !findRootChange(intent.pending, next));
+  if (!isAccepted && intent.imageDiskBytes > 0 && intent.spec.rootDisk === "persistent") {
+    const message = `with another value of "${vmFields[field].title}", VM ${intent.name} gets a new root disk, and loses the content of its present one`;
+    throw new BlixardError("DISK_WOULD_BE_LOST", message, {
+      field: `spec.${requestFieldName(field)}`,
+      hint: "To accept this, add --replace-root-disk. The VM keeps its other disks.",
+    });
+  }
+  return { ...next, rootResetTimeMs: Math.max(Math.ceil(timeMs), (intent.rootResetTimeMs ?? 0) + 1) };
+}
+
+/**
+ * Whether the operation gives the VM its pending settings.
+ * @throws BlixardError VM_STATE_CONFLICT if it should, but cannot
+ */
+export function startsWithPendingSettings(view: StoreView, kind: ChangeKind, vm: Vm): boolean {
+  const { intent, status } = vm;
+  const { name, pending } = intent;
+  const isDown = intent.desiredState === "stopped" || status.state === "stopped" || status.state === "failed";
+  const boots = kind === "restart" || (kind === "start" && isDown && !isSuspended(vm) && !status.hasSavedMemory);
+  if (pending === undefined || !boots) return false;
+  if (needsStop(intent) && !isStopped(vm)) {
+    throw new BlixardError("VM_STATE_CONFLICT", `with its pending settings, VM ${name} may start on another node`, {
+      field: "vm",
+      hint: `Its node must first confirm that the guest has ended: \`blixard vm stop ${name} --wait\`. Then start it.`,
+    });
+  }
+  requirePossibleOnNode(view, vm, pending);
+  return true;
+}
+
+function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings): void {
+  const { intent, placement, status } = vm;
+  if (status.snapshots.length > 0 && mayStartElsewhere(next.spec)) throw wouldLoseSnapshots(vm);
+  if (status.snapshots.length > 0 && findRootChange(intent, next) !== undefined) throw hasRootSnapshots(vm);
+  const nodeIds = [placement?.nodeId, currentDiskCopy(placement)?.toNodeId].filter((id) => id !== undefined);
   for (const nodeId of nodeIds) requireRoom(view, { ...intent, ...next }, nodeId);
-  return next;
 }
 
 /** The update would otherwise undo a change that its caller has not seen. */
-function requireExpectedNetwork({ name, spec }: VmIntent, { expectedNetwork }: VmChanges): void {
+function requireExpectedNetwork(intent: VmIntent, { expectedNetwork }: VmChanges): void {
   if (expectedNetwork === undefined) return;
+  const [{ name }, { spec }] = [intent, wantedSettings(intent)];
   const expected = parseVmNetwork(expectedNetwork, "expectedNetwork");
   if (isDeepStrictEqual(expected, parseVmNetwork(spec.network, "spec.network"))) return;
   throw new BlixardError("VM_STATE_CONFLICT", `another request has changed the network of VM ${name} in the meantime`, {
@@ -48,23 +140,18 @@ function requireExpectedNetwork({ name, spec }: VmIntent, { expectedNetwork }: V
   });
 }
 
-/**
- * A running guest could not follow the change, and a suspended one could not continue. The node itself must have reported
- * that no guest runs: with another `onNodeLoss`, one could otherwise run twice.
- */
-function requireStopped(vm: Vm, setting: string): void {
+/** The node itself has reported that no guest runs or is suspended, and none is about to start. */
+function isStopped(vm: Vm): boolean {
   const { intent, status } = vm;
-  const { name } = intent;
-  const suspended = isSuspended(vm);
   const staysStopped = intent.desiredState === "stopped" && status.observedGeneration >= intent.generation;
-  if (status.state === "stopped" && staysStopped && !suspended) return;
-  const state = suspended ? "suspended" : status.state === "stopped" ? "about to start" : status.state;
-  const stop = `\`blixard vm stop ${name} --wait\``;
-  throw new BlixardError("VM_STATE_CONFLICT", `cannot change "${setting}" of VM ${name}: it is ${state}`, {
+  return status.state === "stopped" && staysStopped && !isSuspended(vm);
+}
+
+function hasRootSnapshots({ intent: { name }, status: { snapshots } }: Vm): BlixardError {
+  const message = `VM ${name} cannot get a new root disk, because its snapshots are in the present one: ${snapshots.join(", ")}`;
+  return new BlixardError("VM_STATE_CONFLICT", message, {
     field: "vm",
-    hint: suspended
-      ? `Its saved memory needs the settings that it has. Continue it with \`blixard vm resume ${name} --wait\`, and stop it with ${stop}. If it cannot continue, \`blixard vm restart ${name}\` gives up its memory.`
-      : `Stop it first with ${stop}. Only its labels can change before that.`,
+    hint: `Delete them first: \`blixard vm snapshot delete ${name} ${snapshots[0]}\`.`,
   });
 }
 
@@ -79,8 +166,9 @@ function wouldLoseSnapshots({ intent: { name }, status: { snapshots } }: Vm): Bl
 /** A VM keeps its node, so it must fit there together with the other VMs. */
 function requireRoom(view: StoreView, next: VmIntent, nodeId: string): void {
   const current = view.intents.get(next.id)?.value ?? next;
+  const isCounted = view.vm(next.id)?.status.state === "stopped";
   const snapshot = placementSnapshot(view, [current], Number.POSITIVE_INFINITY);
-  const nodes = snapshot.nodes.filter(({ id }) => id === nodeId).map((node) => withoutVm(node, current));
+  const nodes = snapshot.nodes.filter(({ id }) => id === nodeId).map((node) => withoutVm(node, current, isCounted));
   const wanted = { ...pendingOf(view, next), leavingNodeIds: [], reservedNodeId: undefined };
   const { refusals } = createPlacementPlanner({ ...snapshot, nodes }).place(wanted);
   if (refusals.length === 0) return;
@@ -91,7 +179,8 @@ function requireRoom(view: StoreView, next: VmIntent, nodeId: string): void {
   });
 }
 
-function withoutVm(node: SchedulableNode, vm: VmIntent): SchedulableNode {
+/** @param isCounted among the stopped VMs */
+function withoutVm(node: SchedulableNode, vm: VmIntent, isCounted: boolean): SchedulableNode {
   const own = resourcesOf(vm);
   const { stopped } = node;
   return {
@@ -99,11 +188,13 @@ function withoutVm(node: SchedulableNode, vm: VmIntent): SchedulableNode {
     alive: true,
     cordoned: false,
     allocated: subtract(node.allocated, own),
-    stopped: {
-      ...subtract(stopped, own),
-      vmCount: stopped.vmCount - 1,
-      vmNames: stopped.vmNames.filter((name) => name !== vm.name),
-    },
+    stopped: !isCounted
+      ? stopped
+      : {
+          ...subtract(stopped, own),
+          vmCount: stopped.vmCount - 1,
+          vmNames: stopped.vmNames.filter((name) => name !== vm.name),
+        },
   };
 }
 

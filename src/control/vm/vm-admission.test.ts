@@ -3,80 +3,12 @@ import { describe, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import type { VmDiskInput } from "#model/vm/vm-disk.ts";
-import type { VmStatus } from "#model/vm/vm.ts";
-import { createSystemClock } from "#telemetry/system-clock.ts";
-import { createImageRepository } from "#store/repositories/image-repository.ts";
-import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
-import { createNodeRepository } from "#store/repositories/node-repository.ts";
-import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
-import { createWatchCache } from "#store/cache/watch-cache.ts";
-import { placementKey, STORE_PREFIX } from "#store/kv/keys.ts";
-import { placementCodec } from "#store/records/placement-codec.ts";
-import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
-import { aRegistration, anImage, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
+import { STORE_PREFIX } from "#store/kv/keys.ts";
+import { aRegistration, anImage, aSavedMachine, aSpec } from "#test/support/store-fixtures.ts";
 import { takeOffice } from "#test/support/take-office.ts";
 import { cliCommand } from "#gen/telemetry/spans.ts";
-import { createNodeAdmission } from "../cluster/node-admission.ts";
-import { createVmAdmission } from "./vm-admission.ts";
-
-async function createBench(t: { after(fn: () => Promise<void>): void }) {
-  const clock = createSystemClock();
-  const telemetry = createMemoryTelemetry();
-  const store = createMemoryKeyValueStore({ clock });
-  const cache = createWatchCache({ store, clock, random: Math.random, logger: telemetry.logger });
-  const nodes = createNodeRepository(store);
-  const images = createImageRepository(store);
-  let operations = 0;
-  await images.create(anImage());
-  await cache.start();
-  t.after(async () => {
-    await cache.stop();
-    await store.close();
-  });
-  const statuses = createStatusRepository(store);
-
-  /** As the leader would do it. */
-  async function place(vmId: string): Promise<void> {
-    const placement = {
-      vmId,
-      nodeId: "node-1",
-      refusals: [],
-      timeMs: 0,
-      attempts: 1,
-      epoch: 1,
-      move: undefined,
-      history: [],
-      exits: [],
-    };
-    await store.transact({
-      compare: [],
-      success: [{ kind: "put", key: placementKey(vmId), value: placementCodec.encode(placement) }],
-    });
-  }
-
-  const writing = { cache, clock, newOperationId: () => `fresh-${operations++}`, telemetry };
-  return {
-    store,
-    images,
-    telemetry,
-    cache,
-    nodes,
-    admission: {
-      ...createVmAdmission({ ...writing, vms: createVmRepository(store), images }),
-      ...createNodeAdmission({ ...writing, nodes }),
-    },
-    place,
-    /** What a node would report. */
-    async report(vmId: string, state: VmStatus["state"], reason = "guest_ready", snapshots: readonly string[] = []) {
-      await place(vmId);
-      const observedGeneration = cache.snapshot().vm(vmId)?.intent.generation ?? 0;
-      const status = aStatus({ vmId, state, reason, observedGeneration, snapshots });
-      const revision = await statuses.report(status, aReportOrder());
-      await cache.waitForRevision(revision ?? 0n);
-    },
-  };
-}
+import { createBench } from "#test/support/admission-bench.ts";
 
 const demo = { image: "demo" };
 
@@ -298,12 +230,7 @@ describe("an update of a VM", () => {
     assert.deepEqual(cache.snapshot().findVm("web")?.intent.spec.labels, { owner: "ada", zone: "a" });
     await assert.rejects(update({}, ["teir"]), { field: "removedLabels", hint: "It has owner, zone." });
 
-    await assert.rejects(update({ memoryBytes: 512 * 1024 ** 2 }), {
-      code: "VM_STATE_CONFLICT",
-      message: 'cannot change "Memory" of VM web: it is running',
-    });
     await admission.changeVm("stop", { vm: "web" });
-    await assert.rejects(update({ onNodeLoss: "restart" }), { code: "VM_STATE_CONFLICT" });
     await report(intent.id, "stopped");
     const { generation } = (await update({ memoryBytes: 512 * 1024 ** 2 })).intent;
     assert.equal(generation, 2, "the node must not start the VM because of this");
@@ -337,7 +264,7 @@ describe("an update of a VM", () => {
       /node-1 has 5 of 8 vCPUs free, 6 are needed; 1 stopped VM holds 3 \(proxy\)/,
     );
     await assert.rejects(update({ network: published }), /port 8080\/tcp is published by VM proxy/);
-    await assert.rejects(update({ image: "other" }), { field: "spec.image" });
+    await assert.rejects(update({ image: "other" }), { code: "IMAGE_NOT_FOUND", field: "spec.image" });
     await assert.rejects(update({}), { code: "INVALID_ARGUMENT", field: "spec" });
   });
 
@@ -379,7 +306,7 @@ describe("an update of a VM", () => {
     await admission.createVm({ name: "db", spec: copied });
     const update = (spec: VmSpecInput) => admission.updateVm({ vm: "db", spec, removedLabels: [] });
     await assert.rejects(update({ onNodeLoss: "hold" }), { field: "spec.onNodeLoss" });
-    await assert.rejects(update({ vcpus: 2, guestAgent: false }), { field: "spec.guestAgent" });
+    await assert.rejects(update({ vcpus: 2, diskCopies: 1 }), { field: "spec.diskCopies" });
   });
 
   test("adds disks and makes them larger, but never removes data", async (t) => {
@@ -405,7 +332,7 @@ describe("an update of a VM", () => {
     await assert.rejects(update({ ...data, kind: "ephemeral" }), { field: "spec.disks[0].kind" });
   });
 
-  test("is refused while the node has memory from which the VM could not continue", async (t) => {
+  test("waits while the node has memory from which the VM could not continue", async (t) => {
     const { admission, nodes, report } = await createBench(t);
     await nodes.register({ registration: aRegistration(), instanceId: "i", leaseTtlMs: 15_000 });
     const { intent } = await admission.createVm({ name: "web", spec: demo });
@@ -415,7 +342,11 @@ describe("an update of a VM", () => {
     await report(intent.id, "failed");
     await admission.changeVm("stop", { vm: "web" });
     await report(intent.id, "stopped", "suspended");
-    await assert.rejects(admission.updateVm({ vm: "web", spec: { vcpus: 2 }, removedLabels: [] }), /it is suspended/);
+    await admission.updateVm({ vm: "web", spec: { vcpus: 2 }, removedLabels: [] });
+    const vcpusAfter = async (kind: "start" | "restart") =>
+      (await admission.changeVm(kind, { vm: "web" })).intent.spec.vcpus;
+    assert.equal(await vcpusAfter("start"), 1);
+    assert.equal(await vcpusAfter("restart"), 2);
   });
 
   test("of labels keeps the memory of a suspended VM", async (t) => {
@@ -427,7 +358,6 @@ describe("an update of a VM", () => {
     for (let day = 0; day < 20; day++) {
       await admission.updateVm({ vm: "web", spec: { labels: { day: String(day) } }, removedLabels: [] });
     }
-    await assert.rejects(admission.updateVm({ vm: "web", spec: { vcpus: 2 }, removedLabels: [] }), /it is suspended/);
     const resumed = await admission.changeVm("resume", { vm: "web", fromDisk: true });
     assert.equal(resumed.intent.desiredState, "running");
   });

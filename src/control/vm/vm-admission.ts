@@ -8,11 +8,12 @@
 import { vmAdmit } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { parseOperationId, parseVmName, parseVmReference } from "#model/names.ts";
+import { parseImageName, parseOperationId, parseVmName, parseVmReference } from "#model/names.ts";
 import type { ImageManifest } from "#model/image/image.ts";
-import { templateNotFound } from "#model/not-found.ts";
+import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
+import { wantedSettings, withPendingSettings } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
@@ -29,7 +30,7 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
 import type { OperationSource, Request } from "../request.ts";
 import { type ChangeKind, checkOperation, stateConflict } from "./operation-legality.ts";
-import { planVmUpdate } from "./plan-vm-update.ts";
+import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 
 export interface CreateVmInput extends Request, NewVmSpecInput {
@@ -50,6 +51,10 @@ export interface ChangeVmInput extends Request {
 export interface UpdateVmInput extends Request, VmChanges {
   /** Name or ID. */
   readonly vm: string;
+  /** Accepts that the content of a persistent root disk is lost. Default false. */
+  readonly replaceRootDisk?: boolean | undefined;
+  /** The spec is complete, as for a new VM: absent fields get their defaults. Default false. */
+  readonly isWhole?: boolean | undefined;
 }
 
 export interface VmAdmission {
@@ -115,10 +120,14 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
   }
 
   async function changeVm(kind: ChangeKind, input: ChangeVmInput, signal?: AbortSignal): Promise<Vm> {
-    const check = (current: VmIntent): void => checkOperation(kind, viewOf(current), input.fromDisk);
+    const admit = (current: VmIntent, next: VmIntent): VmIntent => {
+      const vm = viewOf(current);
+      checkOperation(kind, vm, input.fromDisk);
+      return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
+    };
     return operate(kind, input, signal, async (reference, operation, found) => {
       try {
-        return await vms.changeIntent(reference, { ...operation, force: input.force === true }, { ...found, check });
+        return await vms.changeIntent(reference, { ...operation, force: input.force === true }, { ...found, admit });
       } catch (error) {
         throw explainConflict(kind, reference, error);
       }
@@ -126,13 +135,22 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
   }
 
   async function updateVm(input: UpdateVmInput, signal?: AbortSignal): Promise<Vm> {
-    const { spec, removedLabels } = input;
-    const plan = (current: VmIntent) => planVmUpdate(cache.snapshot(), viewOf(current), input);
+    const { spec, removedLabels, replaceRootDisk = false, isWhole = false } = input;
+    const named = spec.image ? parseImageName(spec.image, "spec.image") : undefined;
+    const found = named === undefined ? undefined : await findImage(named, signal);
+    const imageOf = (name: string) => cache.snapshot().images.get(name) ?? (name === named ? found : undefined);
+    const plan = (current: VmIntent) => {
+      const name = named ?? wantedSettings(current).spec.image;
+      const image = imageOf(name)?.value;
+      if (image === undefined) throw imageNotFound(name, "spec.image");
+      const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
+      return planVmUpdate(cache.snapshot(), viewOf(current), { values, image, replaceRootDisk, timeMs: clock.now() });
+    };
     const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
     // The expected network is left out, because a repeated command reads the result of its first attempt.
     const requestDigest = digestRequest("update VM", { spec, removedLabels });
-    return operate("update", input, signal, (reference, operation, found) =>
-      vms.updateSettings(reference, { operation, requestDigest, plan, placementOf }, found),
+    return operate("update", input, signal, (reference, operation, known) =>
+      vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),
     );
   }
 

@@ -9,9 +9,8 @@ import { approximateSize } from "#base/quantity.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { invalid, parseImageName } from "../names.ts";
 import { templateNotFound } from "../not-found.ts";
-import type { VmIntent } from "../vm/vm.ts";
+import type { VmIntent, VmSettings } from "../vm/vm.ts";
 import type { VmSpecValues } from "../vm/vm-fields.ts";
-import type { VmSettings } from "../vm/vm-intent.ts";
 import { completeVmSpec, parseVmSpecValues, refuseHoldWithCopies, type VmSpecInput } from "../vm/vm-spec.ts";
 import { requireSingleValues } from "../vm/vm-update.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
@@ -70,7 +69,7 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     isContainerImage: image === undefined || isContainerImage(image),
     minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
   });
-  return { spec, imageDiskBytes, isNodeLossDefault: values.onNodeLoss === undefined };
+  return { spec, imageDigest: image?.digest ?? "", imageDiskBytes, isNodeLossDefault: values.onNodeLoss === undefined };
 }
 
 /** @throws BlixardError INVALID_ARGUMENT if the settings do not fit the image */
@@ -89,7 +88,6 @@ export function newIntent(id: string, request: NewVm, image: ImageManifest | und
     origin: trace,
     operations: [{ operationId, kind: "create", trace, timeMs, caller }],
     createOperationId: operationId,
-    imageDigest: image?.digest ?? "",
   };
 }
 
@@ -115,7 +113,7 @@ function rootDiskBytesOf(
   );
 }
 
-function diskBytesOfImage({ files }: Pick<ImageManifest, "files">): number {
+export function diskBytesOfImage({ files }: Pick<ImageManifest, "files">): number {
   const disk = files.find((file) => file.role === "disk");
   // Older records have no virtual size. The size of the file is then its minimum.
   return disk?.virtualSizeBytes ?? disk?.sizeBytes ?? 0;

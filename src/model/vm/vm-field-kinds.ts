@@ -6,10 +6,18 @@ import { parseLabelTerm } from "./label-term.ts";
 import { describe, hasControlCharacter, invalid } from "../names.ts";
 import { formatDuration, formatSize, parseSize } from "#base/quantity.ts";
 
+/** What it takes until another value of a field has an effect. With "never", it takes another VM. */
+export type ChangeCost = "at-once" | "next-start" | "new-root-disk" | "never";
+
 /** Description of a field for users. */
 export interface FieldWords {
   /** Label in `vm get`. */
   readonly title: string;
+  /**
+   * Every field of a VM has it. "at-once" is only for those that no node reads, because a node gets the spec with the
+   * next operation.
+   */
+  readonly change?: ChangeCost;
   /** Description without the final period. */
   readonly summary: string;
   /** Description of the default, if it is not a fixed value. */

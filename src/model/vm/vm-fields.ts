@@ -26,6 +26,7 @@ export const vmFields = {
   image: {
     ...textField({
       title: "Image",
+      change: "new-root-disk",
       summary: "Name of an imported image",
       placeholder: "IMAGE",
       maximumLength: 63,
@@ -33,9 +34,17 @@ export const vmFields = {
     }),
     parse: parseImageName,
   },
-  vcpus: integerField({ title: "vCPUs", summary: "Virtual CPUs", minimum: 1, maximum: 64, default: 1 }),
+  vcpus: integerField({
+    title: "vCPUs",
+    change: "next-start",
+    summary: "Virtual CPUs",
+    minimum: 1,
+    maximum: 64,
+    default: 1,
+  }),
   memoryBytes: sizeField({
     title: "Memory",
+    change: "next-start",
     summary: "Memory, in steps of 1 MiB. An image may need more than the minimum",
     minimum: 64 * MEBIBYTE,
     maximum: 4 * TEBIBYTE,
@@ -44,6 +53,7 @@ export const vmFields = {
   }),
   cpuLimit: limitField({
     title: "CPU limit",
+    change: "next-start",
     summary: "Maximum processor time in CPUs, such as 0.5 or 2, or none",
     placeholder: "CPUS",
     unit: "cpus",
@@ -52,6 +62,7 @@ export const vmFields = {
   }),
   diskIops: limitField({
     title: "Disk IOPS",
+    change: "next-start",
     summary: "Maximum reads and writes per second, of all disks together, or none",
     placeholder: "N",
     unit: "operations",
@@ -60,6 +71,7 @@ export const vmFields = {
   }),
   diskBandwidthBytes: limitField({
     title: "Disk bandwidth",
+    change: "next-start",
     summary: "Maximum data that is read and written per second, of all disks together, such as 50MiB, or none",
     placeholder: "SIZE",
     unit: "bytes",
@@ -68,6 +80,7 @@ export const vmFields = {
   }),
   machine: choiceField({
     title: "Machine type",
+    change: "next-start",
     summary: "Machine that QEMU emulates: q35 is like a PC, microvm starts faster and needs an image with a kernel",
     otherwise: "the node's choice",
     choices: ["q35", "microvm"],
@@ -75,6 +88,7 @@ export const vmFields = {
   }),
   cpu: textField({
     title: "Processor",
+    change: "next-start",
     summary:
       "Processor of the guest: host, or a model that `blixard node get` lists. Add features with a comma, as in host,+vmx",
     otherwise: "the best model that all suitable nodes can run",
@@ -85,6 +99,7 @@ export const vmFields = {
   }),
   hostname: textField({
     title: "Host name",
+    change: "new-root-disk",
     summary: "Host name of the guest",
     otherwise: "the VM's name",
     placeholder: "NAME",
@@ -95,6 +110,7 @@ export const vmFields = {
   sshKeys: {
     kind: "keys",
     title: "SSH keys",
+    change: "new-root-disk",
     summary: "Public keys that may log in as the image's default user",
     option: "sshKey",
     parse: parseSshKeys,
@@ -102,12 +118,14 @@ export const vmFields = {
   userData: {
     kind: "document",
     title: "User data",
+    change: "new-root-disk",
     summary: "Data for cloud-init: a file that begins with #cloud-config, a script, or a multi-part message",
     placeholder: "FILE",
     parse: parseUserData,
   },
   commandLine: textField({
     title: "Command line",
+    change: "next-start",
     summary: "Text to append to the image's kernel command line",
     option: "cmdline",
     maximumLength: 1024,
@@ -115,6 +133,7 @@ export const vmFields = {
   }),
   environment: wordsField({
     title: "Environment",
+    change: "next-start",
     summary: "Environment variable for the program of a container image",
     option: "env",
     short: "e",
@@ -124,6 +143,7 @@ export const vmFields = {
   }),
   entrypoint: wordsField({
     title: "Entrypoint",
+    change: "next-start",
     summary: 'Program for a container image, in place of its entrypoint and its command. "" only removes these',
     placeholder: "PROGRAM",
     pattern: /^[^\0]*$/,
@@ -131,12 +151,14 @@ export const vmFields = {
   }),
   command: wordsField({
     title: "Command",
+    change: "next-start",
     summary: "Command for a container image, in place of its own. It follows the image's entrypoint, if there is one",
     pattern: /^[^\0]*$/,
     expectation: "text without zero bytes",
   }),
   user: textField({
     title: "User",
+    change: "next-start",
     summary: "User that runs the program of a container image: a name or a number, and maybe a group",
     otherwise: "the image's user",
     short: "u",
@@ -145,16 +167,24 @@ export const vmFields = {
     pattern: /^[A-Za-z0-9_][A-Za-z0-9_.-]*(?::[A-Za-z0-9_][A-Za-z0-9_.-]*)?$/,
     expectation: "USER or USER:GROUP",
   }),
-  network: { kind: "network", title: "Network", summary: "Network connection of the guest", parse: parseVmNetwork },
+  network: {
+    kind: "network",
+    title: "Network",
+    change: "next-start",
+    summary: "Network connection of the guest",
+    parse: parseVmNetwork,
+  },
   disks: {
     kind: "disks",
     title: "Disks",
+    change: "next-start",
     summary: "Additional disks",
     option: "disk",
     parse: parseVmDisks,
   },
   rootDisk: choiceField({
     title: "Root disk",
+    change: "never",
     summary:
       "Whether the VM's copy of the image's disk stays on one node, or is created again whenever the VM is placed on a node",
     otherwise: "persistent when the image has a disk",
@@ -165,6 +195,7 @@ export const vmFields = {
   }),
   diskSizeBytes: sizeField({
     title: "Disk size",
+    change: "next-start",
     summary: "Size of the VM's copy of the image's disk, at least the size in the image",
     otherwise: "the size in the image",
     ...diskSizeLimits,
@@ -172,6 +203,7 @@ export const vmFields = {
   }),
   diskCopies: integerField({
     title: "Disk copies",
+    change: "never",
     summary:
       "Number of nodes that store the VM's disks. With 2, the VM starts on the second node with its data when its node is lost",
     minimum: 1,
@@ -181,6 +213,7 @@ export const vmFields = {
   labels: {
     kind: "labels",
     title: "Labels",
+    change: "at-once",
     summary: "Labels of the VM",
     option: "label",
     short: "l",
@@ -188,6 +221,7 @@ export const vmFields = {
   },
   restartPolicy: choiceField({
     title: "Restart",
+    change: "next-start",
     summary: "When to restart the guest after it has ended",
     option: "restart",
     fileKey: "restart",
@@ -197,6 +231,7 @@ export const vmFields = {
   }),
   onNodeLoss: choiceField({
     title: "On node loss",
+    change: "next-start",
     summary: "When the node is lost, restart the VM on another node, or hold it until the node returns",
     otherwise: "restart if no persistent disk is lost or its loss is accepted; otherwise hold",
     choices: ["restart", "hold"],
@@ -204,31 +239,37 @@ export const vmFields = {
   }),
   acceptDiskLoss: flagField({
     title: "Disk loss accepted",
+    change: "next-start",
     summary:
       "When the node is lost or drained, start the VM on another one, even though it loses the data on its persistent disks",
     default: false,
   }),
   placement: choiceField({
     title: "Placement",
+    change: "at-once",
     summary: "Node to choose among those with enough resources: spread takes the emptiest, pack the fullest",
     choices: ["spread", "pack"],
     default: "spread",
   }),
   constraints: termsField({
     title: "Constraints",
+    change: "at-once",
     summary: "Conditions on the node's labels, for example zone=a, zone!=a, gpu or !gpu",
     option: "constraint",
   }),
   affinity: termsField({
     title: "Runs beside",
+    change: "at-once",
     summary: "Run the VM on the same node as VMs with this label, for example app=db",
   }),
   antiAffinity: termsField({
     title: "Keeps away from",
+    change: "at-once",
     summary: "Keep the VM off nodes that run VMs with this label, for example app=web",
   }),
   bootTimeoutMs: durationField({
     title: "Boot timeout",
+    change: "next-start",
     summary: "Maximum time until the guest is ready",
     otherwise: "2m, or 10m on a node without KVM",
     minimum: 1000,
@@ -236,6 +277,7 @@ export const vmFields = {
   }),
   stopTimeoutMs: durationField({
     title: "Stop timeout",
+    change: "next-start",
     summary: "Maximum time for a graceful stop, before the guest is forced to stop",
     otherwise: "15s; for an image with a disk 2m, or 10m on a node without KVM",
     minimum: 100,
@@ -243,6 +285,7 @@ export const vmFields = {
   }),
   readyPort: integerField({
     title: "Ready port",
+    change: "next-start",
     summary: "TCP port of the guest that must accept connections before the VM is running. Publish it, too",
     otherwise: "the guest reports that it is ready",
     placeholder: "PORT",
@@ -252,6 +295,7 @@ export const vmFields = {
   }),
   readyCommand: textField({
     title: "Ready command",
+    change: "next-start",
     summary: "Shell command of the guest that must succeed before the VM is running. Blixard's guest agent runs it",
     otherwise: "the guest reports that it is ready",
     placeholder: "COMMAND",
@@ -260,6 +304,7 @@ export const vmFields = {
   }),
   watchdog: flagField({
     title: "Watchdog",
+    change: "next-start",
     summary:
       "Whether the guest gets a watchdog device. If the guest starts it and then hangs, it counts as crashed, and the restart policy applies",
     otherwise: "no",
@@ -267,6 +312,7 @@ export const vmFields = {
   }),
   guestAgent: flagField({
     title: "Guest agent",
+    change: "next-start",
     summary: "Whether the guest runs Blixard's guest agent. If it is not in the image, cloud-init starts it",
     otherwise: "the image's setting",
     default: undefined,

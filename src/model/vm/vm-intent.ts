@@ -1,6 +1,7 @@
 /** Applies an accepted operation to what users want of a VM. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { type DesiredVmState, MAXIMUM_OPERATIONS, type VmIntent, type VmOperation } from "./vm.ts";
+import { mayStartElsewhere } from "./disk-copy.ts";
+import { type DesiredVmState, MAXIMUM_OPERATIONS, type VmIntent, type VmOperation, type VmSettings } from "./vm.ts";
 
 export interface IntentOperation extends VmOperation {
   readonly kind: Exclude<VmOperation["kind"], "create" | "adopt" | "update">;
@@ -8,8 +9,30 @@ export interface IntentOperation extends VmOperation {
   readonly force: boolean;
 }
 
-/** What an update can change. */
-export type VmSettings = Pick<VmIntent, "spec" | "imageDiskBytes" | "isNodeLossDefault">;
+/** The result of an update. */
+export interface UpdatedSettings extends VmSettings {
+  readonly pending: VmSettings | undefined;
+}
+
+/** The settings with which the VM starts next. */
+export function wantedSettings(intent: VmIntent): VmSettings {
+  return intent.pending ?? intent;
+}
+
+/** Names of the images that must not be deleted. */
+export function imagesOf({ spec, pending }: VmIntent): ReadonlySet<string> {
+  return new Set([spec.image, pending?.spec.image ?? spec.image]);
+}
+
+/** Its guest is not fenced. If its node never got the restart, it would run twice. */
+export function needsStop({ spec, pending }: Pick<VmIntent, "spec" | "pending">): boolean {
+  return pending !== undefined && mayStartElsewhere(pending.spec) && !mayStartElsewhere(spec);
+}
+
+/** It counts as a restart, because the node may still have a guest with the earlier settings. */
+export function withPendingSettings(intent: VmIntent, before: VmIntent): VmIntent {
+  return { ...intent, ...intent.pending, pending: undefined, restartGeneration: before.restartGeneration + 1 };
+}
 
 /**
  * The new intent, or `current` itself if nothing changes.
@@ -40,7 +63,7 @@ export function planIntentChange(current: VmIntent, operation: IntentOperation):
  * The VM with other settings. Its node gets them with the next operation, so the generation stays the same: a new one
  * would start a VM again whose guest has shut down.
  */
-export function changeSettings(current: VmIntent, settings: VmSettings, operation: VmOperation): VmIntent {
+export function changeSettings(current: VmIntent, settings: UpdatedSettings, operation: VmOperation): VmIntent {
   // Many updates in a row must not displace the operation that decided the state.
   const [newest, ...earlier] = current.operations;
   const operations = newest?.kind === "update" ? earlier : current.operations;

@@ -3,7 +3,8 @@ import { findRepeatedKey, invalid } from "../names.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { parseVmDisks, type VmDisk, type VmDiskInput } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
-import type { VmSettings } from "./vm-intent.ts";
+import type { VmSettings } from "./vm.ts";
+import type { ChangeCost } from "./vm-field-kinds.ts";
 import type { VmNetworkInput } from "./vm-network.ts";
 import { isAbsent, parseVmSpecValues, refuseHoldWithCopies, type VmSpecInput } from "./vm-spec.ts";
 
@@ -16,35 +17,54 @@ export interface VmChanges {
   readonly expectedNetwork?: VmNetworkInput | undefined;
 }
 
-/** All others belong to the image, or to what the guest did at its first boot. */
-const changeableFields: ReadonlySet<VmFieldName> = new Set<VmFieldName>([
-  ...(["vcpus", "cpu", "memoryBytes", "commandLine", "network", "disks", "diskSizeBytes"] as const),
-  ...(["environment", "entrypoint", "command", "user"] as const),
-  ...(["labels", "restartPolicy", "bootTimeoutMs", "stopTimeoutMs", "readyPort", "readyCommand"] as const),
-  ...(["onNodeLoss", "acceptDiskLoss"] as const),
-  ...(["cpuLimit", "diskIops", "diskBandwidthBytes", "watchdog"] as const),
-  ...(["placement", "constraints", "affinity", "antiAffinity"] as const),
-]);
-
 export function isChangeable(name: VmFieldName): boolean {
-  return changeableFields.has(name);
+  return costOf(name) !== "never";
+}
+
+/** The fields in which two specs differ. */
+export function differingFields(before: VmSpecValues, after: VmSpecValues): readonly VmFieldName[] {
+  return vmFieldEntries.flatMap(([name]) => (isSameValue(before[name], after[name]) ? [] : name));
+}
+
+/** The order of keys does not count, and an absent property is the same as an undefined one. */
+function isSameValue(left: unknown, right: unknown): boolean {
+  if (left === right) return true;
+  if (typeof left !== "object" || typeof right !== "object" || left === null || right === null) return false;
+  const [one, other] = [new Map(Object.entries(left)), new Map(Object.entries(right))];
+  return [...one.keys(), ...other.keys()].every((key) => isSameValue(one.get(key), other.get(key)));
+}
+
+/** A guest without a root disk begins from its image at every start. */
+export function costOf(name: VmFieldName, ...settings: readonly Pick<VmSettings, "imageDiskBytes">[]): ChangeCost {
+  const { change = "never" } = vmFields[name];
+  const hasRoot = settings.some(({ imageDiskBytes }) => imageDiskBytes > 0);
+  return change === "new-root-disk" && !hasRoot ? "next-start" : change;
+}
+
+/** The first changed field that only a new root disk can follow. */
+export function findRootChange(before: VmSettings, after: VmSettings): VmFieldName | undefined {
+  return differingFields(before.spec, after.spec).find((name) => costOf(name, before, after) === "new-root-disk");
 }
 
 /** The settings that a request changes. @throws BlixardError INVALID_ARGUMENT if there are none, or if one is fixed */
-export function changedFields({ spec, removedLabels }: VmChanges): ReadonlySet<VmFieldName> {
+function changedFields({ spec, removedLabels }: VmChanges): ReadonlySet<VmFieldName> {
   const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec, name) ? [] : name));
-  const fixed = given.find((name) => !isChangeable(name));
-  if (fixed !== undefined) {
-    throw invalid(
-      `spec.${requestFieldName(fixed)}`,
-      `"${vmFields[fixed].title}" is decided when a VM is created`,
-      "Create another VM with this setting.",
-    );
-  }
+  refuseFixedFields(given);
   if (given.length === 0 && removedLabels.length === 0) {
     throw invalid("spec", "there is nothing to change", "Give at least one setting.");
   }
   return new Set(removedLabels.length === 0 ? given : [...given, "labels"]);
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function refuseFixedFields(changed: readonly VmFieldName[]): void {
+  const fixed = changed.find((name) => !isChangeable(name));
+  if (fixed === undefined) return;
+  throw invalid(
+    `spec.${requestFieldName(fixed)}`,
+    `"${vmFields[fixed].title}" is decided when a VM is created`,
+    "Create another VM with this setting.",
+  );
 }
 
 /** @throws BlixardError INVALID_ARGUMENT */
@@ -70,19 +90,25 @@ export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings,
   });
 }
 
-/** @throws BlixardError INVALID_ARGUMENT if a disk would lose data */
 function mergeDisks(before: readonly VmDisk[], after: readonly VmDiskInput[] = []): readonly VmDiskInput[] {
   // Refuses a name that is given twice.
   parseVmDisks(after, "spec.disks");
-  for (const [index, { name, sizeBytes, kind }] of before.entries()) {
-    const next = after.find((disk) => disk.name === name);
-    if (next === undefined) continue;
-    if ((next.kind ?? "ephemeral") !== kind) {
+  return [...new Map([...before, ...after].map((disk) => [disk.name, disk])).values()];
+}
+
+/** @throws BlixardError INVALID_ARGUMENT if a disk would lose data */
+export function requireKeptDisks(before: readonly VmDisk[], after: readonly VmDisk[]): void {
+  for (const { name, sizeBytes, kind } of before) {
+    const index = after.findIndex((disk) => disk.name === name);
+    const next = after[index];
+    if (next === undefined) {
+      throw invalid("spec.disks", `the VM has disk "${name}", and disks cannot be removed`, "Keep the disk.");
+    }
+    if (next.kind !== kind) {
       throw invalid(`spec.disks[${index}].kind`, `disk "${name}" is ${kind}`, "Add another disk, and copy the data.");
     }
-    requireGrowth(`spec.disks[${index}].sizeBytes`, sizeBytes, Number(next.sizeBytes));
+    requireGrowth(`spec.disks[${index}].sizeBytes`, sizeBytes, next.sizeBytes);
   }
-  return [...new Map([...before, ...after].map((disk) => [disk.name, disk])).values()];
 }
 
 /** @throws BlixardError INVALID_ARGUMENT if a disk would become smaller */

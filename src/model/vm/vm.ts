@@ -58,11 +58,25 @@ export interface VmOperation {
   readonly caller: string;
 }
 
+/** What an update can change. */
+export interface VmSettings {
+  readonly spec: VmSpec;
+  readonly imageDigest: string;
+  /** Size of the VM's copy of the image's disk. 0 if there is none. */
+  readonly imageDiskBytes: number;
+  /** The user has not chosen `spec.onNodeLoss`, so it follows changes of the disks. */
+  readonly isNodeLossDefault: boolean;
+  /**
+   * When a user last asked for a new root disk. A node replaces only older ones. It is a time and not a counter, so that
+   * it also grows after the store was restored. Absent: never.
+   */
+  readonly rootResetTimeMs?: number | undefined;
+}
+
 /** vms/<id>. */
-export interface VmIntent {
+export interface VmIntent extends VmSettings {
   readonly id: string;
   readonly name: string;
-  readonly spec: VmSpec;
   readonly desiredState: DesiredVmState;
   readonly generation: number;
   readonly restartGeneration: number;
@@ -72,11 +86,8 @@ export interface VmIntent {
   /** Newest first, at most `MAXIMUM_OPERATIONS`. The creation is always kept. */
   readonly operations: readonly VmOperation[];
   readonly createOperationId: string;
-  readonly imageDigest: string;
-  /** Size of the VM's copy of the image's disk. 0 if there is none. */
-  readonly imageDiskBytes: number;
-  /** The user has not chosen `spec.onNodeLoss`, so it follows changes of the disks. */
-  readonly isNodeLossDefault: boolean;
+  /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
+  readonly pending?: VmSettings | undefined;
 }
 export const MAXIMUM_OPERATIONS = 16;
 
@@ -243,6 +254,7 @@ export interface VmAssignment {
   readonly operationTimeMs: number;
   readonly imageDigest: string;
   readonly imageDiskBytes: number;
+  readonly rootResetTimeMs?: number | undefined;
   /** Epoch of the placement. Older ones are outdated. */
   readonly epoch: number;
   /** The node sends the guest, or receives it. The desired state of the receiver is `stopped`. */
@@ -355,6 +367,8 @@ export interface VmDescription {
   readonly vmName: string;
   readonly spec: VmSpec;
   readonly imageDigest: string;
+  /** As in `VmSettings`, when the root disk was last used. */
+  readonly rootResetTimeMs?: number | undefined;
 }
 
 export type RuntimeDriver = "qemu" | "simulated";

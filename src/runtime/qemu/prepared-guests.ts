@@ -58,13 +58,12 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
     const { disk, guest } = image;
     const { root, base, guest: disks } = vmDirectoryOf(runtime.vmsDir, vmId);
     const onBase = disk === undefined ? image : { ...image, disk: { ...disk, path: base, format: "raw" as const } };
-    if (disk !== undefined && (await exists(base))) return { image: { ...onBase, guest: undefined } };
     const host = await runtime.host();
     const machineType = guest?.machine.machineType ?? host.machineType;
     const offered = savedMachineOf(host, { machineType, hasBaggage: false });
     const key = planPreparedGuest({ image, spec, offered, warmStart: options.warmStart });
     // Only the first launch: later, its disks have changed.
-    if (key === undefined || (await exists(disks))) return { image };
+    if (key === undefined || (await exists(disks)) || (await exists(base))) return { image };
     const found = await store.find(key, offered);
     if (found === undefined) return { image, missing: key };
     if (disk !== undefined) {

@@ -5,8 +5,9 @@ import {
   VmNameRecordSchema,
   type VmRecord,
   VmRecordSchema,
+  type VmSettingsRecord,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { VmIntent } from "#model/vm/vm.ts";
+import type { VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { desiredVmStateCodec } from "#wire/enum-codec.ts";
 import { vmOperationFromMessage, vmOperationToMessage } from "#wire/vm-operation-codec.ts";
@@ -31,7 +32,7 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
   return {
     id: message.id,
     name: message.name,
-    spec: decodeSpec(message.spec),
+    ...settingsFromMessage(message, decodeSpec),
     // An unknown request of a newer version is ignored, so the VM stays as it is.
     desiredState: desiredVmStateCodec.fromWire(message.desiredState) ?? "running",
     generation: Number(message.generation),
@@ -41,9 +42,7 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     origin: traceContextFromMessage(message.origin),
     operations: message.operations.map(vmOperationFromMessage),
     createOperationId: message.createOperationId,
-    imageDigest: message.imageDigest,
-    imageDiskBytes: Number(message.imageDiskBytes),
-    isNodeLossDefault: message.isNodeLossDefault,
+    ...(message.pending && { pending: settingsFromMessage(message.pending, decodeSpec) }),
   };
 }
 
@@ -51,7 +50,7 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
   return create(VmRecordSchema, {
     id: intent.id,
     name: intent.name,
-    spec: encodeVmSpec(intent.spec),
+    ...settingsToMessage(intent),
     desiredState: desiredVmStateCodec.toWire(intent.desiredState),
     generation: BigInt(intent.generation),
     restartGeneration: BigInt(intent.restartGeneration),
@@ -60,8 +59,28 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     origin: traceContextToMessage(intent.origin),
     operations: intent.operations.map(vmOperationToMessage),
     createOperationId: intent.createOperationId,
-    imageDigest: intent.imageDigest,
-    imageDiskBytes: BigInt(intent.imageDiskBytes),
-    isNodeLossDefault: intent.isNodeLossDefault,
+    pending: intent.pending && settingsToMessage(intent.pending),
   });
+}
+
+type SettingsFields = Omit<VmSettingsRecord, "$typeName" | "$unknown">;
+
+function settingsFromMessage(message: SettingsFields, decodeSpec: DecodeVmSpec): VmSettings {
+  return {
+    spec: decodeSpec(message.spec),
+    imageDigest: message.imageDigest,
+    imageDiskBytes: Number(message.imageDiskBytes),
+    isNodeLossDefault: message.isNodeLossDefault,
+    ...(message.rootResetTimeMs > 0n && { rootResetTimeMs: Number(message.rootResetTimeMs) }),
+  };
+}
+
+function settingsToMessage(settings: VmSettings): SettingsFields {
+  return {
+    spec: encodeVmSpec(settings.spec),
+    imageDigest: settings.imageDigest,
+    imageDiskBytes: BigInt(settings.imageDiskBytes),
+    isNodeLossDefault: settings.isNodeLossDefault,
+    rootResetTimeMs: BigInt(settings.rootResetTimeMs ?? 0),
+  };
 }

@@ -250,12 +250,12 @@ describe("an operation on a VM", () => {
 
   test("a caller can reject a change because of the VM's current state, but not a retry of a completed one", async () => {
     const { vm } = await vms.create(aCreateVm());
-    const check = (): never => {
+    const admit = (): never => {
       throw new BlixardError("VM_TRANSITION_ILLEGAL", "not now");
     };
-    await assert.rejects(vms.changeIntent(vm.value.id, operation("stop"), { check }), hasCode("VM_TRANSITION_ILLEGAL"));
+    await assert.rejects(vms.changeIntent(vm.value.id, operation("stop"), { admit }), hasCode("VM_TRANSITION_ILLEGAL"));
     await vms.changeIntent(vm.value.id, operation("stop"));
-    assert.equal((await vms.changeIntent(vm.value.id, operation("stop"), { check })).changed, false);
+    assert.equal((await vms.changeIntent(vm.value.id, operation("stop"), { admit })).changed, false);
   });
 
   test("simultaneous operations all take effect, one after the other", async () => {

@@ -18,7 +18,13 @@ import { imageCodec } from "../records/image-codec.ts";
 import { vmAnswerCodec } from "../records/operation-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
-import { changeSettings, type IntentOperation, planIntentChange, type VmSettings } from "#model/vm/vm-intent.ts";
+import {
+  changeSettings,
+  imagesOf,
+  type IntentOperation,
+  planIntentChange,
+  type UpdatedSettings,
+} from "#model/vm/vm-intent.ts";
 import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
@@ -43,9 +49,9 @@ export interface CreateVmOptions extends CallOptions {
 
 export interface ChangeIntentOptions extends CallOptions {
   /**
-   * May throw to refuse the change, depending on the current intent. A repeated request still gets the first response.
+   * Returns the intent to store, or throws to refuse the change. A repeated request still gets the first response.
    */
-  readonly check?: (current: VmIntent) => void;
+  readonly admit?: (current: VmIntent, next: VmIntent) => VmIntent;
   /** ID of the VM, if the caller knows it without reading the store. */
   readonly knownId?: () => string | undefined;
   /** Converts an intent to the caller's view of the VM. Default: only the intent. */
@@ -57,15 +63,18 @@ export interface UpdateSettings {
   /** As in `CreateVm`. */
   readonly requestDigest: string;
   /** The new settings. May throw to refuse the change. */
-  readonly plan: (current: VmIntent) => VmSettings;
+  readonly plan: (current: VmIntent) => UpdatedSettings;
   /** The placement that `plan` has seen. It must still be the same. */
   readonly placementOf: (vmId: string) => Versioned<VmPlacement> | undefined;
+  /** The same for an image that the VM begins to use. */
+  readonly imageOf: (name: string) => Versioned<ImageManifest> | undefined;
 }
 
 interface PlannedChange {
   readonly requestDigest: string;
   readonly plan: (current: VmIntent) => VmIntent;
   readonly placementOf?: UpdateSettings["placementOf"];
+  readonly imageOf?: UpdateSettings["imageOf"];
 }
 
 export interface VmRepository {
@@ -82,7 +91,7 @@ export interface VmRepository {
   updateSettings(
     reference: string,
     update: UpdateSettings,
-    options?: Omit<ChangeIntentOptions, "check">,
+    options?: Omit<ChangeIntentOptions, "admit">,
   ): Promise<VmWritten>;
   /**
    * Deletes all records of a VM in one transaction. `nodeIds`: all nodes with an assignment or a status of it.
@@ -156,22 +165,23 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
 
   async function tryChange(
     reference: string,
-    { plan, placementOf }: PlannedChange,
+    { plan, placementOf, imageOf }: PlannedChange,
     once: OncePart<Vm>,
     options: ChangeIntentOptions,
   ): Promise<{ value: VmWritten } | undefined> {
     const current = (await get(options.knownId?.() ?? reference, options)) ?? (await getByName(reference, options));
     if (current === undefined) throw vmNotFound(reference);
-    const next = plan(current.value);
-    const changed = next !== current.value;
-    if (changed) options.check?.(current.value);
+    const planned = plan(current.value);
+    const changed = planned !== current.value;
+    const next = changed ? (options.admit?.(current.value, planned) ?? planned) : planned;
+    const images = changeImageUse(current.value, next, imageOf);
     const answer = options.view?.(next) ?? joinVm(next, undefined, undefined);
     const key = vmKey(next.id);
     const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
     const result = await store.transact(
       {
-        compare: [once.compare, unchanged(key, current), ...placed],
-        success: [...(changed ? [putRecord(key, vmIntentCodec, next)] : []), once.record(answer)],
+        compare: [once.compare, unchanged(key, current), ...placed, ...images.compare],
+        success: [...(changed ? [putRecord(key, vmIntentCodec, next)] : []), ...images.success, once.record(answer)],
       },
       options,
     );
@@ -237,16 +247,29 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
     },
     remove: (term, vm, nodeIds) =>
       settle(`remove VM ${vm.value.name}`, async () => {
-        const { id, name, spec } = vm.value;
+        const { id, name } = vm.value;
         const keys = [
           vmKey(id),
           vmNameKey(name),
           placementKey(id),
-          imageUserKey(spec.image, id),
+          ...[...imagesOf(vm.value)].map((image) => imageUserKey(image, id)),
           ...new Set(nodeIds.flatMap((nodeId) => [assignmentKey(nodeId, id), statusKey(nodeId, id)])),
         ];
         return { value: await transactInTerm(store, term, keys.map(deleteKey), [unchanged(vmKey(id), vm)]) };
       }),
+  };
+}
+
+/** The parts of a transaction that keep the images of a VM from being deleted, and release those that it has left. */
+function changeImageUse(current: VmIntent, next: VmIntent, imageOf: PlannedChange["imageOf"]) {
+  const [before, after] = [imagesOf(current), imagesOf(next)];
+  const added = [...after.difference(before)];
+  return {
+    compare: added.map((name) => unchanged(imageKey(name), imageOf?.(name))),
+    success: [
+      ...added.map((name) => putRecord(imageUserKey(name, next.id), imageUserCodec, { vmId: next.id })),
+      ...[...before.difference(after)].map((name) => deleteKey(imageUserKey(name, next.id))),
+    ],
   };
 }
 

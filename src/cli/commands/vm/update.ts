@@ -2,7 +2,8 @@
 import { create } from "@bufbuild/protobuf";
 import { UpdateVmRequestSchema, UpdateVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { anyText, defineCommand, repeated } from "../../command.ts";
+import { pendingText } from "#view/vm-texts.ts";
+import { anyText, defineCommand, flag, repeated } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
@@ -12,11 +13,12 @@ import { vmArgument } from "./vm-operation.ts";
 
 export const vmUpdate = defineCommand({
   description:
-    "Labels can change at any time. For all other settings, stop the VM first; they apply from its next start. Settings that are not given stay as they are. Labels, variables and disks are added to those of the VM; ports, constraints and affinities replace them. Disks can only grow.",
+    "Labels and rules for the placement change at once. All other settings apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables and disks are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
   arguments: { vm: vmArgument, command: containerCommand },
   options: {
     ...changeableSpecOptions,
     removeLabel: repeated("KEY", "Remove this label.", anyText),
+    replaceRootDisk: flag("Accept that the content of a persistent root disk is lost, if the VM needs a new one."),
     operationId: operationIdOption,
     ...nodeOptions,
   },
@@ -26,22 +28,34 @@ export const vmUpdate = defineCommand({
       explanation: "Change the labels of a VM",
     },
     {
-      command:
-        "blixard vm stop web --wait && blixard vm update web --memory 2GiB --publish 8080:80 && blixard vm start web",
+      command: "blixard vm update web --memory 2GiB --publish 8080:80 && blixard vm restart web",
       explanation: "Give a VM more memory, and publish a port",
     },
+    {
+      command: "blixard vm update db --image postgres-18 --replace-root-disk && blixard vm restart db --wait",
+      explanation: "Give a VM a new image, and keep the data on its other disks",
+    },
   ],
-  run: async (context, { vm, command }, { removeLabel, operationId = "", ...options }) => {
+  run: async (context, { vm, command }, { removeLabel, replaceRootDisk, operationId = "", ...options }) => {
     const { network, ...others } = vmDraftFromOptions({ ...options, command }, context.io.environment);
     const { merged, expectedNetwork } = await completeNetwork(context, vm, network);
     const spec = vmSpecToMessage({ ...others, network: merged });
     const removedLabels = [...removeLabel];
-    const request = create(UpdateVmRequestSchema, { vm, spec, removedLabels, expectedNetwork, operationId });
+    const request = create(UpdateVmRequestSchema, {
+      vm,
+      spec,
+      removedLabels,
+      expectedNetwork,
+      operationId,
+      replaceRootDisk,
+    });
     const vms = await context.node.client(VmService);
     const response = await vms.updateVm(request, { signal: context.signal });
-    await context.printer.message(UpdateVmResponseSchema, response, () => [
-      printable(`${response.vm?.name ?? vm} is updated`),
-    ]);
+    await context.printer.message(UpdateVmResponseSchema, response, () => {
+      const name = response.vm?.name ?? vm;
+      const pending = response.vm === undefined ? "" : pendingText(response.vm);
+      return [printable(`${name} is updated${pending === "" ? "" : `. Pending: ${pending}`}`)];
+    });
   },
 });
 
@@ -49,7 +63,8 @@ export const vmUpdate = defineCommand({
 async function completeNetwork({ node, signal }: CommandContext, vm: string, draft: NetworkDraft = {}) {
   if (Object.values(draft).every((value) => value === undefined)) return {};
   const vms = await node.client(VmService);
-  const { spec } = (await vms.getVm({ vm }, { signal })).vm ?? {};
+  const found = (await vms.getVm({ vm }, { signal })).vm;
+  const spec = found?.pending?.spec ?? found?.spec;
   const merged = mergeNetworks(draft, spec === undefined ? {} : vmSpecFromMessage(spec).network);
   return { merged, expectedNetwork: spec?.network };
 }

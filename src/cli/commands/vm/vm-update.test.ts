@@ -37,5 +37,5 @@ test("vm update sends only what is given, and keeps the rest of the network", as
   assert.equal(bridged?.spec?.network?.kind.case, "bridge");
 
   const { io } = await runOn(node, ["vm", "update", "--help"]);
-  assert.doesNotMatch(io.output, /--image|--root|\(default: 1\)/);
+  assert.doesNotMatch(io.output, /--disk-copies|--root |\(default: 1\)/);
 });

@@ -7,17 +7,27 @@ import { basename, join } from "node:path";
 import type { KeptVm, VmDescription } from "#model/vm/vm.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
+import type { CopyRequest } from "../../runtime.ts";
 import { isVmId, OLDER_SUFFIX, type VmDirectory } from "../host/vm-directory.ts";
 
 const SCHEMA_VERSION = 1;
+
+export function descriptionOf({ vmName, spec, image, rootResetTimeMs }: Omit<CopyRequest, "epoch">): VmDescription {
+  return { vmName, spec, imageDigest: image.digest, rootResetTimeMs };
+}
+
+/** Of the guest that last used the disks, here or on the node that they were copied from. */
+export async function readLastDescription(directory: VmDirectory): Promise<VmDescription | undefined> {
+  return (await readVmDescription(directory.description)) ?? readVmDescription(directory.copyDescription);
+}
 
 /**
  * Writes only changes, so restarts of a guest need not wait for the disk. @throws BlixardError DISK_FULL,
  * DATA_DIRECTORY_UNUSABLE
  */
 export async function writeVmDescription(path: string, description: VmDescription): Promise<void> {
-  const { vmName, spec, imageDigest } = description;
-  const text = `${JSON.stringify({ schemaVersion: SCHEMA_VERSION, vmName, imageDigest, spec }, null, 2)}\n`;
+  const { vmName, spec, imageDigest, rootResetTimeMs } = description;
+  const text = `${JSON.stringify({ schemaVersion: SCHEMA_VERSION, vmName, imageDigest, rootResetTimeMs, spec }, null, 2)}\n`;
   const current = await readFile(path, "utf8").catch(() => undefined);
   if (current !== text) await replaceDurableFile(path, text);
 }
@@ -47,9 +57,10 @@ export async function listKeptVmIds(vmsDir: string): Promise<readonly string[]> 
 
 function parseVmDescription(text: string): VmDescription | undefined {
   try {
-    const { vmName, imageDigest, spec } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    const { vmName, imageDigest, spec, rootResetTimeMs } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     if (typeof vmName !== "string" || typeof imageDigest !== "string") return undefined;
-    return { vmName, imageDigest, spec: parseVmSpec(spec as VmSpecInput) };
+    const reset = typeof rootResetTimeMs === "number" && { rootResetTimeMs };
+    return { vmName, imageDigest, spec: parseVmSpec(spec as VmSpecInput), ...reset };
   } catch {
     return undefined;
   }

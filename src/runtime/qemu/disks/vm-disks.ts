@@ -36,7 +36,7 @@ export interface EnsureDisksOptions {
 }
 
 const QEMU_IMG_TIMEOUT_MS = 60_000;
-const OVERLAY_NAME = "root";
+export const OVERLAY_NAME = "root";
 
 /** Relative to the working directory. */
 export function diskFileName(name: string): string {
@@ -62,7 +62,8 @@ export async function ensureDisks(options: EnsureDisksOptions): Promise<readonly
     const fileName = diskFileName(OVERLAY_NAME);
     const { path, format } = image.disk;
     await ensureFile(options, fileName, (target) => {
-      if (areMade && isRootPersistent) throw diskMissing(OVERLAY_NAME, join(dir, fileName));
+      if (areMade && isRootPersistent && !added.includes(OVERLAY_NAME))
+        throw diskMissing(OVERLAY_NAME, join(dir, fileName));
       return createOverlay(options, target, path, format);
     });
     const growth = await planGrowth(join(dir, fileName), options.rootSizeBytes);
@@ -116,7 +117,7 @@ async function ensureFile(
 }
 
 /** A file that cannot be read exists, and must not be replaced. */
-async function exists(path: string): Promise<boolean> {
+export async function exists(path: string): Promise<boolean> {
   try {
     await stat(path);
     return true;

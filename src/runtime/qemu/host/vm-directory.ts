@@ -20,6 +20,8 @@ export interface VmDirectory {
   readonly continued: string;
   /** Disk of the prepared guest that the VM continued from. Its own disk is an overlay over this one. */
   readonly base: string;
+  /** Root disks that were replaced. They are kept until the guest is ready with the new one. */
+  readonly previousRoots: string;
   /** Exists while the guest is suspended. `memory` is then its state. */
   readonly suspension: string;
   readonly memory: string;
@@ -60,6 +62,7 @@ export function vmDirectoryOf(vmsDir: string, vmId: string): VmDirectory {
     seed: join(root, "seed.iso"),
     continued: join(root, "continued"),
     base: join(root, "base"),
+    previousRoots: join(root, "previous-roots"),
     suspension: join(root, "suspended.json"),
     memory: join(root, "memory"),
     save: join(root, "save"),

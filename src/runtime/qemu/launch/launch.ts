@@ -4,7 +4,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestCommand, GuestReport } from "#guardian/protocol.ts";
 import { vmPhaseDuration } from "#gen/telemetry/metrics.ts";
 import { guardianSpawn, qemuSpawn, vmDisks, vmNetwork } from "#gen/telemetry/spans.ts";
-import { toBlixardError, withContext } from "#base/errors.ts";
+import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
@@ -14,7 +14,9 @@ import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-arguments.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
-import { readVmDescription, writeVmDescription } from "../disks/vm-description.ts";
+import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
+import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
+import { readSnapshotRecord } from "../saved/snapshot-disks.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
 import { hasEgress, hostnameOf, type MadeParts, needsAgent, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
@@ -23,7 +25,7 @@ import { planStartError } from "./start-error.ts";
 import { forgetSuspension } from "../saved/suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
-import { ensureDisks, ensureUefiVariables, withStorageErrors } from "../disks/vm-disks.ts";
+import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
 import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
 
 // Another program may take a chosen port before QEMU opens it.
@@ -33,14 +35,18 @@ const END_WAIT_MS = 3_000;
 
 /** @throws BlixardError HYPERVISOR_FAILED, DISK_FULL, PORT_TAKEN, TOOL_MISSING, GUARDIAN_UNAVAILABLE; the signal's reason */
 export async function launchVm(
-  request: LaunchRequest,
+  asked: LaunchRequest,
   directory: VmDirectory,
   host: LaunchHost,
   signal: AbortSignal,
 ): Promise<QemuMachine> {
   // First of all, because the cluster no longer counts on this memory, even if the launch fails.
-  if (request.forgetsMemory && request.arriving === undefined) await forgetSuspension(directory);
-  const disks = await timePhase("disks", host, () => makeDisks(request, directory, host, signal));
+  if (asked.forgetsMemory && asked.arriving === undefined) await forgetSuspension(directory);
+  const { request, disks } = await timePhase("disks", host, async () => {
+    const hasNewRoot = await replaceRootDisk(directory, asked, () => giveUpSavedState(asked, directory));
+    const based = await onOwnBase(directory, asked);
+    return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
+  });
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted();
     const network = await timePhase("network", host, () => makeNetwork(request, host));
@@ -79,16 +85,26 @@ function hasChosenPort({ spec: { network } }: LaunchRequest): boolean {
   return network.kind === "user" && network.ports.some((port) => port.hostPort === 0);
 }
 
+/** Saved memory does not match a new root disk, and snapshots are in the old one. */
+async function giveUpSavedState({ vmName }: LaunchRequest, directory: VmDirectory): Promise<void> {
+  if ((await readSnapshotRecord(directory)).snapshots.length > 0) {
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has snapshots, which a new root disk would lack`, {
+      hint: `Delete them (\`blixard vm snapshot list ${vmName}\`), or give the VM its earlier settings again.`,
+    });
+  }
+  await forgetSuspension(directory);
+  await replaceDurableFile(directory.continued, "");
+}
+
 async function makeDisks(
   request: LaunchRequest,
-  directory: VmDirectory,
+  { directory, hasNewRoot }: { readonly directory: VmDirectory; readonly hasNewRoot: boolean },
   host: LaunchHost,
   signal: AbortSignal,
 ): Promise<readonly QemuDisk[]> {
   const { vmId, image, spec, hasDisks } = request;
   const place = { dir: directory.guest, user: host.confinement.userOf(vmId) };
-  const before =
-    (await readVmDescription(directory.description)) ?? (await readVmDescription(directory.copyDescription));
+  const before = await readLastDescription(directory);
   // Identifies the disks from the beginning. Later, it says which disks exist already.
   if (before === undefined) await describeVm(directory, request);
   const hadDisk = ({ name }: VmDisk): boolean =>
@@ -101,7 +117,10 @@ async function makeDisks(
       isRootPersistent: spec.rootDisk === "persistent",
       disks: spec.disks,
       areMade: hasDisks,
-      added: spec.disks.filter((disk) => !hadDisk(disk)).map(({ name }) => name),
+      added: [
+        ...spec.disks.filter((disk) => !hadDisk(disk)).map(({ name }) => name),
+        ...(hasNewRoot ? [OVERLAY_NAME] : []),
+      ],
       findQemuImg: () => findTool("qemu-img", host.tools),
       signal,
     });
@@ -115,9 +134,9 @@ async function makeDisks(
   return host.telemetry.tracing.span(vmDisks, { attributes }, ensure);
 }
 
-async function describeVm(directory: VmDirectory, { vmName, spec, image }: LaunchRequest): Promise<void> {
+async function describeVm(directory: VmDirectory, request: LaunchRequest): Promise<void> {
   await withStorageErrors(async () => void (await mkdir(directory.root, { recursive: true, mode: 0o700 })));
-  await writeVmDescription(directory.description, { vmName, spec, imageDigest: image.digest });
+  await writeVmDescription(directory.description, descriptionOf(request));
 }
 
 async function makeNetwork(request: LaunchRequest, host: LaunchHost): Promise<VmNetworkPlan> {

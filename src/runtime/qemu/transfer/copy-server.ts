@@ -12,7 +12,7 @@ import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-t
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { CopyRequest } from "../../runtime.ts";
 import { copyExport } from "./mirror-disks.ts";
-import { writeVmDescription } from "../disks/vm-description.ts";
+import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
 import type { Confinement } from "../host/confinement.ts";
 import type { QemuDisk } from "../plan/qemu-arguments.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
@@ -56,7 +56,7 @@ export function createCopyServer(vmsDir: string, host: () => CopyHost): CopyServ
 
   return {
     async keep(request, signal) {
-      const { vmId, vmName, image, spec, hasDisks } = request;
+      const { vmId, image, spec, hasDisks } = request;
       if (copies.get(vmId)?.request.epoch === request.epoch) return;
       await end(vmId);
       const directory = vmDirectoryOf(vmsDir, vmId);
@@ -66,7 +66,7 @@ export function createCopyServer(vmsDir: string, host: () => CopyHost): CopyServ
         // The saved memory of a template does not match these disks, so the VM boots from them.
         await replaceDurableFile(directory.continued, "");
         // The VM may get more disks before it starts here.
-        await writeVmDescription(directory.copyDescription, { vmName, spec, imageDigest: image.digest });
+        await writeVmDescription(directory.copyDescription, descriptionOf(request));
       });
       const disks = await ensureDisks({
         dir: directory.guest,

@@ -28,7 +28,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/store/v1/records.proto.
  */
 export const file_blixard_store_v1_records: GenFile = /*@__PURE__*/
-  fileDesc("Ch5ibGl4YXJkL3N0b3JlL3YxL3JlY29yZHMucHJvdG8SEGJsaXhhcmQuc3RvcmUudjEiegoNQ2x1c3RlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRISCgpjbHVzdGVyX2lkGAIgASgJEgwKBG5hbWUYAyABKAkSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIswDCghWbVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEgwKBHNwZWMYBCABKAwSMQoNZGVzaXJlZF9zdGF0ZRgFIAEoDjIaLmJsaXhhcmQudjEuRGVzaXJlZFZtU3RhdGUSEgoKZ2VuZXJhdGlvbhgGIAEoBBIaChJyZXN0YXJ0X2dlbmVyYXRpb24YByABKAQSDQoFZm9yY2UYCCABKAgSLwoLY3JlYXRlX3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEigKBm9yaWdpbhgKIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EisKCm9wZXJhdGlvbnMYCyADKAsyFy5ibGl4YXJkLnYxLlZtT3BlcmF0aW9uEhsKE2NyZWF0ZV9vcGVyYXRpb25faWQYDSABKAkSFAoMaW1hZ2VfZGlnZXN0GA4gASgJEhgKEGltYWdlX2Rpc2tfYnl0ZXMYDyABKAQSHAoUaXNfbm9kZV9sb3NzX2RlZmF1bHQYECABKAhKBAgMEA1SFWNyZWF0ZV9yZXF1ZXN0X2RpZ2VzdCI1CgxWbU5hbWVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkilQEKD09wZXJhdGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgR3aGF0GAMgASgJEhYKDnJlcXVlc3RfZGlnZXN0GAQgASgMEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFuc3dlchgGIAEoDCK4AQoOVm1BbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SJgoCdm0YAiABKAsyGi5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkEjQKCXBsYWNlbWVudBgDIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50UmVjb3JkEjAKBnN0YXR1cxgEIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQiKwoRRW1wdHlBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0iigEKEE5vZGVBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKgoEbm9kZRgCIAEoCzIcLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZBIyCgZwb2xpY3kYAyABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLk5vZGVQb2xpY3lSZWNvcmQilwEKEVRva2VuQW5zd2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjIKBXRva2VuGAIgASgLMiMuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblJlY29yZBIqCgR1c2VyGAQgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Vc2VyUmVjb3JkSgQIAxAEUgR0ZXh0It4ECg9QbGFjZW1lbnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSDwoHbm9kZV9pZBgDIAEoCRIuCghyZWZ1c2FscxgEIAMoCzIcLmJsaXhhcmQudjEuUGxhY2VtZW50UmVmdXNhbBIoCgR0aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgGIAEoDRINCgVlcG9jaBgHIAEoBBIgCgRtb3ZlGAggASgLMhIuYmxpeGFyZC52MS5WbU1vdmUSNwoHaGlzdG9yeRgJIAMoCzImLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50RXZlbnRSZWNvcmQSIQoFZXhpdHMYCiADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBI0CgltaWdyYXRpb24YCyABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLk1pZ3JhdGlvblJlY29yZBIzCglkaXNrX2NvcHkYDCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkRpc2tDb3B5UmVjb3JkEi0KC29sZGVyX2Rpc2tzGA0gAygLMhguYmxpeGFyZC52MS5WbU9sZGVyRGlza3MSFgoOZWFybGllcl9lcG9jaHMYDiADKAQSGwoOcmVzdG9yZWRfZXBvY2gYDyABKARIAIgBARIQCghyZXN0YXJ0cxgQIAEoDRIPCgdyZWJvb3RzGBEgASgNEhUKDWd1ZXN0X3JlcG9ydHMYEiABKAhCEQoPX3Jlc3RvcmVkX2Vwb2NoIugBCg5EaXNrQ29weVJlY29yZBIUCgxmcm9tX25vZGVfaWQYASABKAkSEgoKdG9fbm9kZV9pZBgCIAEoCRISCgp0b19hZGRyZXNzGAMgASgJEg0KBWVwb2NoGAQgASgEEg0KBXN0YXRlGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgHIAEoCRIQCghmYWlsdXJlcxgIIAEoDRIuCgpyZXRyeV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLNAgoPTWlncmF0aW9uUmVjb3JkEhQKDGZyb21fbm9kZV9pZBgBIAEoCRISCgp0b19ub2RlX2lkGAIgASgJEhIKCnRvX2FkZHJlc3MYAyABKAkSDQoFZXBvY2gYBCABKAQSDgoGcmVhc29uGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEicKBXRyYWNlGAcgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSDwoHZmFpbHVyZRgIIAEoCRItCgloYWx0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhgKEGVhcmxpZXJfZmFpbHVyZXMYCiABKA0SMAoMZmFpbHVyZV90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLIAQoUUGxhY2VtZW50RXZlbnRSZWNvcmQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHbm9kZV9pZBgCIAEoCRIUCgxjaG9pY2VfY291bnQYAyABKA0SLgoIcmVmdXNhbHMYBCADKAsyHC5ibGl4YXJkLnYxLlBsYWNlbWVudFJlZnVzYWwSIAoEbW92ZRgFIAEoCzISLmJsaXhhcmQudjEuVm1Nb3ZlEg0KBWVwb2NoGAYgASgEIoUFChBBc3NpZ25tZW50UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJEg8KB3ZtX25hbWUYAyABKAkSDAoEc3BlYxgEIAEoDBIxCg1kZXNpcmVkX3N0YXRlGAUgASgOMhouYmxpeGFyZC52MS5EZXNpcmVkVm1TdGF0ZRISCgpnZW5lcmF0aW9uGAYgASgEEhoKEnJlc3RhcnRfZ2VuZXJhdGlvbhgHIAEoBBINCgVmb3JjZRgIIAEoCBInCgVjYXVzZRgJIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EigKBm9yaWdpbhgKIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EhQKDG9wZXJhdGlvbl9pZBgLIAEoCRIWCg5vcGVyYXRpb25fa2luZBgMIAEoCRIUCgxpbWFnZV9kaWdlc3QYDSABKAkSMgoOb3BlcmF0aW9uX3RpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhgKEGltYWdlX2Rpc2tfYnl0ZXMYDyABKAQSDQoFZXBvY2gYECABKAQSNAoJbWlncmF0aW9uGBEgASgLMiEuYmxpeGFyZC5zdG9yZS52MS5NaWdyYXRpb25SZWNvcmQSMwoJZGlza19jb3B5GBIgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5EaXNrQ29weVJlY29yZBIbCg5yZXN0b3JlZF9lcG9jaBgTIAEoBEgAiAEBEhYKDm9ic29sZXRlX2Rpc2tzGBQgAygEEhIKCmNvbW1vbl9jcHUYFSABKAlCEQoPX3Jlc3RvcmVkX2Vwb2NoIuwCCg5WbVN0YXR1c1JlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCRIkCgZzdGF0dXMYAyABKAsyFC5ibGl4YXJkLnYxLlZtU3RhdHVzEg8KB3JlbW92ZWQYBCABKAgSLgoGb3JwaGFuGAUgASgLMh4uYmxpeGFyZC5zdG9yZS52MS5LZXB0Vm1SZWNvcmQSEwoLaW5zdGFuY2VfaWQYBiABKAkSEAoIc2VxdWVuY2UYByABKAQSKQoNZWFybGllcl9leGl0cxgIIAMoCzISLmJsaXhhcmQudjEuVm1FeGl0Eg0KBWVwb2NoGAkgASgEEhEKCWhhc19kaXNrcxgKIAEoCBIYChBoYXNfc2F2ZWRfbWVtb3J5GAsgASgIEj4KD3NldF9hc2lkZV9kaXNrcxgMIAMoCzIlLmJsaXhhcmQuc3RvcmUudjEuU2V0QXNpZGVEaXNrc1JlY29yZCI1ChNTZXRBc2lkZURpc2tzUmVjb3JkEg0KBWVwb2NoGAEgASgEEg8KB2hhc19ydW4YAiABKAgiawoMS2VwdFZtUmVjb3JkEg8KB3ZtX25hbWUYASABKAkSIAoEc3BlYxgCIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEhQKDGltYWdlX2RpZ2VzdBgDIAEoCRISCgpkaXNrX2J5dGVzGAQgASgEIuwECgpOb2RlUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEisKCGNhcGFjaXR5GAMgASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEg8KB3ZlcnNpb24YBCABKAkSDgoGZHJpdmVyGAUgASgJEhMKC2FjY2VsZXJhdG9yGAYgASgJEhoKEmFjY2VsZXJhdG9yX3JlYXNvbhgHIAEoCRIaChJoeXBlcnZpc29yX3ZlcnNpb24YCCABKAkSLgoKc3RhcnRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc2VydmVyGAogASgIEiwKB21ldHJpY3MYCyABKAsyGy5ibGl4YXJkLnYxLk1ldHJpY3NFbmRwb2ludBIOCgZmZW5jZWQYDCABKAgSEAoIcGVlcl91cmwYDSABKAkSEwoLYXBpX2FkZHJlc3MYDiABKAkSOAoGbGFiZWxzGA8gAygLMiguYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkLkxhYmVsc0VudHJ5EhAKCGxvY2F0aW9uGBAgASgJEhYKDmhvc3RfYWRkcmVzc2VzGBEgAygJEhkKEWVtcHR5X2luc3RhbmNlX2lkGBIgASgJEhEKCWxhY2tzX2t2bRgTIAEoCBIoCglwcm9jZXNzb3IYFCABKAsyFS5ibGl4YXJkLnYxLlByb2Nlc3NvchIPCgd0c2Nfa2h6GBUgASgNGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEitwEKEE5vZGVQb2xpY3lSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SEAoIY29yZG9uZWQYAiABKAgSHQoVYmFycmVkX2Zyb21fY29uc2Vuc3VzGAMgASgIEhAKCGRyYWluaW5nGAQgASgIEg8KB3JlbW92ZWQYBSABKAgSNwoGZXZlbnRzGAYgAygLMicuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUG9saWN5RXZlbnRSZWNvcmQiigEKFU5vZGVQb2xpY3lFdmVudFJlY29yZBIOCgZjaGFuZ2UYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGY2FsbGVyGAMgASgJEicKBXRyYWNlGAQgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQiwgEKEU5vZGVIaXN0b3J5UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSNQoGZXZlbnRzGAMgAygLMiUuYmxpeGFyZC5zdG9yZS52MS5Ob2RlTGlmZUV2ZW50UmVjb3JkEg0KBWFsaXZlGAQgASgIEg4KBnNlcnZlchgFIAEoCBIuCgpzdGFydF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJNChNOb2RlTGlmZUV2ZW50UmVjb3JkEgwKBGtpbmQYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAixgEKEFNlcnZlclBhcnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIRCgltZW1iZXJfaWQYAyABKAkSEAoIcGVlcl91cmwYBCABKAkSMwoHbWVtYmVycxgFIAMoCzIiLmJsaXhhcmQuc3RvcmUudjEuUGVlck1lbWJlclJlY29yZBIvCgtjaGFuZ2VfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiMgoQUGVlck1lbWJlclJlY29yZBIMCgRuYW1lGAEgASgJEhAKCHBlZXJfdXJsGAIgASgJIvsBChJNZW1iZXJSZXBvcnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIRCgltZW1iZXJfaWQYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIRCglyYWZ0X3Rlcm0YBSABKAQSEgoKcmFmdF9pbmRleBgGIAEoBBIaChJyYWZ0X2FwcGxpZWRfaW5kZXgYByABKAQSGwoTZGF0YWJhc2Vfc2l6ZV9ieXRlcxgIIAEoBBIOCgZhbGFybXMYCSADKAkSKAoEdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiaAoOTGl2ZW5lc3NSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRITCgtpbnN0YW5jZV9pZBgDIAEoCRIYChBzaWxlbmNlX2xpbWl0X21zGAQgASgNIpoCCgtJbWFnZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIMCgRuYW1lGAIgASgJEg4KBmRpZ2VzdBgDIAEoCRIwCgVmaWxlcxgEIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuSW1hZ2VGaWxlUmVjb3JkEhQKDGNvbW1hbmRfbGluZRgFIAEoCRIvCgtjcmVhdGVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEwoLZ3Vlc3RfYWdlbnQYByABKAgSFAoMb3BlcmF0aW9uX2lkGAggASgJEjEKBWd1ZXN0GAkgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TYXZlZEd1ZXN0UmVjb3JkIoQBChBTYXZlZEd1ZXN0UmVjb3JkEiAKBHNwZWMYASABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIpCgdtYWNoaW5lGAIgASgLMhguYmxpeGFyZC52MS5TYXZlZE1hY2hpbmUSDwoHYm9vdF9tcxgDIAEoDRISCgpmcm9tX2ltYWdlGAQgASgIIoMCCg9JbWFnZUZpbGVSZWNvcmQSJwoEcm9sZRgBIAEoDjIZLmJsaXhhcmQudjEuSW1hZ2VGaWxlUm9sZRISCgpzaXplX2J5dGVzGAIgASgEEg4KBnNoYTI1NhgDIAEoDBIrCgtkaXNrX2Zvcm1hdBgEIAEoDjIWLmJsaXhhcmQudjEuRGlza0Zvcm1hdBIYChBjaHVua19zaXplX2J5dGVzGAUgASgNEhQKDGNodW5rX3NoYTI1NhgGIAMoDBIaChJ2aXJ0dWFsX3NpemVfYnl0ZXMYByABKAQSKgoIZmlybXdhcmUYCCABKA4yGC5ibGl4YXJkLnYxLkRpc2tGaXJtd2FyZSLJAQoPVHJhY2VSdWxlUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEg0KBXZtX2lkGAMgASgJEg8KB3ZtX25hbWUYBCABKAkSLwoLY3JlYXRlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgh0cmFjZV9pZBgHIAEoCSJXChNJbWFnZURlbGV0aW9uUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjgKD0ltYWdlVXNlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCSKPAQoRQXV0aG9yaXRpZXNSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SMAoFbm9kZXMYAiADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkF1dGhvcml0eVJlY29yZBIwCgVwZWVycxgDIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXV0aG9yaXR5UmVjb3JkIm8KD0F1dGhvcml0eVJlY29yZBITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgtwcml2YXRlX2tleRgCIAEoCRIyCg5zaWduX2Zyb21fdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiygIKEUFjY2Vzc1Rva2VuUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEhMKC3NlY3JldF9oYXNoGAMgASgJEiQKBHJvbGUYBCABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGUSDAoEbmFtZRgFIAEoCRIvCgtjcmVhdGVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZXhwaXJlX3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjIKCG5vZGVfdXNlGAggASgLMiAuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblVzZRIyCgh1c2VyX3VzZRgJIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuQWNjZXNzVG9rZW5Vc2UiYQoOQWNjZXNzVG9rZW5Vc2USKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbmFtZRgCIAEoCRIXCg9rZXlfZmluZ2VycHJpbnQYAyABKAkitwEKClVzZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDAoEbmFtZRgCIAEoCRIkCgRyb2xlGAMgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCgRrZXlzGAUgAygLMh4uYmxpeGFyZC5zdG9yZS52MS5DZXJ0aWZpZWRLZXkiZwoOTm9kZUtleXNSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIsCgRrZXlzGAMgAygLMh4uYmxpeGFyZC5zdG9yZS52MS5DZXJ0aWZpZWRLZXkiVAoMQ2VydGlmaWVkS2V5EhMKC2ZpbmdlcnByaW50GAEgASgJEi8KC2V4cGlyZV90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcGIGcHJvdG8z", [file_blixard_v1_common, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_template, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("Ch5ibGl4YXJkL3N0b3JlL3YxL3JlY29yZHMucHJvdG8SEGJsaXhhcmQuc3RvcmUudjEiegoNQ2x1c3RlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRISCgpjbHVzdGVyX2lkGAIgASgJEgwKBG5hbWUYAyABKAkSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIp0ECghWbVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgRuYW1lGAMgASgJEgwKBHNwZWMYBCABKAwSMQoNZGVzaXJlZF9zdGF0ZRgFIAEoDjIaLmJsaXhhcmQudjEuRGVzaXJlZFZtU3RhdGUSEgoKZ2VuZXJhdGlvbhgGIAEoBBIaChJyZXN0YXJ0X2dlbmVyYXRpb24YByABKAQSDQoFZm9yY2UYCCABKAgSLwoLY3JlYXRlX3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEigKBm9yaWdpbhgKIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EisKCm9wZXJhdGlvbnMYCyADKAsyFy5ibGl4YXJkLnYxLlZtT3BlcmF0aW9uEhsKE2NyZWF0ZV9vcGVyYXRpb25faWQYDSABKAkSFAoMaW1hZ2VfZGlnZXN0GA4gASgJEhgKEGltYWdlX2Rpc2tfYnl0ZXMYDyABKAQSHAoUaXNfbm9kZV9sb3NzX2RlZmF1bHQYECABKAgSGgoScm9vdF9yZXNldF90aW1lX21zGB4gASgEEjMKB3BlbmRpbmcYHyABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLlZtU2V0dGluZ3NSZWNvcmRKBAgMEA1SFWNyZWF0ZV9yZXF1ZXN0X2RpZ2VzdCKKAQoQVm1TZXR0aW5nc1JlY29yZBIMCgRzcGVjGAEgASgMEhQKDGltYWdlX2RpZ2VzdBgCIAEoCRIYChBpbWFnZV9kaXNrX2J5dGVzGAMgASgEEhwKFGlzX25vZGVfbG9zc19kZWZhdWx0GAQgASgIEhoKEnJvb3RfcmVzZXRfdGltZV9tcxgFIAEoBCI1CgxWbU5hbWVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkilQEKD09wZXJhdGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgR3aGF0GAMgASgJEhYKDnJlcXVlc3RfZGlnZXN0GAQgASgMEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFuc3dlchgGIAEoDCK4AQoOVm1BbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SJgoCdm0YAiABKAsyGi5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkEjQKCXBsYWNlbWVudBgDIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50UmVjb3JkEjAKBnN0YXR1cxgEIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQiKwoRRW1wdHlBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0iigEKEE5vZGVBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKgoEbm9kZRgCIAEoCzIcLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZBIyCgZwb2xpY3kYAyABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLk5vZGVQb2xpY3lSZWNvcmQilwEKEVRva2VuQW5zd2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjIKBXRva2VuGAIgASgLMiMuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblJlY29yZBIqCgR1c2VyGAQgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Vc2VyUmVjb3JkSgQIAxAEUgR0ZXh0It4ECg9QbGFjZW1lbnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSDwoHbm9kZV9pZBgDIAEoCRIuCghyZWZ1c2FscxgEIAMoCzIcLmJsaXhhcmQudjEuUGxhY2VtZW50UmVmdXNhbBIoCgR0aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgGIAEoDRINCgVlcG9jaBgHIAEoBBIgCgRtb3ZlGAggASgLMhIuYmxpeGFyZC52MS5WbU1vdmUSNwoHaGlzdG9yeRgJIAMoCzImLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50RXZlbnRSZWNvcmQSIQoFZXhpdHMYCiADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBI0CgltaWdyYXRpb24YCyABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLk1pZ3JhdGlvblJlY29yZBIzCglkaXNrX2NvcHkYDCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkRpc2tDb3B5UmVjb3JkEi0KC29sZGVyX2Rpc2tzGA0gAygLMhguYmxpeGFyZC52MS5WbU9sZGVyRGlza3MSFgoOZWFybGllcl9lcG9jaHMYDiADKAQSGwoOcmVzdG9yZWRfZXBvY2gYDyABKARIAIgBARIQCghyZXN0YXJ0cxgQIAEoDRIPCgdyZWJvb3RzGBEgASgNEhUKDWd1ZXN0X3JlcG9ydHMYEiABKAhCEQoPX3Jlc3RvcmVkX2Vwb2NoIugBCg5EaXNrQ29weVJlY29yZBIUCgxmcm9tX25vZGVfaWQYASABKAkSEgoKdG9fbm9kZV9pZBgCIAEoCRISCgp0b19hZGRyZXNzGAMgASgJEg0KBWVwb2NoGAQgASgEEg0KBXN0YXRlGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgHIAEoCRIQCghmYWlsdXJlcxgIIAEoDRIuCgpyZXRyeV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLNAgoPTWlncmF0aW9uUmVjb3JkEhQKDGZyb21fbm9kZV9pZBgBIAEoCRISCgp0b19ub2RlX2lkGAIgASgJEhIKCnRvX2FkZHJlc3MYAyABKAkSDQoFZXBvY2gYBCABKAQSDgoGcmVhc29uGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEicKBXRyYWNlGAcgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSDwoHZmFpbHVyZRgIIAEoCRItCgloYWx0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhgKEGVhcmxpZXJfZmFpbHVyZXMYCiABKA0SMAoMZmFpbHVyZV90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLIAQoUUGxhY2VtZW50RXZlbnRSZWNvcmQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHbm9kZV9pZBgCIAEoCRIUCgxjaG9pY2VfY291bnQYAyABKA0SLgoIcmVmdXNhbHMYBCADKAsyHC5ibGl4YXJkLnYxLlBsYWNlbWVudFJlZnVzYWwSIAoEbW92ZRgFIAEoCzISLmJsaXhhcmQudjEuVm1Nb3ZlEg0KBWVwb2NoGAYgASgEIqEFChBBc3NpZ25tZW50UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJEg8KB3ZtX25hbWUYAyABKAkSDAoEc3BlYxgEIAEoDBIxCg1kZXNpcmVkX3N0YXRlGAUgASgOMhouYmxpeGFyZC52MS5EZXNpcmVkVm1TdGF0ZRISCgpnZW5lcmF0aW9uGAYgASgEEhoKEnJlc3RhcnRfZ2VuZXJhdGlvbhgHIAEoBBINCgVmb3JjZRgIIAEoCBInCgVjYXVzZRgJIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EigKBm9yaWdpbhgKIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EhQKDG9wZXJhdGlvbl9pZBgLIAEoCRIWCg5vcGVyYXRpb25fa2luZBgMIAEoCRIUCgxpbWFnZV9kaWdlc3QYDSABKAkSMgoOb3BlcmF0aW9uX3RpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhgKEGltYWdlX2Rpc2tfYnl0ZXMYDyABKAQSDQoFZXBvY2gYECABKAQSNAoJbWlncmF0aW9uGBEgASgLMiEuYmxpeGFyZC5zdG9yZS52MS5NaWdyYXRpb25SZWNvcmQSMwoJZGlza19jb3B5GBIgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5EaXNrQ29weVJlY29yZBIbCg5yZXN0b3JlZF9lcG9jaBgTIAEoBEgAiAEBEhYKDm9ic29sZXRlX2Rpc2tzGBQgAygEEhIKCmNvbW1vbl9jcHUYFSABKAkSGgoScm9vdF9yZXNldF90aW1lX21zGB4gASgEQhEKD19yZXN0b3JlZF9lcG9jaCLsAgoOVm1TdGF0dXNSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSJAoGc3RhdHVzGAMgASgLMhQuYmxpeGFyZC52MS5WbVN0YXR1cxIPCgdyZW1vdmVkGAQgASgIEi4KBm9ycGhhbhgFIAEoCzIeLmJsaXhhcmQuc3RvcmUudjEuS2VwdFZtUmVjb3JkEhMKC2luc3RhbmNlX2lkGAYgASgJEhAKCHNlcXVlbmNlGAcgASgEEikKDWVhcmxpZXJfZXhpdHMYCCADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBINCgVlcG9jaBgJIAEoBBIRCgloYXNfZGlza3MYCiABKAgSGAoQaGFzX3NhdmVkX21lbW9yeRgLIAEoCBI+Cg9zZXRfYXNpZGVfZGlza3MYDCADKAsyJS5ibGl4YXJkLnN0b3JlLnYxLlNldEFzaWRlRGlza3NSZWNvcmQiNQoTU2V0QXNpZGVEaXNrc1JlY29yZBINCgVlcG9jaBgBIAEoBBIPCgdoYXNfcnVuGAIgASgIImsKDEtlcHRWbVJlY29yZBIPCgd2bV9uYW1lGAEgASgJEiAKBHNwZWMYAiABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIUCgxpbWFnZV9kaWdlc3QYAyABKAkSEgoKZGlza19ieXRlcxgEIAEoBCLsBAoKTm9kZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIrCghjYXBhY2l0eRgDIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIPCgd2ZXJzaW9uGAQgASgJEg4KBmRyaXZlchgFIAEoCRITCgthY2NlbGVyYXRvchgGIAEoCRIaChJhY2NlbGVyYXRvcl9yZWFzb24YByABKAkSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAggASgJEi4KCnN0YXJ0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnNlcnZlchgKIAEoCBIsCgdtZXRyaWNzGAsgASgLMhsuYmxpeGFyZC52MS5NZXRyaWNzRW5kcG9pbnQSDgoGZmVuY2VkGAwgASgIEhAKCHBlZXJfdXJsGA0gASgJEhMKC2FwaV9hZGRyZXNzGA4gASgJEjgKBmxhYmVscxgPIAMoCzIoLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZC5MYWJlbHNFbnRyeRIQCghsb2NhdGlvbhgQIAEoCRIWCg5ob3N0X2FkZHJlc3NlcxgRIAMoCRIZChFlbXB0eV9pbnN0YW5jZV9pZBgSIAEoCRIRCglsYWNrc19rdm0YEyABKAgSKAoJcHJvY2Vzc29yGBQgASgLMhUuYmxpeGFyZC52MS5Qcm9jZXNzb3ISDwoHdHNjX2toehgVIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIrcBChBOb2RlUG9saWN5UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEhAKCGNvcmRvbmVkGAIgASgIEh0KFWJhcnJlZF9mcm9tX2NvbnNlbnN1cxgDIAEoCBIQCghkcmFpbmluZxgEIAEoCBIPCgdyZW1vdmVkGAUgASgIEjcKBmV2ZW50cxgGIAMoCzInLmJsaXhhcmQuc3RvcmUudjEuTm9kZVBvbGljeUV2ZW50UmVjb3JkIooBChVOb2RlUG9saWN5RXZlbnRSZWNvcmQSDgoGY2hhbmdlGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmNhbGxlchgDIAEoCRInCgV0cmFjZRgEIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0IsIBChFOb2RlSGlzdG9yeVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIPCgdub2RlX2lkGAIgASgJEjUKBmV2ZW50cxgDIAMoCzIlLmJsaXhhcmQuc3RvcmUudjEuTm9kZUxpZmVFdmVudFJlY29yZBINCgVhbGl2ZRgEIAEoCBIOCgZzZXJ2ZXIYBSABKAgSLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiTQoTTm9kZUxpZmVFdmVudFJlY29yZBIMCgRraW5kGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIsYBChBTZXJ2ZXJQYXJ0UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEQoJbWVtYmVyX2lkGAMgASgJEhAKCHBlZXJfdXJsGAQgASgJEjMKB21lbWJlcnMYBSADKAsyIi5ibGl4YXJkLnN0b3JlLnYxLlBlZXJNZW1iZXJSZWNvcmQSLwoLY2hhbmdlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjIKEFBlZXJNZW1iZXJSZWNvcmQSDAoEbmFtZRgBIAEoCRIQCghwZWVyX3VybBgCIAEoCSL7AQoSTWVtYmVyUmVwb3J0UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEQoJbWVtYmVyX2lkGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSEQoJcmFmdF90ZXJtGAUgASgEEhIKCnJhZnRfaW5kZXgYBiABKAQSGgoScmFmdF9hcHBsaWVkX2luZGV4GAcgASgEEhsKE2RhdGFiYXNlX3NpemVfYnl0ZXMYCCABKAQSDgoGYWxhcm1zGAkgAygJEigKBHRpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wImgKDkxpdmVuZXNzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEwoLaW5zdGFuY2VfaWQYAyABKAkSGAoQc2lsZW5jZV9saW1pdF9tcxgEIAEoDSKaAgoLSW1hZ2VSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDAoEbmFtZRgCIAEoCRIOCgZkaWdlc3QYAyABKAkSMAoFZmlsZXMYBCADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlRmlsZVJlY29yZBIUCgxjb21tYW5kX2xpbmUYBSABKAkSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2d1ZXN0X2FnZW50GAcgASgIEhQKDG9wZXJhdGlvbl9pZBgIIAEoCRIxCgVndWVzdBgJIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuU2F2ZWRHdWVzdFJlY29yZCKEAQoQU2F2ZWRHdWVzdFJlY29yZBIgCgRzcGVjGAEgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKQoHbWFjaGluZRgCIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEg8KB2Jvb3RfbXMYAyABKA0SEgoKZnJvbV9pbWFnZRgEIAEoCCKDAgoPSW1hZ2VGaWxlUmVjb3JkEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBBIOCgZzaGEyNTYYAyABKAwSKwoLZGlza19mb3JtYXQYBCABKA4yFi5ibGl4YXJkLnYxLkRpc2tGb3JtYXQSGAoQY2h1bmtfc2l6ZV9ieXRlcxgFIAEoDRIUCgxjaHVua19zaGEyNTYYBiADKAwSGgoSdmlydHVhbF9zaXplX2J5dGVzGAcgASgEEioKCGZpcm13YXJlGAggASgOMhguYmxpeGFyZC52MS5EaXNrRmlybXdhcmUiyQEKD1RyYWNlUnVsZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRINCgV2bV9pZBgDIAEoCRIPCgd2bV9uYW1lGAQgASgJEi8KC2NyZWF0ZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIdHJhY2VfaWQYByABKAkiVwoTSW1hZ2VEZWxldGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI4Cg9JbWFnZVVzZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkijwEKEUF1dGhvcml0aWVzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjAKBW5vZGVzGAIgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5BdXRob3JpdHlSZWNvcmQSMAoFcGVlcnMYAyADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkF1dGhvcml0eVJlY29yZCJvCg9BdXRob3JpdHlSZWNvcmQSEwoLY2VydGlmaWNhdGUYASABKAkSEwoLcHJpdmF0ZV9rZXkYAiABKAkSMgoOc2lnbl9mcm9tX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIsoCChFBY2Nlc3NUb2tlblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRITCgtzZWNyZXRfaGFzaBgDIAEoCRIkCgRyb2xlGAQgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYBSABKAkSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIyCghub2RlX3VzZRgIIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuQWNjZXNzVG9rZW5Vc2USMgoIdXNlcl91c2UYCSABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkFjY2Vzc1Rva2VuVXNlImEKDkFjY2Vzc1Rva2VuVXNlEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBG5hbWUYAiABKAkSFwoPa2V5X2ZpbmdlcnByaW50GAMgASgJIrcBCgpVc2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgwKBG5hbWUYAiABKAkSJAoEcm9sZRgDIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoEa2V5cxgFIAMoCzIeLmJsaXhhcmQuc3RvcmUudjEuQ2VydGlmaWVkS2V5ImcKDk5vZGVLZXlzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSLAoEa2V5cxgDIAMoCzIeLmJsaXhhcmQuc3RvcmUudjEuQ2VydGlmaWVkS2V5IlQKDENlcnRpZmllZEtleRITCgtmaW5nZXJwcmludBgBIAEoCRIvCgtleHBpcmVfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_template, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * cluster
@@ -160,6 +160,20 @@ export type VmRecord = Message<"blixard.store.v1.VmRecord"> & {
    * @generated from field: bool is_node_loss_default = 16;
    */
   isNodeLossDefault: boolean;
+
+  /**
+   * When a user last asked for a new root disk, in milliseconds since 1970. 0: never.
+   *
+   * @generated from field: uint64 root_reset_time_ms = 30;
+   */
+  rootResetTimeMs: bigint;
+
+  /**
+   * Replaces the settings above when a user starts or restarts the VM.
+   *
+   * @generated from field: blixard.store.v1.VmSettingsRecord pending = 31;
+   */
+  pending?: VmSettingsRecord | undefined;
 };
 
 /**
@@ -168,6 +182,45 @@ export type VmRecord = Message<"blixard.store.v1.VmRecord"> & {
  */
 export const VmRecordSchema: GenMessage<VmRecord> = /*@__PURE__*/
   messageDesc(file_blixard_store_v1_records, 1);
+
+/**
+ * The fields have the same meaning as in VmRecord.
+ *
+ * @generated from message blixard.store.v1.VmSettingsRecord
+ */
+export type VmSettingsRecord = Message<"blixard.store.v1.VmSettingsRecord"> & {
+  /**
+   * @generated from field: bytes spec = 1;
+   */
+  spec: Uint8Array;
+
+  /**
+   * @generated from field: string image_digest = 2;
+   */
+  imageDigest: string;
+
+  /**
+   * @generated from field: uint64 image_disk_bytes = 3;
+   */
+  imageDiskBytes: bigint;
+
+  /**
+   * @generated from field: bool is_node_loss_default = 4;
+   */
+  isNodeLossDefault: boolean;
+
+  /**
+   * @generated from field: uint64 root_reset_time_ms = 5;
+   */
+  rootResetTimeMs: bigint;
+};
+
+/**
+ * Describes the message blixard.store.v1.VmSettingsRecord.
+ * Use `create(VmSettingsRecordSchema)` to create a new message.
+ */
+export const VmSettingsRecordSchema: GenMessage<VmSettingsRecord> = /*@__PURE__*/
+  messageDesc(file_blixard_store_v1_records, 2);
 
 /**
  * vm-names/<name>
@@ -191,7 +244,7 @@ export type VmNameRecord = Message<"blixard.store.v1.VmNameRecord"> & {
  * Use `create(VmNameRecordSchema)` to create a new message.
  */
 export const VmNameRecordSchema: GenMessage<VmNameRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 2);
+  messageDesc(file_blixard_store_v1_records, 3);
 
 /**
  * operations/<operation id>: a request that changed something, with its answer. Written in the transaction
@@ -243,7 +296,7 @@ export type OperationRecord = Message<"blixard.store.v1.OperationRecord"> & {
  * Use `create(OperationRecordSchema)` to create a new message.
  */
 export const OperationRecordSchema: GenMessage<OperationRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 3);
+  messageDesc(file_blixard_store_v1_records, 4);
 
 /**
  * A VM as a request about it was answered.
@@ -277,7 +330,7 @@ export type VmAnswerRecord = Message<"blixard.store.v1.VmAnswerRecord"> & {
  * Use `create(VmAnswerRecordSchema)` to create a new message.
  */
 export const VmAnswerRecordSchema: GenMessage<VmAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 4);
+  messageDesc(file_blixard_store_v1_records, 5);
 
 /**
  * The answer to a request that has nothing to say but that it was carried out.
@@ -296,7 +349,7 @@ export type EmptyAnswerRecord = Message<"blixard.store.v1.EmptyAnswerRecord"> & 
  * Use `create(EmptyAnswerRecordSchema)` to create a new message.
  */
 export const EmptyAnswerRecordSchema: GenMessage<EmptyAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 5);
+  messageDesc(file_blixard_store_v1_records, 6);
 
 /**
  * A node as a request about it was answered.
@@ -325,7 +378,7 @@ export type NodeAnswerRecord = Message<"blixard.store.v1.NodeAnswerRecord"> & {
  * Use `create(NodeAnswerRecordSchema)` to create a new message.
  */
 export const NodeAnswerRecordSchema: GenMessage<NodeAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 6);
+  messageDesc(file_blixard_store_v1_records, 7);
 
 /**
  * @generated from message blixard.store.v1.TokenAnswerRecord
@@ -354,7 +407,7 @@ export type TokenAnswerRecord = Message<"blixard.store.v1.TokenAnswerRecord"> & 
  * Use `create(TokenAnswerRecordSchema)` to create a new message.
  */
 export const TokenAnswerRecordSchema: GenMessage<TokenAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 7);
+  messageDesc(file_blixard_store_v1_records, 8);
 
 /**
  * placements/<id>: the scheduler's decision or why there is none. Written by the leader.
@@ -480,7 +533,7 @@ export type PlacementRecord = Message<"blixard.store.v1.PlacementRecord"> & {
  * Use `create(PlacementRecordSchema)` to create a new message.
  */
 export const PlacementRecordSchema: GenMessage<PlacementRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 8);
+  messageDesc(file_blixard_store_v1_records, 9);
 
 /**
  * A copy of the VM's disks on a second node, which gets every write of the guest.
@@ -551,7 +604,7 @@ export type DiskCopyRecord = Message<"blixard.store.v1.DiskCopyRecord"> & {
  * Use `create(DiskCopyRecordSchema)` to create a new message.
  */
 export const DiskCopyRecordSchema: GenMessage<DiskCopyRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 9);
+  messageDesc(file_blixard_store_v1_records, 10);
 
 /**
  * A guest moves to another node while it runs.
@@ -634,7 +687,7 @@ export type MigrationRecord = Message<"blixard.store.v1.MigrationRecord"> & {
  * Use `create(MigrationRecordSchema)` to create a new message.
  */
 export const MigrationRecordSchema: GenMessage<MigrationRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 10);
+  messageDesc(file_blixard_store_v1_records, 11);
 
 /**
  * @generated from message blixard.store.v1.PlacementEventRecord
@@ -684,7 +737,7 @@ export type PlacementEventRecord = Message<"blixard.store.v1.PlacementEventRecor
  * Use `create(PlacementEventRecordSchema)` to create a new message.
  */
 export const PlacementEventRecordSchema: GenMessage<PlacementEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 11);
+  messageDesc(file_blixard_store_v1_records, 12);
 
 /**
  * assign/<node>/<vm>: what the node must bring about. Written by the leader.
@@ -812,6 +865,13 @@ export type AssignmentRecord = Message<"blixard.store.v1.AssignmentRecord"> & {
    * @generated from field: string common_cpu = 21;
    */
   commonCpu: string;
+
+  /**
+   * As in VmRecord.
+   *
+   * @generated from field: uint64 root_reset_time_ms = 30;
+   */
+  rootResetTimeMs: bigint;
 };
 
 /**
@@ -819,7 +879,7 @@ export type AssignmentRecord = Message<"blixard.store.v1.AssignmentRecord"> & {
  * Use `create(AssignmentRecordSchema)` to create a new message.
  */
 export const AssignmentRecordSchema: GenMessage<AssignmentRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 12);
+  messageDesc(file_blixard_store_v1_records, 13);
 
 /**
  * status/<node>/<vm>: written by that node alone.
@@ -907,7 +967,7 @@ export type VmStatusRecord = Message<"blixard.store.v1.VmStatusRecord"> & {
  * Use `create(VmStatusRecordSchema)` to create a new message.
  */
 export const VmStatusRecordSchema: GenMessage<VmStatusRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 13);
+  messageDesc(file_blixard_store_v1_records, 14);
 
 /**
  * Disks of an earlier placement or copy of the VM, as their node finds them.
@@ -933,7 +993,7 @@ export type SetAsideDisksRecord = Message<"blixard.store.v1.SetAsideDisksRecord"
  * Use `create(SetAsideDisksRecordSchema)` to create a new message.
  */
 export const SetAsideDisksRecordSchema: GenMessage<SetAsideDisksRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 14);
+  messageDesc(file_blixard_store_v1_records, 15);
 
 /**
  * What a node keeps of a VM. Without a spec the description beside the disks is missing.
@@ -967,7 +1027,7 @@ export type KeptVmRecord = Message<"blixard.store.v1.KeptVmRecord"> & {
  * Use `create(KeptVmRecordSchema)` to create a new message.
  */
 export const KeptVmRecordSchema: GenMessage<KeptVmRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 15);
+  messageDesc(file_blixard_store_v1_records, 16);
 
 /**
  * nodes/<node>
@@ -1105,7 +1165,7 @@ export type NodeRecord = Message<"blixard.store.v1.NodeRecord"> & {
  * Use `create(NodeRecordSchema)` to create a new message.
  */
 export const NodeRecordSchema: GenMessage<NodeRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 16);
+  messageDesc(file_blixard_store_v1_records, 17);
 
 /**
  * node-policies/<node>: written by the API.
@@ -1157,7 +1217,7 @@ export type NodePolicyRecord = Message<"blixard.store.v1.NodePolicyRecord"> & {
  * Use `create(NodePolicyRecordSchema)` to create a new message.
  */
 export const NodePolicyRecordSchema: GenMessage<NodePolicyRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 17);
+  messageDesc(file_blixard_store_v1_records, 18);
 
 /**
  * @generated from message blixard.store.v1.NodePolicyEventRecord
@@ -1193,7 +1253,7 @@ export type NodePolicyEventRecord = Message<"blixard.store.v1.NodePolicyEventRec
  * Use `create(NodePolicyEventRecordSchema)` to create a new message.
  */
 export const NodePolicyEventRecordSchema: GenMessage<NodePolicyEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 18);
+  messageDesc(file_blixard_store_v1_records, 19);
 
 /**
  * node-history/<node>: what the leader saw of it, for `blixard explain`.
@@ -1241,7 +1301,7 @@ export type NodeHistoryRecord = Message<"blixard.store.v1.NodeHistoryRecord"> & 
  * Use `create(NodeHistoryRecordSchema)` to create a new message.
  */
 export const NodeHistoryRecordSchema: GenMessage<NodeHistoryRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 19);
+  messageDesc(file_blixard_store_v1_records, 20);
 
 /**
  * @generated from message blixard.store.v1.NodeLifeEventRecord
@@ -1265,7 +1325,7 @@ export type NodeLifeEventRecord = Message<"blixard.store.v1.NodeLifeEventRecord"
  * Use `create(NodeLifeEventRecordSchema)` to create a new message.
  */
 export const NodeLifeEventRecordSchema: GenMessage<NodeLifeEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 20);
+  messageDesc(file_blixard_store_v1_records, 21);
 
 /**
  * servers/<node>: the part that a node is to have in the consensus. Written by the leader.
@@ -1313,7 +1373,7 @@ export type ServerPartRecord = Message<"blixard.store.v1.ServerPartRecord"> & {
  * Use `create(ServerPartRecordSchema)` to create a new message.
  */
 export const ServerPartRecordSchema: GenMessage<ServerPartRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 21);
+  messageDesc(file_blixard_store_v1_records, 22);
 
 /**
  * @generated from message blixard.store.v1.PeerMemberRecord
@@ -1335,7 +1395,7 @@ export type PeerMemberRecord = Message<"blixard.store.v1.PeerMemberRecord"> & {
  * Use `create(PeerMemberRecordSchema)` to create a new message.
  */
 export const PeerMemberRecordSchema: GenMessage<PeerMemberRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 22);
+  messageDesc(file_blixard_store_v1_records, 23);
 
 /**
  * members/<node>: what a node's consensus member says of itself. Written by that node, every few seconds.
@@ -1401,7 +1461,7 @@ export type MemberReportRecord = Message<"blixard.store.v1.MemberReportRecord"> 
  * Use `create(MemberReportRecordSchema)` to create a new message.
  */
 export const MemberReportRecordSchema: GenMessage<MemberReportRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 23);
+  messageDesc(file_blixard_store_v1_records, 24);
 
 /**
  * live/<node>, under the node's lease.
@@ -1439,7 +1499,7 @@ export type LivenessRecord = Message<"blixard.store.v1.LivenessRecord"> & {
  * Use `create(LivenessRecordSchema)` to create a new message.
  */
 export const LivenessRecordSchema: GenMessage<LivenessRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 24);
+  messageDesc(file_blixard_store_v1_records, 25);
 
 /**
  * images/<name>
@@ -1500,7 +1560,7 @@ export type ImageRecord = Message<"blixard.store.v1.ImageRecord"> & {
  * Use `create(ImageRecordSchema)` to create a new message.
  */
 export const ImageRecordSchema: GenMessage<ImageRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 25);
+  messageDesc(file_blixard_store_v1_records, 26);
 
 /**
  * @generated from message blixard.store.v1.SavedGuestRecord
@@ -1534,7 +1594,7 @@ export type SavedGuestRecord = Message<"blixard.store.v1.SavedGuestRecord"> & {
  * Use `create(SavedGuestRecordSchema)` to create a new message.
  */
 export const SavedGuestRecordSchema: GenMessage<SavedGuestRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 26);
+  messageDesc(file_blixard_store_v1_records, 27);
 
 /**
  * @generated from message blixard.store.v1.ImageFileRecord
@@ -1592,7 +1652,7 @@ export type ImageFileRecord = Message<"blixard.store.v1.ImageFileRecord"> & {
  * Use `create(ImageFileRecordSchema)` to create a new message.
  */
 export const ImageFileRecordSchema: GenMessage<ImageFileRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 27);
+  messageDesc(file_blixard_store_v1_records, 28);
 
 /**
  * trace-rules/<id>, under a lease of its own: it goes when the rule ends.
@@ -1643,7 +1703,7 @@ export type TraceRuleRecord = Message<"blixard.store.v1.TraceRuleRecord"> & {
  * Use `create(TraceRuleRecordSchema)` to create a new message.
  */
 export const TraceRuleRecordSchema: GenMessage<TraceRuleRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 28);
+  messageDesc(file_blixard_store_v1_records, 29);
 
 /**
  * image-deletions/<name>/<digest>: tells nodes that were away to remove the image's bytes. Goes after 90 days.
@@ -1667,7 +1727,7 @@ export type ImageDeletionRecord = Message<"blixard.store.v1.ImageDeletionRecord"
  * Use `create(ImageDeletionRecordSchema)` to create a new message.
  */
 export const ImageDeletionRecordSchema: GenMessage<ImageDeletionRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 29);
+  messageDesc(file_blixard_store_v1_records, 30);
 
 /**
  * image-users/<image>/<vm>: created with the VM, deleted with it; keeps the image from being deleted.
@@ -1691,7 +1751,7 @@ export type ImageUserRecord = Message<"blixard.store.v1.ImageUserRecord"> & {
  * Use `create(ImageUserRecordSchema)` to create a new message.
  */
 export const ImageUserRecordSchema: GenMessage<ImageUserRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 30);
+  messageDesc(file_blixard_store_v1_records, 31);
 
 /**
  * authorities: who signs certificates. Only servers read it.
@@ -1722,7 +1782,7 @@ export type AuthoritiesRecord = Message<"blixard.store.v1.AuthoritiesRecord"> & 
  * Use `create(AuthoritiesRecordSchema)` to create a new message.
  */
 export const AuthoritiesRecordSchema: GenMessage<AuthoritiesRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 31);
+  messageDesc(file_blixard_store_v1_records, 32);
 
 /**
  * @generated from message blixard.store.v1.AuthorityRecord
@@ -1751,7 +1811,7 @@ export type AuthorityRecord = Message<"blixard.store.v1.AuthorityRecord"> & {
  * Use `create(AuthorityRecordSchema)` to create a new message.
  */
 export const AuthorityRecordSchema: GenMessage<AuthorityRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 32);
+  messageDesc(file_blixard_store_v1_records, 33);
 
 /**
  * tokens/<id>, under a lease: it goes when the token expires.
@@ -1818,7 +1878,7 @@ export type AccessTokenRecord = Message<"blixard.store.v1.AccessTokenRecord"> & 
  * Use `create(AccessTokenRecordSchema)` to create a new message.
  */
 export const AccessTokenRecordSchema: GenMessage<AccessTokenRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 33);
+  messageDesc(file_blixard_store_v1_records, 34);
 
 /**
  * @generated from message blixard.store.v1.AccessTokenUse
@@ -1845,7 +1905,7 @@ export type AccessTokenUse = Message<"blixard.store.v1.AccessTokenUse"> & {
  * Use `create(AccessTokenUseSchema)` to create a new message.
  */
 export const AccessTokenUseSchema: GenMessage<AccessTokenUse> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 34);
+  messageDesc(file_blixard_store_v1_records, 35);
 
 /**
  * users/<name>
@@ -1884,7 +1944,7 @@ export type UserRecord = Message<"blixard.store.v1.UserRecord"> & {
  * Use `create(UserRecordSchema)` to create a new message.
  */
 export const UserRecordSchema: GenMessage<UserRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 35);
+  messageDesc(file_blixard_store_v1_records, 36);
 
 /**
  * node-keys/<node>
@@ -1913,7 +1973,7 @@ export type NodeKeysRecord = Message<"blixard.store.v1.NodeKeysRecord"> & {
  * Use `create(NodeKeysRecordSchema)` to create a new message.
  */
 export const NodeKeysRecordSchema: GenMessage<NodeKeysRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 36);
+  messageDesc(file_blixard_store_v1_records, 37);
 
 /**
  * A public key that has a certificate.
@@ -1939,5 +1999,5 @@ export type CertifiedKey = Message<"blixard.store.v1.CertifiedKey"> & {
  * Use `create(CertifiedKeySchema)` to create a new message.
  */
 export const CertifiedKeySchema: GenMessage<CertifiedKey> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 37);
+  messageDesc(file_blixard_store_v1_records, 38);
 
