@@ -11,9 +11,11 @@ import { runCommand } from "./run-command.mjs";
 const ROOTS = [
   "busybox-static",
   "cloud-init",
+  "conntrack",
   "docker-registry",
   "etcd-client",
   "etcd-server",
+  "iputils-arping",
   "linux-image-cloud-amd64",
   "nftables",
   "ovmf",
@@ -21,6 +23,7 @@ const ROOTS = [
   "prometheus",
   "python3-prometheus-client",
   "umoci",
+  "wireguard-tools",
 ];
 
 /** Dependencies that come along: the kernel behind the meta package, Python, and libraries of nft and cloud-init. */
@@ -29,7 +32,7 @@ const WANTED_DEPENDENCIES = [
   /^(lib)?python3(\.[0-9]+)?(-minimal|-stdlib|-decorator)?$/,
   /^libexpat1$/,
   /^python3-(yaml|jinja2|markupsafe|jsonpatch|json-pointer|requests|urllib3|certifi|chardet|charset-normalizer|idna|six)$/,
-  /^lib(nftables1|nftnl11|jansson4|mnl0|edit2|bsd0|md0|gmp10|xtables12)$/,
+  /^lib(nftables1|nftnl11|jansson4|mnl0|edit2|bsd0|md0|gmp10|xtables12|netfilter-conntrack3|nfnetlink0)$/,
 ];
 
 // The ssh server of the demo image, and the libraries that it needs there.

@@ -35,6 +35,7 @@ import {
 } from "./value-kinds.ts";
 
 const MEBIBYTE = 1024 ** 2;
+const DEFAULT_PORT = 7001;
 
 const nodeId = text({
   pattern: /^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
@@ -47,6 +48,10 @@ const name = text({
 const hostName = text({
   pattern: /^(?=.{1,253}$)[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?)*$/,
   expectation: "a host name",
+});
+const ipv4Address = text({
+  pattern: /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/,
+  expectation: "an IPv4 address",
 });
 const userName = text({ pattern: /^[a-z_][a-z0-9_-]{0,31}$/, expectation: "the name of a user" });
 
@@ -71,7 +76,7 @@ export const configSchema = {
     ),
     bind: withDefault(
       address,
-      { host: "127.0.0.1", port: 7001 },
+      { host: "127.0.0.1", port: DEFAULT_PORT },
       "TCP address of the API, which also listens on a Unix socket. Port 0 selects a free port. Unless this is set, a node that joined a cluster listens at the address by which it reaches the cluster.",
     ),
     allow_insecure_bind: withDefault(
@@ -145,6 +150,16 @@ export const configSchema = {
       "Prepare guests for images that VMs boot from. After the first VM, the node boots one more guest and saves it; later VMs with the same image and settings continue from it, as from a template. Needs Blixard's guest agent. VMs with additional disks or user data always boot.",
     ),
   }),
+  network: section("Tunnels that carry private networks between nodes. They are open only while the node has one.", {
+    tunnel_address: optional(
+      ipv4Address,
+      "IPv4 address of this machine at which other nodes reach its tunnels (default: the address of its API).",
+    ),
+    tunnel_port: optional(
+      integer({ minimum: 1, maximum: 65_534 }),
+      "UDP port of VXLAN. WireGuard uses the next port (default: the port of `node.bind`).",
+    ),
+  }),
   images: section("Images that VMs boot from.", {
     catalog_file: optional(
       path,
@@ -216,6 +231,12 @@ export function flattenKeys(keys: SectionKeys, prefix = ""): readonly ConfigKey[
       ? flattenKeys(item.keys, `${itemPath}.`)
       : [{ path: itemPath, variable: variableOf(itemPath), key: item }];
   });
+}
+
+/** UDP ports of the tunnels of private networks. */
+export function tunnelPortsOf({ network, node }: Config): { readonly vxlan: number; readonly wireGuard: number } {
+  const vxlan = network.tunnelPort ?? (node.bind.port === 0 ? DEFAULT_PORT : node.bind.port);
+  return { vxlan, wireGuard: vxlan + 1 };
 }
 
 /** The environment variable of a key. */

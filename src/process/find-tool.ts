@@ -15,12 +15,16 @@ export interface FindToolOptions {
 
 /** Debian packages by tool, for the hint. */
 const packages: Readonly<Record<string, string>> = {
+  arping: "iputils-arping",
+  bridge: "iproute2",
+  conntrack: "conntrack",
   etcd: "etcd-server",
   etcdctl: "etcd-client",
   ip: "iproute2",
   "mkfs.ext4": "e2fsprogs",
   nft: "nftables",
   nice: "coreutils",
+  nsenter: "util-linux",
   passt: "passt",
   prlimit: "util-linux",
   "qemu-img": "qemu-utils",
@@ -30,6 +34,7 @@ const packages: Readonly<Record<string, string>> = {
   "systemd-notify": "systemd",
   umoci: "umoci",
   unshare: "util-linux",
+  wg: "wireguard-tools",
   xz: "xz-utils",
 };
 

@@ -1,7 +1,13 @@
 /** Converts node registrations between model and messages. */
 import { create } from "@bufbuild/protobuf";
-import { type NodeRecord, NodeRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
+import {
+  type NodeRecord,
+  NodeRecordSchema,
+  type TunnelRecord,
+  TunnelRecordSchema,
+} from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
+import type { TunnelEndpoint } from "#model/network/network.ts";
 import {
   metricsEndpointFromMessage,
   metricsEndpointToMessage,
@@ -25,6 +31,8 @@ export function registrationFromMessage(message: NodeRecord): NodeRegistration {
     server: message.server,
     apiAddress: message.apiAddress === "" ? undefined : message.apiAddress,
     hostAddresses: [...message.hostAddresses],
+    ...(message.tunnel === undefined ? {} : { tunnel: tunnelFromMessage(message.tunnel) }),
+    ...(message.noTunnelReason === "" ? {} : { noTunnelReason: message.noTunnelReason }),
     labels: { ...message.labels },
     metrics: metricsEndpointFromMessage(message.metrics),
     fenced: message.fenced,
@@ -39,6 +47,8 @@ export function registrationToMessage(node: NodeRegistration): NodeRecord {
     ...publicFieldsOf(node),
     apiAddress: node.apiAddress ?? "",
     hostAddresses: [...node.hostAddresses],
+    ...(node.tunnel === undefined ? {} : { tunnel: tunnelToMessage(node.tunnel) }),
+    noTunnelReason: node.noTunnelReason ?? "",
     fenced: node.fenced,
     peerUrl: node.peerUrl ?? "",
     location: node.location ?? "",
@@ -61,4 +71,14 @@ export function publicFieldsOf(node: NodeRegistration) {
     labels: { ...node.labels },
     metrics: metricsEndpointToMessage(node.metrics),
   };
+}
+
+export function tunnelFromMessage({ address, port, wireGuardPublicKey, wireGuardPort }: TunnelRecord): TunnelEndpoint {
+  const wireGuard = wireGuardPublicKey === "" ? undefined : { publicKey: wireGuardPublicKey, port: wireGuardPort };
+  return { address, port, wireGuard };
+}
+
+export function tunnelToMessage({ address, port, wireGuard }: TunnelEndpoint): TunnelRecord {
+  const { publicKey: wireGuardPublicKey = "", port: wireGuardPort = 0 } = wireGuard ?? {};
+  return create(TunnelRecordSchema, { address, port, wireGuardPublicKey, wireGuardPort });
 }

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import { findTool } from "#process/find-tool.ts";
 import { runCommand } from "#process/run.ts";
-import { tapNameOf } from "#runtime/qemu/network/vm-network.ts";
+import { tapNameOf } from "#network/guest-interface.ts";
 import type { Machine, Runtime } from "#runtime/runtime.ts";
 import {
   isRoot,

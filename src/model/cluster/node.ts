@@ -1,4 +1,5 @@
 /** A node, for the scheduler and the API. */
+import type { TunnelEndpoint } from "../network/network.ts";
 import type { Accelerator, RuntimeDriver } from "../vm/vm.ts";
 
 export interface NodeResources {
@@ -51,6 +52,10 @@ export interface NodeRegistration {
   readonly peerUrl: string | undefined;
   /** IPv4 addresses of the machine when the daemon started, for published ports. Empty: any address, or unknown. */
   readonly hostAddresses: readonly string[];
+  /** Absent: it cannot have private networks. */
+  readonly tunnel?: TunnelEndpoint;
+  /** Why it has no tunnel, and what to do. */
+  readonly noTunnelReason?: string;
   /** Used by constraints of VMs. */
   readonly labels: Readonly<Record<string, string>>;
   /**

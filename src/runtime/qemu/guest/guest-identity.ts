@@ -1,10 +1,10 @@
 /** What a guest that continues from a template gets instead of what all guests of that template have in common. */
 import { randomBytes, randomUUID } from "node:crypto";
+import { vmDigest } from "#process/vm-digest.ts";
 import type { GuestIdentity } from "./guest-agent.ts";
 import type { GuestBoot } from "../../runtime.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { QemuPlan } from "../plan/qemu-arguments.ts";
-import { vmDigest } from "../host/vm-directory.ts";
 
 const SEED_BYTES = 64;
 

@@ -10,7 +10,7 @@ import { readFileSync, statSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { dropRights, NOBODY, type UnprivilegedUser } from "#process/drop-rights.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
-import { vmDigest } from "./vm-directory.ts";
+import { vmDigest } from "#process/vm-digest.ts";
 
 export type GuestUser = UnprivilegedUser;
 

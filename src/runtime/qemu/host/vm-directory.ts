@@ -1,5 +1,4 @@
 /** Paths of a VM's files. */
-import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 
@@ -72,9 +71,4 @@ export function vmDirectoryOf(vmsDir: string, vmId: string): VmDirectory {
     copyFiles: join(root, "copy-files.json"),
     older: `${root}${OLDER_SUFFIX}`,
   };
-}
-
-/** Derives bytes from the VM's ID, so that they never change. */
-export function vmDigest(vmId: string): Buffer {
-  return createHash("sha256").update(`blixard vm ${vmId}`).digest();
 }

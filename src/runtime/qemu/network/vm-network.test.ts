@@ -4,7 +4,8 @@ import { describe, it } from "node:test";
 import fc from "fast-check";
 import { findCacheDir } from "#config/paths.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
-import { deriveMacAddress, ensureNetwork, tapNameOf, type VmNetworkPlan } from "./vm-network.ts";
+import { guestMacAddress, tapNameOf } from "#network/guest-interface.ts";
+import { ensureNetwork, type VmNetworkPlan } from "./vm-network.ts";
 
 const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
 
@@ -30,16 +31,16 @@ describe("a VM's network", () => {
   it("has a MAC address and an interface name that never change", () => {
     fc.assert(
       fc.property(fc.uuid(), (vmId) => {
-        assert.match(deriveMacAddress(vmId), /^52(:[0-9a-f]{2}){5}$/);
+        assert.match(guestMacAddress(vmId), /^52(:[0-9a-f]{2}){5}$/);
         assert.match(tapNameOf(vmId), /^blx[0-9a-f]{12}$/);
-        assert.equal(deriveMacAddress(vmId), deriveMacAddress(vmId));
+        assert.equal(guestMacAddress(vmId), guestMacAddress(vmId));
       }),
     );
   });
 
   it("has a MAC address of its own among many VMs", () => {
     const count = 20_000;
-    const addresses = new Set(Array.from({ length: count }, (_, index) => deriveMacAddress(`vm-${index}`)));
+    const addresses = new Set(Array.from({ length: count }, (_, index) => guestMacAddress(`vm-${index}`)));
     assert.equal(addresses.size, count);
   });
 

@@ -4,11 +4,11 @@ import { existsSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
+import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "#network/guest-interface.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { runCommand } from "#process/run.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import type { QemuNetwork } from "../plan/qemu-arguments.ts";
-import { vmDigest } from "../host/vm-directory.ts";
 
 export interface VmNetworkPlan {
   readonly network: QemuNetwork | undefined;
@@ -44,11 +44,6 @@ export interface EgressOptions {
 export const userNetworkAddresses = { guest: "10.0.2.15", gateway: "10.0.2.2", nameServer: "10.0.2.3" };
 const TUN_DEVICE = "/dev/net/tun";
 const IP_TIMEOUT_MS = 10_000;
-/**
- * Of the host's end of every tap interface. A bridge takes the lowest address of its interfaces, and machines lose their
- * connections to the host when it changes. This one is higher than those of network cards.
- */
-const TAP_ADDRESS = "fe:ff:ff:ff:ff:ff";
 
 const none = { companion: undefined, tapName: undefined, publishedPorts: [] };
 
@@ -59,7 +54,7 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
     case "none":
       return { ...none, network: undefined, needsHostNetwork: false };
     case "user": {
-      const macAddress = deriveMacAddress(vmId);
+      const macAddress = guestMacAddress(vmId);
       const publishedPorts =
         options.isArriving === true ? await chooseFreePorts(spec.ports) : await choosePorts(spec.ports);
       if (spec.egress) {
@@ -76,25 +71,11 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
     case "bridge": {
       const interfaceName = tapNameOf(vmId);
       await ensureTap(interfaceName, spec.bridge, options);
-      const macAddress = spec.macAddress ?? deriveMacAddress(vmId);
+      const macAddress = spec.macAddress ?? guestMacAddress(vmId);
       const network = { kind: "tap", macAddress, interfaceName } as const;
       return { ...none, network, tapName: interfaceName, needsHostNetwork: true };
     }
   }
-}
-
-/**
- * A locally administered unicast address. It does not depend on the node. QEMU's own range, 52:54:00, has only 24 bits
- * for each VM: among 5,000 VMs on one network, two would probably share an address.
- */
-export function deriveMacAddress(vmId: string): string {
-  const own = [...vmDigest(vmId).subarray(8, 13)].map((byte) => byte.toString(16).padStart(2, "0"));
-  return ["52", ...own].join(":");
-}
-
-/** Names of interfaces have at most 15 characters. */
-export function tapNameOf(vmId: string): string {
-  return `blx${vmDigest(vmId).toString("hex", 16, 22)}`;
 }
 
 /** Replaces 0 by free ports, and checks that all ports are free. */

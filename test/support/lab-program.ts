@@ -1,0 +1,90 @@
+/** Runs in a namespace of network-lab.ts. Reads one request from each line of stdin, and answers on stdout. */
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
+import { connect, createServer, type Socket } from "node:net";
+import { createInterface } from "node:readline";
+
+export interface Target {
+  readonly address: string;
+  readonly port: number;
+  /** Default: chosen by the kernel. */
+  readonly from?: string;
+  /** Default 10 s. */
+  readonly timeoutMs?: number;
+}
+
+/** What the server said, the code of the error, or "silent". */
+type Answer = Promise<string>;
+
+const DEFAULT_TIMEOUT_MS = 10_000;
+/** By name. Servers call theirs "accepted PORT": it is the last one. */
+const streams = new Map<string, { readonly socket: Socket; failure?: string }>();
+
+function keep(name: string, socket: Socket): void {
+  const stream: { socket: Socket; failure?: string } = { socket };
+  streams.set(name, stream);
+  socket.on("error", (error: NodeJS.ErrnoException) => (stream.failure = error.code ?? "failed"));
+}
+
+async function nextOf(socket: NodeJS.EventEmitter, event: string, timeoutMs = DEFAULT_TIMEOUT_MS): Answer {
+  try {
+    return String((await once(socket, event, { signal: AbortSignal.timeout(timeoutMs) }))[0]);
+  } catch (error) {
+    const { code = "failed" } = error as NodeJS.ErrnoException;
+    return code === "ABORT_ERR" ? "silent" : code;
+  }
+}
+
+const actions = {
+  /** Greets TCP and UDP clients with `name` and their address. Over TCP, it then answers "ping" with "pong". */
+  async serve({ name, port }: { readonly name: string; readonly port: number }): Promise<void> {
+    const server = createServer((socket) => {
+      keep(`accepted ${port}`, socket);
+      socket.write(`${name} sees ${socket.remoteAddress}`);
+      socket.on("data", (data) => void (String(data) === "ping" && socket.write("pong")));
+    });
+    const udp = createSocket("udp4", (_, from) => udp.send(`${name} sees ${from.address}`, from.port, from.address));
+    await Promise.all([once(server.listen(port, "0.0.0.0"), "listening"), once(udp.bind(port), "listening")]);
+  },
+
+  /** Opens a TCP connection. With a name, it stays open for `ping`. */
+  async tcp({ address, port, from, timeoutMs, name }: Target & { readonly name?: string }): Answer {
+    const socket = connect({ host: address, port, ...(from === undefined ? {} : { localAddress: from }) });
+    keep(name ?? "", socket);
+    const greeting = await nextOf(socket, "data", timeoutMs);
+    if (name === undefined) socket.destroy();
+    else socket.on("data", (data) => void (String(data) === "ping" && socket.write("pong")));
+    return greeting;
+  },
+
+  /** Over an open connection, from either end. */
+  async ping({ name, timeoutMs }: { readonly name: string; readonly timeoutMs?: number }): Answer {
+    const stream = streams.get(name);
+    if (stream === undefined || stream.failure !== undefined) return stream?.failure ?? "unknown";
+    stream.socket.write("ping");
+    return nextOf(stream.socket, "data", timeoutMs);
+  },
+
+  async udp({ address, port, from, timeoutMs, ownPort = 0 }: Target & { readonly ownPort?: number }): Answer {
+    await using socket = createSocket("udp4");
+    await once(socket.bind(ownPort, from), "listening");
+    socket.connect(port, address, () => socket.send("hello"));
+    return await nextOf(socket, "message", timeoutMs);
+  },
+
+  /** Sends a datagram to each of `count` ports, beginning with `port`. Each one is a new connection. */
+  async scatter({ address, port, count }: Target & { readonly count: number }): Promise<void> {
+    await using socket = createSocket("udp4");
+    for (let index = 0; index < count; index++) {
+      await new Promise((resolve) => socket.send("hello", port + index, address, resolve));
+    }
+  },
+};
+
+export type LabActions = typeof actions;
+
+process.stdout.write("ready\n");
+for await (const line of createInterface({ input: process.stdin })) {
+  const { id, action, request } = JSON.parse(line) as { id: number; action: keyof LabActions; request: never };
+  void actions[action](request).then((result) => process.stdout.write(`${JSON.stringify({ id, result })}\n`));
+}
