@@ -64,7 +64,14 @@ export async function storeVms(
 
 function intentAt(index: number): VmIntent {
   const operationId = `stored-${index}`;
-  const request = { operationId, requestDigest: "", timeMs: Date.now(), trace: undefined, caller: "user ada" };
+  const request = {
+    project: "default",
+    operationId,
+    requestDigest: "",
+    timeMs: Date.now(),
+    trace: undefined,
+    caller: "user ada",
+  };
   const spec = parseVmSpec({ image: "demo" });
   return newIntent(vmIdOf(operationId), { ...request, name: `vm-${index}`, spec, desiredState: "running" }, anImage());
 }

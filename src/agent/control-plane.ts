@@ -64,7 +64,7 @@ export interface ControlPlane {
   /** Where this node sends what it has of the serial log of a VM that is not here. */
   findLogDestination(vmId: string): Promise<LogDestination>;
   /** @throws BlixardError IMAGE_NOT_FOUND */
-  resolveImage(name: string): Promise<ImageManifest>;
+  resolveImage(qualifiedName: string): Promise<ImageManifest>;
   listImages(): Promise<readonly ImageManifest[]>;
   /** Images that were deleted, so that the node can delete its files. */
   listImageDeletions(): Promise<readonly ImageReference[]>;

@@ -3,7 +3,7 @@
  * the recorder etc., which match structurally.
  */
 import type { MemberReport } from "#model/cluster/consensus.ts";
-import type { DiskFirmware, ImageManifest, SavedGuest } from "#model/image/image.ts";
+import type { DiskFirmware, ImageManifest, ImageReference, SavedGuest } from "#model/image/image.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestSave, GuestState } from "#runtime/runtime.ts";
@@ -34,7 +34,7 @@ export interface ImageKeeper extends ChunkReader {
   /** Like `import`, for a saved guest. */
   importTemplate(template: TemplateInput, data: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<ImportedImage>;
   /** Call it after the manifest was deleted from the store. */
-  remove(image: Pick<ImageManifest, "name" | "digest">): Promise<void>;
+  remove(image: ImageReference): Promise<void>;
 }
 
 export interface ImportedImage extends Disposable {
@@ -43,6 +43,7 @@ export interface ImportedImage extends Disposable {
 }
 
 export interface TemplateInput {
+  readonly project: string;
   readonly name: string;
   readonly operationId: string;
   /** Image of the VM that was saved. */
@@ -52,6 +53,7 @@ export interface TemplateInput {
 }
 
 export interface ImageHeaderInput {
+  readonly project: string;
   readonly name?: string | undefined;
   readonly files?: readonly {
     readonly role?: string | undefined;

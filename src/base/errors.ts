@@ -57,6 +57,8 @@ export const errorCodes = {
   OBJECT_IN_USE: user("FAILED_PRECONDITION"),
   OBJECT_CHANGED: user("ABORTED"),
   VALUE_TAKEN: user("ALREADY_EXISTS"),
+  // Projects
+  QUOTA_EXCEEDED: user("RESOURCE_EXHAUSTED"),
   // Virtual machines
   VM_NOT_FOUND: user("NOT_FOUND"),
   VM_NAME_TAKEN: user("ALREADY_EXISTS"),

@@ -4,6 +4,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import type { ImageManifest } from "#model/image/image.ts";
+import { qualifiedName } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import type { Logger } from "#telemetry/port.ts";
 
@@ -20,10 +21,12 @@ export async function restoreImages(options: RestoreImagesOptions): Promise<void
   const deleted = await repository.deletions();
   const stored = (await repository.list()).map(({ value }) => value);
   for (const image of kept) {
-    const isKnown = [...deleted, ...stored].some(({ digest }) => digest === image.digest);
+    const isKnown = [...deleted, ...stored].some(
+      ({ project, digest }) => project === image.project && digest === image.digest,
+    );
     if (isKnown) continue;
     const name = await register(image, options);
-    logger.warn(`image ${image.name} was missing from the store and was registered again as ${name}`);
+    logger.warn(`image ${qualifiedName(image)} was missing from the store and was registered again as ${name}`);
   }
 }
 

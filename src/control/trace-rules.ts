@@ -10,7 +10,7 @@ import { readBack } from "#store/cache/read-back.ts";
 import type { TraceRuleRepository } from "#store/repositories/trace-rule-repository.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Tracing } from "#telemetry/port.ts";
-import { beginOperation, type OperationSource, type RequestOptions } from "./request.ts";
+import { beginProjectOperation, type OperationSource, type RequestOptions } from "./request.ts";
 
 export interface TraceRules {
   /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, TOO_MANY_REQUESTS, STORE_* */
@@ -36,12 +36,20 @@ export function createTraceRules(options: TraceRulesOptions): TraceRules {
     async create({ vm, durationMs }, request) {
       const reference = parseVmReference(vm);
       const lifetimeMs = checkTraceRuleDuration(durationMs);
-      const operation = beginOperation(options, request?.operationId, "create trace rule", { vm, durationMs });
+      const operation = beginProjectOperation(options, request, "create trace rule", { vm, durationMs });
       const traceId = tracing.active()?.traceId;
       const planRule = (): TraceRule => {
-        const { id: vmId, name: vmName } = findVm(cache.snapshot(), reference).intent;
+        const { id: vmId, name: vmName, project } = findVm(cache.snapshot(), reference, operation.project).intent;
         const createTimeMs = operation.timeMs;
-        return { id: newRuleId(), vmId, vmName, createTimeMs, expireTimeMs: createTimeMs + lifetimeMs, traceId };
+        return {
+          id: newRuleId(),
+          project,
+          vmId,
+          vmName,
+          createTimeMs,
+          expireTimeMs: createTimeMs + lifetimeMs,
+          traceId,
+        };
       };
       const { rule, revision } = await repository.create(operation, planRule, request);
       await readBack(cache, clock, revision, request?.signal);
@@ -55,7 +63,7 @@ export function createTraceRules(options: TraceRulesOptions): TraceRules {
     },
     async delete(ruleId, request) {
       const id = parseTraceRuleId(ruleId);
-      const operation = beginOperation(options, request?.operationId, "delete trace rule", { id });
+      const operation = beginProjectOperation(options, request, "delete trace rule", { id });
       await readBack(cache, clock, await repository.delete(operation, id, request), request?.signal);
     },
   };

@@ -8,6 +8,7 @@ import type { Config } from "#config/config.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import { createGuestTarget } from "#peer/guest-tunnel.ts";
 import { createStoreTarget } from "#peer/store-tunnel.ts";
+import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
 import { planApiAddress } from "./addresses/advertised-address.ts";
 import { acceptForwardedPorts } from "./agent/start-port-forwarding.ts";
@@ -61,6 +62,7 @@ export async function startApi(
     clock,
     outdatedSinceMs: () => link.server?.outdatedSinceMs(),
     serverAddresses: () => [...(link.server === undefined ? [] : [ownAddress]), ...link.otherServers()],
+    projects: () => link.server && projectDirectoryOf(link.server.view()),
     limits: { maximumMessageBytes: config.api.maxRequestSizeBytes, maximumCalls: config.api.maxConcurrentCalls },
   });
   link.onServerChanged(() => api.replaceServices(services()));

@@ -3,9 +3,12 @@ import { BlixardError } from "#base/errors.ts";
 import type { DiskFirmware, ImageFileRole } from "#model/image/image.ts";
 import { describe, hasControlCharacter, invalid, parseImageName } from "#model/names.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { projectOrDefault } from "#model/project.ts";
 
 /** Untrusted input of a caller. */
 export interface ImageHeaderInput {
+  /** Already checked. Default: the default project. */
+  readonly project?: string | undefined;
   readonly name?: string | undefined;
   readonly files?: readonly ImageFileInput[] | undefined;
   readonly commandLine?: string | undefined;
@@ -24,6 +27,7 @@ export interface ImageFileInput {
 }
 
 export interface ImageHeader {
+  readonly project: string;
   readonly name: string;
   /** In the order of the transferred bytes. Each role occurs at most once. */
   readonly files: readonly AnnouncedFile[];
@@ -73,6 +77,7 @@ export function parseImageHeader(input: ImageHeaderInput): ImageHeader {
   const files = (input.files ?? []).slice(0, ROLES.length + 1).map(parseFile);
   requireBootable(files);
   return {
+    project: projectOrDefault(input.project),
     name,
     files,
     commandLine: parseCommandLine(input.commandLine ?? "", files),

@@ -16,6 +16,7 @@ import type { KeptManifests } from "./kept-manifests.ts";
 import { digestOfImage } from "./manifest.ts";
 
 export interface TemplateInput {
+  readonly project: string;
   readonly name: string;
   readonly operationId: string;
   /** Image of the VM that was saved. The template needs nothing of it later. */
@@ -57,13 +58,13 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
     data: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<ImageManifest> {
-    const { name, operationId, commandLine, guestAgent } = header;
+    const { project, name, operationId, commandLine, guestAgent } = header;
     const files = await receiver.receive(header.files, data, signal);
-    return describe({ name, operationId, files, commandLine, guestAgent });
+    return describe({ project, name, operationId, files, commandLine, guestAgent });
   }
 
   async function receiveTemplate(
-    { name, operationId, base, guest, files }: TemplateInput,
+    { project, name, operationId, base, guest, files }: TemplateInput,
     data: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<ImageManifest> {
@@ -80,7 +81,15 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
       signal,
     );
     const inherited = base.files.filter(({ role }) => role === "kernel" || role === "initrd");
-    const manifest = describe({ name, operationId, files: [...inherited, ...saved], commandLine, guestAgent, guest });
+    const manifest = describe({
+      project,
+      name,
+      operationId,
+      files: [...inherited, ...saved],
+      commandLine,
+      guestAgent,
+      guest,
+    });
     await assembler.assemble(manifest, signal);
     return manifest;
   }

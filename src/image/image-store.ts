@@ -57,7 +57,7 @@ export interface ImageStore {
    * Call this after the manifest was deleted from the store. Removes everything that no other image needs, now or after
    * current imports.
    */
-  remove(image: Pick<ImageManifest, "name" | "digest">): Promise<void>;
+  remove(image: ImageReference): Promise<void>;
   /** Manifests of the images whose content is here, including those that the store does not know. */
   keptManifests(): Promise<readonly ImageManifest[]>;
   /** Removes everything that no manifest needs, for example after a crash. The store must be readable. */

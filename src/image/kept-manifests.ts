@@ -7,6 +7,7 @@ import { access, mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import { succeeds } from "#base/waiting.ts";
+import { projectOrDefault, qualifiedName } from "#model/project.ts";
 import { type DurableFiles, syncDirectory } from "#process/durable-file.ts";
 import { digestOfImage } from "./manifest.ts";
 
@@ -25,9 +26,9 @@ export interface KeptList {
   readonly damaged: readonly string[];
 }
 
-/** Identifies an image by name and content. */
-export function keyOfImage({ name, digest }: ImageReference): string {
-  return `${digest.replace("sha256:", "")}.${name}`;
+/** Identifies an image by project, name and content. It is a valid name for a file. */
+export function keyOfImage(image: ImageReference): string {
+  return `${image.digest.replace("sha256:", "")}.${qualifiedName(image).replace("/", "~")}`;
 }
 
 export function createKeptManifests(directory: string, files: DurableFiles): KeptManifests {
@@ -62,7 +63,9 @@ export function createKeptManifests(directory: string, files: DurableFiles): Kep
 function parse(text: string): ImageManifest | undefined {
   try {
     const manifest = JSON.parse(text) as ImageManifest;
-    return digestOfImage(manifest) === manifest.digest ? manifest : undefined;
+    return digestOfImage(manifest) === manifest.digest
+      ? { ...manifest, project: projectOrDefault(manifest.project) }
+      : undefined;
   } catch {
     return undefined;
   }

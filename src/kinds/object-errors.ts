@@ -1,8 +1,9 @@
 /** Refusals that are the same for every kind. They never name an object of another project. */
 import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import type { Claim, ObjectName } from "./kind.ts";
-import { DEFAULT_PROJECT, projectKind } from "./project.ts";
+import { projectKind } from "./project.ts";
 
 const MAXIMUM_USERS_NAMED = 5;
 

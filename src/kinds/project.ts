@@ -1,10 +1,9 @@
 /** A project groups objects, and limits what they may use. */
 import { ProjectSchema, ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { formatSize } from "#base/quantity.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import { integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
 import { defineKind } from "./kind.ts";
-
-export const DEFAULT_PROJECT = "default";
 
 const MEBIBYTE = 1024 ** 2;
 const PEBIBYTE = 1024 ** 5;

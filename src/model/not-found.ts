@@ -1,9 +1,18 @@
 /** Errors for objects that a request names, and that do not exist. */
 import { BlixardError } from "#base/errors.ts";
+import { DEFAULT_PROJECT, inProject } from "./project.ts";
+
+/** Also for a project that the caller may not see. */
+export function projectNotFound(project: string): BlixardError {
+  return new BlixardError("OBJECT_NOT_FOUND", `there is no project ${project}`, {
+    field: "project",
+    hint: "`blixard project list` shows those that exist.",
+  });
+}
 
 /** @param reference name or ID */
-export function vmNotFound(reference: string): BlixardError {
-  return new BlixardError("VM_NOT_FOUND", `there is no VM ${reference}`, {
+export function vmNotFound(reference: string, project = DEFAULT_PROJECT): BlixardError {
+  return new BlixardError("VM_NOT_FOUND", `there is no VM ${reference}${inProject(project)}`, {
     field: "vm",
     hint: "`blixard vm list` shows all VMs.",
   });

@@ -1,10 +1,12 @@
 /** Asks servers which keys of callers they accept. Every server can answer, also without a quorum. */
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
+import { CallerRole, type Grants } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import type { KeyAccess } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
 import { atMost, succeeds } from "#base/waiting.ts";
 import type { PresentedKey } from "#trust/certificate-holder.ts";
 import type { KeyAnswers } from "#trust/checked-keys.ts";
-import { tokenRoleCodec } from "#wire/enum-codec.ts";
+import { grantsFromMessage } from "#wire/enum-codec.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import type { ServerList } from "./server-list.ts";
@@ -38,8 +40,8 @@ export async function checkKeys(
     // A node that stops must not open new connections.
     signal.throwIfAborted();
     const client = peers.client(MembershipService, server);
-    const { roles, accessRevision } = await client.checkKeys(request, { signal, timeoutMs: TIMEOUT_MS });
-    return { roles: roles.map((role) => tokenRoleCodec.fromWire(role)), accessRevision };
+    const { roles, grants, accessRevision } = await client.checkKeys(request, { signal, timeoutMs: TIMEOUT_MS });
+    return { roles: roles.map((role, index) => accessOf(role, grants[index])), accessRevision };
   }
 
   const { current, all } = servers;
@@ -53,7 +55,17 @@ export async function checkKeys(
   }
 }
 
+/** @param grants absent in answers of the previous release */
+function accessOf(role: CallerRole, grants: Grants | undefined): KeyAccess | undefined {
+  if (role === CallerRole.NODE) return "node";
+  const user = grantsFromMessage(grants ?? { role, projects: {}, rights: [] });
+  return user.role === undefined && user.projects === undefined ? undefined : user;
+}
+
 /** Servers of the previous release cannot check keys. Until one is upgraded, every valid certificate is accepted. */
 function byCertificates(keys: readonly PresentedKey[]): KeyAnswers {
-  return { roles: keys.map(({ identity }) => (identity.kind === "node" ? "node" : "viewer")), accessRevision: 0n };
+  return {
+    roles: keys.map(({ identity }) => (identity.kind === "node" ? "node" : { role: "viewer" })),
+    accessRevision: 0n,
+  };
 }

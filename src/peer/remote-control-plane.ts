@@ -7,6 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { unlessAborted } from "#base/waiting.ts";
+import { projectOrDefault } from "#model/project.ts";
 import type { Tracing } from "#telemetry/port.ts";
 import { assignmentFromMessage } from "#wire/assignment-codec.ts";
 import { imageRecordFromMessage } from "#wire/image-codec.ts";
@@ -80,7 +81,14 @@ export function createRemoteControlPlane({ client, instanceId, tracing }: Remote
         if (image === undefined) throw new BlixardError("INTERNAL", "the server's response has no image");
         return imageRecordFromMessage(image);
       }),
-    listImageDeletions: () => translateRpcErrors(async () => (await client.listImageDeletions({})).images),
+    listImageDeletions: () =>
+      translateRpcErrors(async () =>
+        (await client.listImageDeletions({})).images.map(({ project, name, digest }) => ({
+          project: projectOrDefault(project),
+          name,
+          digest,
+        })),
+      ),
     listImages: () =>
       translateRpcErrors(async () => {
         const images = [];

@@ -38,6 +38,7 @@ export interface RuntimeCapabilities {
 
 export interface LaunchRequest {
   readonly vmId: string;
+  readonly project: string;
   readonly vmName: string;
   /** New for every launch. Identifies this run of the guest. */
   readonly instanceId: string;
@@ -58,7 +59,7 @@ export interface LaunchRequest {
 /** The copy of a VM's disks. `hasDisks`: it was kept here before. */
 export interface CopyRequest extends Pick<
   LaunchRequest,
-  "vmId" | "vmName" | "spec" | "image" | "hasDisks" | "rootResetTimeMs"
+  "vmId" | "project" | "vmName" | "spec" | "image" | "hasDisks" | "rootResetTimeMs"
 > {
   /** Distinguishes it from other copies of the same VM. */
   readonly epoch: number;

@@ -1,6 +1,6 @@
 /** The owner of a client certificate. The certificate only names it; the store says whether its key is still accepted. */
 import { X509Certificate } from "node:crypto";
-import type { TokenRole } from "#model/access/access.ts";
+import type { KeyAccess } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Principal } from "#model/access/principal.ts";
@@ -51,12 +51,12 @@ export function readPresentedKey(certificate: Buffer, policy: CertificatePolicy)
 }
 
 /** @param role of the key, or undefined if it is not accepted. @throws BlixardError CERTIFICATE_INVALID */
-export function principalOf(identity: PeerIdentity, role: TokenRole | undefined): Principal {
+export function principalOf(identity: PeerIdentity, role: KeyAccess | undefined): Principal {
   if (identity.kind === "node") {
     if (role === "node") return identity;
     throw revoked(`node ${identity.nodeId} was removed from the cluster`, "blixard cluster token create");
   }
-  if (role !== undefined && role !== "node") return { ...identity, role };
+  if (role !== undefined && role !== "node") return { ...identity, ...role };
   throw revoked(`access of user ${identity.name} was revoked`, `blixard access create ${identity.name} --role ROLE`);
 }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { test, type TestContext } from "node:test";
-import type { TokenRole } from "#model/access/access.ts";
+import type { KeyAccess, TokenRole } from "#model/access/access.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
 import type { CertificateHolder } from "./certificate-holder.ts";
@@ -12,6 +12,10 @@ async function aNode(context: TestContext, roles: Record<string, TokenRole | und
   const clock = createManualClock();
   const cluster = await createTrustedCluster("c", clock.now());
   const server = { roles, accessRevision: 5n, answers: true, requests: [] as string[][], isThisNode: false };
+  const accessOf = (name: string): KeyAccess | undefined => {
+    const role = server.roles[name];
+    return role === undefined || role === "node" ? role : { role };
+  };
   const keys = createCheckedKeys({
     clusterId: "c",
     authoritiesPem: () => cluster.authority.certificatePem,
@@ -20,7 +24,7 @@ async function aNode(context: TestContext, roles: Record<string, TokenRole | und
     lookUp: ({ identity }) =>
       server.isThisNode
         ? {
-            role: server.roles[identity.kind === "node" ? identity.nodeId : identity.name],
+            role: accessOf(identity.kind === "node" ? identity.nodeId : identity.name),
             accessRevision: server.accessRevision,
           }
         : undefined,
@@ -28,7 +32,7 @@ async function aNode(context: TestContext, roles: Record<string, TokenRole | und
       const names = asked.map(({ identity }) => (identity.kind === "node" ? identity.nodeId : identity.name));
       server.requests.push(names);
       const { accessRevision } = server;
-      return server.answers ? { roles: names.map((name) => server.roles[name]), accessRevision } : undefined;
+      return server.answers ? { roles: names.map(accessOf), accessRevision } : undefined;
     },
   });
   const changes = context.mock.fn();

@@ -9,7 +9,8 @@
  * Answers never expire, so known callers keep their access while no server answers. They are not stored, because a
  * node accepts connections only after it has registered with a server.
  */
-import { accessLimits, type TokenRole } from "#model/access/access.ts";
+import { isDeepStrictEqual } from "node:util";
+import { accessLimits, type KeyAccess } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { repeatUntilStopped, type Repetition } from "#base/waiting.ts";
@@ -23,7 +24,7 @@ import {
 
 export interface KeyAnswers {
   /** In the order of the keys. Undefined: the key is refused. */
-  readonly roles: readonly (TokenRole | undefined)[];
+  readonly roles: readonly (KeyAccess | undefined)[];
   /** The server's revision of users and keys. 0 if its release cannot check keys. */
   readonly accessRevision: bigint;
 }
@@ -50,7 +51,7 @@ export interface CheckedKeys extends Pick<Repetition, "start" | "stop"> {
 }
 
 interface Answer {
-  readonly role: TokenRole | undefined;
+  readonly role: KeyAccess | undefined;
   readonly accessRevision: bigint;
 }
 
@@ -100,7 +101,7 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
     for (const [index, entry] of asked.entries()) {
       if (entry.answer !== undefined && !isCurrent) continue;
       const role = roles[index];
-      hasChanged ||= entry.answer === undefined ? role === undefined : role !== entry.answer.role;
+      hasChanged ||= entry.answer === undefined ? role === undefined : !isDeepStrictEqual(role, entry.answer.role);
       entry.answer = { role, accessRevision };
     }
     if (hasChanged) announceChange();

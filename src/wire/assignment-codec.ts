@@ -2,6 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { type AssignmentRecord, AssignmentRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
+import { projectOrDefault } from "#model/project.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "./common-codec.ts";
 import { diskCopyFromRecord, diskCopyToRecord } from "./disk-copy-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
@@ -27,7 +28,9 @@ export function assignmentFromMessage(
     operationId: message.operationId,
     operationKind: vmOperationKindFrom(message.operationKind),
     operationTimeMs: timeFromMessage(message.operationTime),
+    project: projectOrDefault(message.project),
     imageDigest: message.imageDigest,
+    ...(message.isImageShared ? { isImageShared: true } : {}),
     epoch: Number(message.epoch),
     imageDiskBytes: Number(message.imageDiskBytes),
     ...(message.rootResetTimeMs > 0n && { rootResetTimeMs: Number(message.rootResetTimeMs) }),
@@ -52,7 +55,9 @@ export function assignmentToMessage(assignment: VmAssignment): AssignmentRecord 
     operationId: assignment.operationId,
     operationKind: assignment.operationKind,
     operationTime: timeToMessage(assignment.operationTimeMs),
+    project: assignment.project,
     imageDigest: assignment.imageDigest,
+    isImageShared: assignment.isImageShared === true,
     epoch: BigInt(assignment.epoch),
     imageDiskBytes: BigInt(assignment.imageDiskBytes),
     rootResetTimeMs: BigInt(assignment.rootResetTimeMs ?? 0),

@@ -11,10 +11,11 @@ import {
   DiskFormat as DiskFormatEnum,
   ImageFileRole as ImageFileRoleEnum,
 } from "#gen/api/blixard/v1/image_pb.ts";
-import type { TokenRole } from "#model/access/access.ts";
+import { grantsOf, type TokenRole } from "#model/access/access.ts";
 import type { DiskFirmware, DiskFormat, ImageFileRole } from "#model/image/image.ts";
 import type { DesiredVmState, ReadinessSource as ReadinessWord, VmState } from "#model/vm/vm.ts";
 import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
+import { allRights, type Grants, type UserRole, userRoles } from "#model/access/principal.ts";
 
 export interface EnumCodec<Word extends string, Wire extends number> {
   toWire(word: Word): Wire;
@@ -88,4 +89,29 @@ function createEnumCodec<Word extends string, Wire extends number>(
   const words = new Map<number, Word>();
   for (const word in table) words.set(table[word], word);
   return { toWire: (word) => table[word], fromWire: (wire) => words.get(wire) };
+}
+
+interface GrantsMessage {
+  readonly role: CallerRole;
+  readonly projects: Readonly<Record<string, CallerRole>>;
+  readonly rights: readonly string[];
+}
+
+/** Roles of a newer version allow only reading, and its rights nothing. */
+export function grantsFromMessage({ role, projects, rights }: GrantsMessage): Grants {
+  const userRoleOf = (wire: CallerRole): UserRole =>
+    userRoles.find((each) => each === tokenRoleCodec.fromWire(wire)) ?? "viewer";
+  return grantsOf({
+    role: role === CallerRole.UNSPECIFIED ? undefined : userRoleOf(role),
+    projects: new Map(Object.entries(projects).map(([project, wire]) => [project, userRoleOf(wire)])),
+    rights: allRights.filter((right) => rights.includes(right)),
+  });
+}
+
+export function grantsToMessage({ role, projects = new Map(), rights = [] }: Grants) {
+  return {
+    role: role === undefined ? CallerRole.UNSPECIFIED : tokenRoleCodec.toWire(role),
+    projects: Object.fromEntries([...projects].map(([project, each]) => [project, tokenRoleCodec.toWire(each)])),
+    rights: [...rights],
+  };
 }

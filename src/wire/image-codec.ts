@@ -8,6 +8,7 @@ import {
   ImageRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { ImageFile, ImageManifest } from "#model/image/image.ts";
+import { projectOrDefault } from "#model/project.ts";
 import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
 import { savedGuestFromRecord, savedGuestToRecord } from "./template-codec.ts";
@@ -15,6 +16,7 @@ import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
 export function imageRecordFromMessage(message: ImageRecord): ImageManifest {
   return {
+    project: projectOrDefault(message.project),
     name: message.name,
     digest: message.digest,
     files: message.files.map(fileFromMessage),
@@ -28,6 +30,7 @@ export function imageRecordFromMessage(message: ImageRecord): ImageManifest {
 
 export function imageRecordToMessage(image: ImageManifest): ImageRecord {
   return create(ImageRecordSchema, {
+    project: image.project,
     name: image.name,
     digest: image.digest,
     files: image.files.map(fileToMessage),

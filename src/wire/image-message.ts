@@ -2,12 +2,15 @@
 import { create } from "@bufbuild/protobuf";
 import { DiskFirmware, DiskFormat, ImageSchema, type Image as ImageMessage } from "#gen/api/blixard/v1/image_pb.ts";
 import type { ImageManifest } from "#model/image/image.ts";
+import { SHARED } from "#model/project.ts";
 import { timeToMessage } from "./common-codec.ts";
 import { diskFirmwareCodec, diskFormatCodec, imageFileRoleCodec } from "./enum-codec.ts";
 
 /** @param usedBy names of VMs */
-export function imageToMessage(image: ImageManifest, usedBy: readonly string[]): ImageMessage {
+export function imageToMessage(image: ImageManifest, usedBy: readonly string[], shared = false): ImageMessage {
   return create(ImageSchema, {
+    project: image.project === SHARED ? "" : image.project,
+    shared,
     name: image.name,
     digest: image.digest,
     files: image.files.map((file) => ({

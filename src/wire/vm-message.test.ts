@@ -16,6 +16,7 @@ const trace: TraceContext = {
 const vm: Vm = {
   intent: {
     id: "vm-1",
+    project: "default",
     name: "web",
     spec: aSpec(),
     desiredState: "running",
@@ -29,6 +30,7 @@ const vm: Vm = {
       { operationId: "create-1", kind: "create", trace: undefined, timeMs: 1_700_000_000_000, caller: "" },
     ],
     createOperationId: "create-1",
+    isImageShared: false,
     imageDigest: "",
     imageDiskBytes: 0,
     isNodeLossDefault: false,

@@ -29,6 +29,7 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
   const shown = vmStatusToMessage(statusWithHistory({ intent, placement, status }), refusals);
   return create(VmSchema, {
     id: intent.id,
+    project: intent.project,
     name: intent.name,
     spec: vmSpecToReply(intent.spec),
     desiredState: desiredVmStateCodec.toWire(intent.desiredState),
@@ -75,7 +76,7 @@ function withoutBaggage(context: TraceContext | undefined): TraceContext | undef
 }
 
 // Size of a typical VM message, without operations.
-const BASE_BYTES = 420;
+const BASE_BYTES = 490;
 const OPERATION_BYTES = 200;
 
 /** Estimates the size of the message without creating it. Rather too large than too small. */

@@ -23,6 +23,7 @@ import {
   type VmStatus,
 } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import { projectOrDefault } from "#model/project.ts";
 import { optionalTimeFromMessage, optionalTimeToMessage, timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { readinessCodec, vmStateCodec } from "./enum-codec.ts";
 import { refusalToMessage } from "./refusal-codec.ts";
@@ -83,7 +84,10 @@ export function vmStatusRecordToMessage(status: ReportedVmStatus): VmStatusRecor
 function keptVmFromMessage(message: KeptVmRecord): KeptVm {
   const { vmName, imageDigest, spec } = message;
   const kept: KeptVm = {
-    description: spec === undefined ? undefined : { vmName, imageDigest, spec: vmSpecFromMessage(spec) },
+    description:
+      spec === undefined
+        ? undefined
+        : { project: projectOrDefault(message.project), vmName, imageDigest, spec: vmSpecFromMessage(spec) },
     diskBytes: Number(message.diskBytes),
   };
   return keepUnknown(kept, message);
@@ -95,6 +99,7 @@ function keptVmToMessage(kept: KeptVm): KeptVmRecord {
     description === undefined
       ? {}
       : {
+          project: description.project,
           vmName: description.vmName,
           imageDigest: description.imageDigest,
           spec: vmSpecToMessage(description.spec),

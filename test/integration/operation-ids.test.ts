@@ -78,7 +78,7 @@ const role = CallerRole.OPERATOR;
 
 async function keepOrphan({ api }: Caller): Promise<void> {
   const kept = {
-    description: { vmName: "lost", spec: aSpec(), imageDigest: anImage().digest },
+    description: { project: "default", vmName: "lost", spec: aSpec(), imageDigest: anImage().digest },
     diskBytes: 1000,
   };
   const status = aStatus({ vmId: ORPHAN, state: "stopped", orphan: kept });
@@ -179,6 +179,17 @@ const changes: Readonly<Record<string, Change>> = {
     call: ({ client }, operationId) => client(ImageService).importImage(importOf("tiny", operationId)),
     meanwhile: ({ client }) => client(ImageService).deleteImage({ name: "tiny" }),
     other: ({ client }, operationId) => client(ImageService).importImage(importOf("tiny", operationId, kernels[1])),
+  },
+  ShareImage: {
+    call: ({ client }, operationId) => client(ImageService).shareImage({ name: "demo", operationId }),
+    meanwhile: ({ client }) => client(ImageService).unshareImage({ name: "demo" }),
+    other: ({ client }, operationId) => client(ImageService).shareImage({ name: "other", operationId }),
+  },
+  UnshareImage: {
+    before: ({ client }) => client(ImageService).shareImage({ name: "demo" }),
+    call: ({ client }, operationId) => client(ImageService).unshareImage({ name: "demo", operationId }),
+    meanwhile: ({ client }) => client(ImageService).shareImage({ name: "demo" }),
+    other: ({ client }, operationId) => client(ImageService).unshareImage({ name: "other", operationId }),
   },
   DeleteImage: {
     call: ({ client }, operationId) => client(ImageService).deleteImage({ name: "demo", operationId }),

@@ -128,6 +128,7 @@ export function anAssignment(
 ): VmAssignment {
   return {
     vmId: "vm-1",
+    project: "default",
     vmName: "web",
     spec: parseVmSpec({ image: "demo", ...spec }),
     desiredState: "running",

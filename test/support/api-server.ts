@@ -58,6 +58,7 @@ import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { LogLevel } from "#telemetry/port.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
+import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
@@ -225,6 +226,7 @@ export async function startApi(
     services: createServices({ ...fixture, ...trust, clock, ownAddress }, options),
     telemetry,
     clock,
+    projects: () => projectDirectoryOf(cache.snapshot()),
     serverAddresses: options.serverAddresses ?? (() => []),
     ...(options.limits === undefined ? {} : { limits: options.limits }),
     ...(options.outdatedSinceMs === undefined ? {} : { outdatedSinceMs: options.outdatedSinceMs }),

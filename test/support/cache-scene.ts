@@ -48,6 +48,7 @@ export function intentOf(id: string, vcpus: number): Parameters<typeof vmIntentC
   const { desiredState, timeMs, operationId } = aCreateVm();
   return {
     id,
+    project: "default",
     name: `name-of-${id}`,
     spec: aSpec({ vcpus, disks: [{ name: "data", sizeBytes: 1024 * 1024, kind: "ephemeral" }] }),
     desiredState,
@@ -58,6 +59,7 @@ export function intentOf(id: string, vcpus: number): Parameters<typeof vmIntentC
     origin: undefined,
     operations: [],
     createOperationId: operationId,
+    isImageShared: false,
     imageDigest: vmIdOf("x"),
     imageDiskBytes: 4096,
     isNodeLossDefault: false,

@@ -110,6 +110,7 @@ export function launchRequest(
   const defaults = parseVmSpec({ image: "demo", memoryBytes: 128 * 1024 * 1024, restartPolicy: "never" });
   return {
     vmId: randomUUID(),
+    project: "default",
     vmName: "web-1",
     instanceId: randomUUID(),
     spec: { ...defaults, ...spec },

@@ -3,12 +3,13 @@ import type { ImageFile, ImageManifest, SavedMachine } from "#model/image/image.
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { VmSpec, VmStatus } from "#model/vm/vm.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
-import type { DeleteImage } from "#store/repositories/image-repository.ts";
+import type { ImageRequest } from "#store/repositories/image-repository.ts";
 import type { CreateVm } from "#store/repositories/vm-repository.ts";
 import type { ReportOrder } from "#wire/vm-status-codec.ts";
 
 export function anImage(overrides: Partial<ImageManifest> = {}): ImageManifest {
   return {
+    project: "default",
     name: "demo",
     digest: `sha256:${"ab".repeat(32)}`,
     files: [
@@ -45,8 +46,8 @@ export function aDiskFile(overrides: Partial<ImageFile> = {}): ImageFile {
   };
 }
 
-export function aDeletion(overrides: Partial<DeleteImage> = {}): DeleteImage {
-  return { name: "demo", operationId: "delete-1", timeMs: 1_700_000_000_000, ...overrides };
+export function aDeletion(overrides: Partial<ImageRequest> = {}): ImageRequest {
+  return { project: "default", name: "demo", operationId: "delete-1", timeMs: 1_700_000_000_000, ...overrides };
 }
 
 export function aSpec(overrides: Partial<VmSpec> = {}): VmSpec {
@@ -55,6 +56,7 @@ export function aSpec(overrides: Partial<VmSpec> = {}): VmSpec {
 
 export function aCreateVm(overrides: Partial<CreateVm> = {}): CreateVm {
   return {
+    project: "default",
     name: "web-1",
     spec: aSpec(),
     desiredState: "running",

@@ -40,6 +40,7 @@ const exit = (cause: VmExitCause, timeMs: number) => ({
 function assignment(overrides: Partial<VmAssignment> = {}): VmAssignment {
   return {
     vmId: "vm-1",
+    project: "default",
     vmName: "web",
     spec: parseVmSpec({ image: "demo", restartPolicy: "always", bootTimeoutMs: 10_000 }),
     desiredState: "running",

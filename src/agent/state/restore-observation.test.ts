@@ -11,6 +11,7 @@ const START = 50_000;
 
 const assigned: VmAssignment = {
   vmId: "vm-1",
+  project: "default",
   vmName: "web",
   spec: parseVmSpec({ image: "demo" }),
   desiredState: "running",

@@ -29,13 +29,13 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
   const { vm, environment, image } = context;
   const { runtime } = environment;
   const { assignment, trace } = order;
-  const { vmId, vmName, spec, epoch, rootResetTimeMs } = assignment;
+  const { vmId, project, vmName, spec, epoch, rootResetTimeMs } = assignment;
   const { hasDisks } = vm.life.observed;
   await claimEmptyDisks(runtime.diskSets, assignment, hasDisks);
   await readSetAsideDisks(context);
   const files = await image.materialize(assignment, trace, signal);
   try {
-    const request = { vmId, vmName, spec, image: files, hasDisks, epoch, rootResetTimeMs };
+    const request = { vmId, project, vmName, spec, image: files, hasDisks, epoch, rootResetTimeMs };
     await unlessAborted(runtime.keepCopy(request, signal), signal);
     return undefined;
   } catch (error) {

@@ -30,7 +30,7 @@ export async function launchMachine(
   signal: AbortSignal,
 ): Promise<Machine> {
   const { freePorts, launches, newInstanceId, runtime, vmTelemetry } = environment;
-  const { vmId, vmName, spec, rootResetTimeMs } = assignment;
+  const { vmId, project, vmName, spec, rootResetTimeMs } = assignment;
   const launch = async (both: AbortSignal): Promise<Machine> => {
     const files = await image.materialize(assignment, trace, both);
     // The ports of an arriving guest still lead to the other node.
@@ -39,7 +39,7 @@ export async function launchMachine(
     const instanceId = newInstanceId();
     const forgetsMemory = assignment.operationKind === "restart";
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
-    return runtime.launch({ ...request, rootResetTimeMs }, both);
+    return runtime.launch({ ...request, project, rootResetTimeMs }, both);
   };
   return vmTelemetry.telemetry.tracing.run(boot, () => launches.run(signal, launch));
 }

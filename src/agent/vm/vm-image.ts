@@ -1,7 +1,7 @@
 /** Provides the files of a VM's image. It remembers the manifest, so a restart works without the control plane. */
 import { vmImage } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { ImageManifest, MaterializedImage } from "#model/image/image.ts";
+import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { StepTrace } from "./vm-operation.ts";
@@ -16,9 +16,10 @@ export function createVmImage(environment: VmEnvironment): VmImage {
   let known: ImageManifest | undefined;
 
   /** Manifest with which the VM was created. */
-  async function resolve({ imageDigest, spec }: VmAssignment): Promise<ImageManifest> {
+  async function resolve(assignment: VmAssignment): Promise<ImageManifest> {
+    const { imageDigest, spec } = assignment;
     if (known?.digest === imageDigest) return known;
-    const manifest = await environment.resolveImage(spec.image);
+    const manifest = await environment.resolveImage(imageOfVm(assignment));
     if (manifest.digest !== imageDigest) {
       throw new BlixardError("IMAGE_NOT_FOUND", `image ${spec.image} is not the one the VM was created with`, {
         hint: `Import the image with digest ${imageDigest} again. The VM keeps its disks meanwhile.`,

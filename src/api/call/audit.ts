@@ -11,7 +11,7 @@ import { describePrincipal } from "#model/access/principal.ts";
 import { formatDuration } from "#base/quantity.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { Call } from "./call.ts";
-import { textOf } from "./request-attributes.ts";
+import { fieldsOf, textOf } from "./request-attributes.ts";
 
 type CallRequest = UnaryRequest | StreamRequest;
 
@@ -43,15 +43,19 @@ export function beginAudit(logger: Logger, call: Call | undefined, request: Call
 }
 
 /**
- * A known caller lacks the role, or someone used an invalid certificate or token. The target is unknown, because the
+ * A known caller lacks the role, or someone used an invalid certificate or token. The target is unknown if the
  * body was not read.
  */
-export function auditDenial(logger: Logger, { method, rpcMethod, caller, peerAddress, refusal, failure }: Call): void {
+export function auditDenial(
+  logger: Logger,
+  { method, rpcMethod, caller, peerAddress, refusal, failure, selection }: Call,
+): void {
   const reason = (refusal?.error.message ?? failure?.rawMessage ?? "").slice(0, MAXIMUM_LENGTH);
   logger.event(audit, `${method?.name ?? rpcMethod}: denied`, {
     "blixard.audit.action": rpcMethod,
     "blixard.audit.caller": describePrincipal(caller.principal),
     "blixard.audit.outcome": "denied",
+    "blixard.project.name": selection?.project,
     "blixard.audit.detail": reason === "" ? undefined : reason,
     "blixard.grpc.listener": caller.listener,
     "network.peer.address": peerAddress,
@@ -82,19 +86,11 @@ function recordAudit(logger: Logger, call: Call, request: MessageShape<DescMessa
     "blixard.audit.outcome": "accepted",
     "blixard.grpc.listener": caller.listener,
     "blixard.audit.subject": subject,
+    "blixard.project.name": call.selection?.project,
     "blixard.audit.detail": detail,
     "blixard.operation.id": operationId,
     "network.peer.address": peerAddress,
   });
-}
-
-/** Merges fields of a stream's header and of a oneof. */
-function fieldsOf(request: MessageShape<DescMessage>): Readonly<Record<string, unknown>> {
-  const fields = request as unknown as Readonly<Record<string, unknown>>;
-  const { message } = fields;
-  if (typeof message !== "object" || message === null || !("case" in message) || !("value" in message)) return fields;
-  const { case: name, value } = message;
-  return typeof value === "object" ? { ...value } : { [String(name)]: value };
 }
 
 function detailOf(request: MessageShape<DescMessage>): string | undefined {

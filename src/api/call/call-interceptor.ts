@@ -1,5 +1,5 @@
 /**
- * Wraps every handler: converts its errors, ends the call when its signal is aborted (even if the handler ignores
+ * Wraps every handler: checks the role in its project, converts its errors, ends the call when its signal is aborted (even if the handler ignores
  * this), and writes the audit log for accepted changes. `call-gate.ts` handles Connect's own errors before a handler
  * runs.
  */
@@ -9,6 +9,7 @@ import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { beginAudit } from "./audit.ts";
+import { enterProject, type ProjectDirectory } from "./call-project.ts";
 import { callKey, type Call } from "./call.ts";
 import { writeDataTime } from "#wire/data-time.ts";
 import { writeServersHeader } from "#wire/servers-header.ts";
@@ -24,15 +25,20 @@ const MISSING: ReadonlySet<ErrorCode> = new Set([
   "USER_NOT_FOUND",
 ]);
 
-/** What responses say about the cluster, in their headers. */
+/** What calls need to know about the cluster. Responses have the first two in their headers. */
 export interface ClusterNews {
   /** Since when this node no longer follows the cluster's state. Undefined: it does. */
   readonly outdatedSinceMs?: () => number | undefined;
   /** `host:port` of all servers. */
   readonly serverAddresses?: () => readonly string[];
+  /** Undefined on a node that forwards its calls. */
+  readonly projects?: () => ProjectDirectory | undefined;
 }
 
-export function createCallInterceptor(logger: Logger, { outdatedSinceMs, serverAddresses }: ClusterNews): Interceptor {
+export function createCallInterceptor(
+  logger: Logger,
+  { outdatedSinceMs, serverAddresses, projects }: ClusterNews,
+): Interceptor {
   function describe(error: unknown): unknown {
     if (isUnexpected(error)) logger.error("a call failed with an unexpected error", {}, error);
     return toConnectError(isMissing(error) && outdatedSinceMs?.() !== undefined ? mayExist(error) : error);
@@ -61,8 +67,8 @@ export function createCallInterceptor(logger: Logger, { outdatedSinceMs, serverA
     const call = request.contextValues.get(callKey);
     if (call !== undefined) call.reachedHandler = true;
     if (!request.stream) annotate(call, request.message);
-    const audit = beginAudit(logger, call, request);
     try {
+      const audit = beginAudit(logger, call, enterProject(request, call, projects?.()));
       const response = await unlessAborted(next(audit.request), request.signal);
       audit.accepted();
       writeDataTime(response.header, outdatedSinceMs?.());

@@ -3,9 +3,15 @@
  * in Connect's context values.
  */
 import type { DescMethod } from "@bufbuild/protobuf";
-import { createContextKey, type ConnectError, type ContextKey, type ContextValues } from "@connectrpc/connect";
+import {
+  createContextKey,
+  type ConnectError,
+  type ContextKey,
+  type ContextValues,
+  type HandlerContext,
+} from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
-import { describePrincipal, type Principal } from "#model/access/principal.ts";
+import { describePrincipal, type Principal, type ProjectSelection } from "#model/access/principal.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
 import type { CallRules } from "./method-rules.ts";
 
@@ -36,6 +42,8 @@ export interface Call {
   readonly refusal: Refusal | undefined;
   /** Why it would be refused now. Access can be revoked during a call. */
   readonly recheck: () => Refusal | undefined;
+  /** What the request is about, once it was read. Undefined if it names no project. */
+  selection: ProjectSelection | undefined;
   /** Absent for refused calls. */
   span: ActiveSpan | undefined;
   /** The request was decoded and the handler has started. */
@@ -47,6 +55,18 @@ export interface Call {
 export interface Refusal {
   readonly reason: RejectionReason;
   readonly error: BlixardError;
+}
+
+export function principalOf(values: ContextValues): Principal {
+  return values.get(callKey)?.caller.principal ?? { kind: "anonymous" };
+}
+
+/** What `control/` needs to know of a request about an object of a project. */
+export function requestOf(
+  { project, operationId }: { readonly project: string; readonly operationId: string },
+  { values, signal }: Pick<HandlerContext, "values" | "signal">,
+) {
+  return { project, operationId, signal, principal: principalOf(values), caller: callerOf(values) };
 }
 
 /** Name of the caller in the audit log. */

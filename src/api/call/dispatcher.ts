@@ -7,11 +7,13 @@ import type { UniversalHandler } from "@connectrpc/connect/protocol";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { createTurnQueue } from "#base/turns.ts";
+import { maySee } from "#model/access/principal.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
 import { answerCall, type AnswerLimits, type Exchange } from "./answer-call.ts";
 import { auditDenial } from "./audit.ts";
 import type { Call, Caller, Refusal, RejectionReason } from "./call.ts";
+import { recheckProject } from "./call-project.ts";
 import { type CallShareLimits, createCallShares } from "./call-shares.ts";
 import { type CallTelemetry, OTHER_METHOD } from "./call-telemetry.ts";
 import { statusNameOf } from "./errors.ts";
@@ -106,7 +108,11 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       rpcMethod: known?.name ?? OTHER_METHOD,
       abort: new AbortController(),
       refusal: isRefused ? place : known === undefined ? unknownMethod(path) : undefined,
-      recheck: () => view.identify(request, rules).refusal,
+      recheck() {
+        const now = view.identify(request, rules);
+        return now.refusal ?? recheckProject(call, now.caller.principal);
+      },
+      selection: undefined,
       span: undefined,
       reachedHandler: false,
       failure: undefined,
@@ -219,11 +225,15 @@ function isWorthRecording({ caller, refusal, reachedHandler }: Call): boolean {
 /** The reason why nothing was done. Undefined if the caller cancelled. */
 function rejectionOf(call: Call): RejectionReason | undefined {
   if (call.refusal !== undefined) return call.refusal.reason;
-  // Handlers that exchange tokens for certificates check them themselves.
-  if (call.reachedHandler && call.failure !== undefined && statusNameOf(call.failure) === "UNAUTHENTICATED")
-    return "auth";
+  // Tokens for certificates, roles in projects and rights can only be checked after the request was read.
+  if (call.reachedHandler && call.failure !== undefined && isDenial(call, statusNameOf(call.failure))) return "auth";
   const isMistaken = call.failure !== undefined && statusNameOf(call.failure) !== "CANCELLED";
   return isMistaken && !call.reachedHandler ? "invalid" : undefined;
+}
+
+function isDenial({ selection, caller, rules }: Call, status: string): boolean {
+  const isHidden = rules.scope === "project" && selection !== undefined && !maySee(caller.principal, selection.project);
+  return isHidden || status === "UNAUTHENTICATED" || (selection !== undefined && status === "PERMISSION_DENIED");
 }
 
 function isStream(method: DescMethod | undefined): boolean {

@@ -36,7 +36,7 @@ export interface CertifiedPeer extends CertificateHolder {
 /** @param certified undefined without TLS */
 export function createTcpView(token: Secret, policy: TcpPolicy, certified: CertifiedPeer | undefined): ListenerView {
   return {
-    identify(request, { requiredRole }) {
+    identify(request, { requiredRole, scope }) {
       const scheme = certified === undefined ? "http" : "https";
       const hasToken = isAuthorized(request.headers.authorization, token);
       const isPlainFromAfar =
@@ -46,7 +46,7 @@ export function createTcpView(token: Secret, policy: TcpPolicy, certified: Certi
           ? { principal: { kind: "owner" } as const, certificate: undefined }
           : readCaller(certified, request.headers[CALLER_HEADER], policy.identify);
       const { origin } = request.headers;
-      const error = refuseRequest({ host: hostOf(request), origin, scheme, principal, requiredRole }, policy);
+      const error = refuseRequest({ host: hostOf(request), origin, scheme, principal, requiredRole, scope }, policy);
       return {
         caller: { listener: "tcp", principal, certificate },
         refusal: asRefusal(

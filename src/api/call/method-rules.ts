@@ -1,10 +1,13 @@
 /** Reads from each method's definition who may call it and what is recorded. */
 import { getOption, type DescMethod } from "@bufbuild/protobuf";
-import { CallerRole, rules as rulesOption } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import type { RequiredRole } from "#model/access/principal.ts";
+import { CallerRole, MethodScope, rules as rulesOption } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import type { RequiredRole, Scope } from "#model/access/principal.ts";
 
 export interface CallRules {
   readonly requiredRole: RequiredRole;
+  readonly scope: Scope;
+  /** The request has a field `project`. */
+  readonly namesProject: boolean;
   readonly audited: boolean;
   readonly traced: boolean;
   /** It may take as long as an upload. */
@@ -19,8 +22,21 @@ const requiredRoles: Readonly<Record<number, RequiredRole>> = {
   [CallerRole.NODE]: "node",
 };
 
+const scopes: Readonly<Record<number, Scope>> = {
+  [MethodScope.CLUSTER]: "cluster",
+  [MethodScope.ANY_PROJECT]: "any-project",
+  [MethodScope.NODES]: "nodes",
+};
+
 /** For unknown methods, and services that others define. */
-export const foreignRules: CallRules = { requiredRole: "viewer", audited: false, traced: true, slow: false };
+export const foreignRules: CallRules = {
+  requiredRole: "viewer",
+  scope: "any-project",
+  namesProject: false,
+  audited: false,
+  traced: true,
+  slow: false,
+};
 /** Load balancers and service managers send no credentials. */
 const PUBLIC_FOREIGN_SERVICES: ReadonlySet<string> = new Set(["grpc.health.v1.Health"]);
 
@@ -30,6 +46,14 @@ export function rulesOf(method: DescMethod): CallRules {
   if (!service.startsWith("blixard.")) {
     return PUBLIC_FOREIGN_SERVICES.has(service) ? { ...foreignRules, requiredRole: "public" } : foreignRules;
   }
-  const { role, audited, untraced, slow } = getOption(method, rulesOption);
-  return { requiredRole: requiredRoles[role] ?? "node", audited, traced: !untraced, slow };
+  const { role, scope, audited, untraced, slow } = getOption(method, rulesOption);
+  const namesProject = method.input.fields.some(({ name }) => name === "project");
+  return {
+    requiredRole: requiredRoles[role] ?? "node",
+    scope: scopes[scope] ?? (namesProject ? "project" : "cluster"),
+    namesProject,
+    audited,
+    traced: !untraced,
+    slow,
+  };
 }

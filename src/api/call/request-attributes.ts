@@ -20,3 +20,15 @@ export function describeRequest(message: MessageShape<DescMessage>): Attributes 
 export function textOf(value: unknown): string | undefined {
   return typeof value === "string" && value !== "" ? value.slice(0, MAXIMUM_LENGTH) : undefined;
 }
+
+/** Merges fields of a stream's header and of a oneof. */
+export function fieldsOf(request: MessageShape<DescMessage>): Readonly<Record<string, unknown>> {
+  const fields = request as unknown as Readonly<Record<string, unknown>>;
+  const message = fields["message"] ?? fields["subject"];
+  if (typeof message !== "object" || message === null || !("case" in message) || !("value" in message)) return fields;
+  const { case: name, value } = message;
+  return {
+    ...fields,
+    ...(typeof value === "object" && !(value instanceof Uint8Array) ? value : { [String(name)]: value }),
+  };
+}

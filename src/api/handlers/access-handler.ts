@@ -19,7 +19,7 @@ import { type UserRole, userRoles } from "#model/access/principal.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { optionalTimeToMessage, timeToMessage } from "#wire/common-codec.ts";
-import { tokenRoleCodec } from "#wire/enum-codec.ts";
+import { grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
 import { callKey } from "../call/call.ts";
 
 export interface ClusterContact {
@@ -45,9 +45,9 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
 
   const hasAdmin = (): boolean => access.listUsers().some(({ role }) => role === "admin");
   return {
-    async createToken({ role, name, lifetime, operationId }, { signal }) {
+    async createToken({ role, projects, rights, name, lifetime, operationId }, { signal }) {
       const lifetimeMs = lifetime === undefined ? undefined : durationMs(lifetime);
-      const input = { role: parseTokenRole(role), name: name === "" ? undefined : name, lifetimeMs };
+      const input = { role: parseTokenRole(role), projects, rights, name: name === "" ? undefined : name, lifetimeMs };
       const { text, token } = await access.createToken(input, { operationId, signal });
       return { token: toTokenMessage(token), secret: secretOf(text) };
     },
@@ -56,10 +56,13 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
       await access.revokeToken(tokenId, { operationId, signal });
       return {};
     },
-    async createUser({ name, role, tokenLifetime, operationId }, { signal }) {
+    async createUser({ name, role, projects, rights, tokenLifetime, operationId }, { signal }) {
       const lifetimeMs = tokenLifetime === undefined ? undefined : durationMs(tokenLifetime);
       const hadAdmin = hasAdmin();
-      const created = await access.createUser({ name, role: parseUserRole(role), lifetimeMs }, { operationId, signal });
+      const created = await access.createUser(
+        { name, role: parseUserRole(role), projects, rights, lifetimeMs },
+        { operationId, signal },
+      );
       await readBack(cache, clock, created.revision, signal);
       return {
         user: userToMessage(created.user),
@@ -69,9 +72,9 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
       };
     },
     listUsers: () => ({ users: access.listUsers().map(userToMessage) }),
-    async revokeUser({ name, operationId }, { signal }) {
+    async revokeUser({ name, projects, operationId }, { signal }) {
       const hadAdmin = hasAdmin();
-      await readBack(cache, clock, await access.revokeUser(name, { operationId, signal }), signal);
+      await readBack(cache, clock, await access.revokeUser(name, { projects, operationId, signal }), signal);
       return { wasLastAdmin: hadAdmin && !hasAdmin() };
     },
     async login({ token, certificateRequest, proposedName }, { signal }) {
@@ -124,6 +127,8 @@ function toTokenMessage(token: AccessToken): Token {
   return create(TokenSchema, {
     tokenId: token.id,
     role: token.role === undefined ? CallerRole.UNSPECIFIED : tokenRoleCodec.toWire(token.role),
+    projects: [...(token.projects ?? [])],
+    rights: [...(token.rights ?? [])],
     name: token.name ?? "",
     createTime: timeToMessage(token.createTimeMs),
     expireTime: timeToMessage(token.expireTimeMs),
@@ -131,11 +136,12 @@ function toTokenMessage(token: AccessToken): Token {
   });
 }
 
-function toUserMessage({ name, role, createTimeMs, keys }: User, nowMs: number): UserMessage {
+function toUserMessage(user: User, nowMs: number): UserMessage {
+  const { name, createTimeMs, keys } = user;
   const expireTimesMs = keys.map(({ expireTimeMs }) => expireTimeMs).filter((timeMs) => timeMs > nowMs);
   return create(UserSchema, {
     name,
-    role: tokenRoleCodec.toWire(role),
+    ...grantsToMessage(user),
     createTime: timeToMessage(createTimeMs),
     deviceCount: expireTimesMs.length,
     expireTime: optionalTimeToMessage(expireTimesMs.length === 0 ? undefined : Math.max(...expireTimesMs)),

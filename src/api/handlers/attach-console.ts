@@ -7,6 +7,8 @@ const MAXIMUM_INPUT_BYTES = 64 * 1024;
 
 /** The first one names the VM. */
 interface ConsoleRequest {
+  /** Nodes name VMs by ID, and so no project. */
+  readonly project?: string;
   readonly message: { readonly value?: string | Uint8Array | undefined };
 }
 
@@ -14,11 +16,12 @@ interface ConsoleRequest {
 export async function* attachConsole(
   requests: AsyncIterable<ConsoleRequest>,
   signal: AbortSignal,
-  open: (vm: string, signal: AbortSignal) => Promise<MachineConsole>,
+  open: (request: { readonly vm: string; readonly project: string }, signal: AbortSignal) => Promise<MachineConsole>,
 ): AsyncGenerator<{ output: Uint8Array }> {
   const input = requests[Symbol.asyncIterator]();
   const first = await input.next();
-  const vm = first.done === true ? undefined : first.value.message.value;
+  const { message, project = "" } = first.done === true ? {} : first.value;
+  const vm = message?.value;
   if (typeof vm !== "string") {
     throw new BlixardError("INVALID_ARGUMENT", "the first message does not name the VM", {
       field: "vm",
@@ -28,7 +31,7 @@ export async function* attachConsole(
   // If the input fails, the output ends too.
   const failed = new AbortController();
   const until = AbortSignal.any([signal, failed.signal]);
-  await using console = await open(vm, until);
+  await using console = await open({ vm, project }, until);
   forwardInput(input, console).catch((error: unknown) => failed.abort(error));
   const output = console.output[Symbol.asyncIterator]();
   try {

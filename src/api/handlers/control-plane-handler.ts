@@ -128,7 +128,7 @@ export function createControlPlaneHandler({
       return { image: imageRecordToMessage(await portOf(context).resolveImage(name)) };
     },
     async listImageDeletions(_request, context) {
-      return { images: (await portOf(context).listImageDeletions()).map(({ name, digest }) => ({ name, digest })) };
+      return { images: (await portOf(context).listImageDeletions()).map((image) => ({ ...image })) };
     },
     async *listImages(_request, context) {
       for (const image of await portOf(context).listImages()) yield { image: imageRecordToMessage(image) };

@@ -16,9 +16,9 @@ import { type DrainSource, readDrain } from "./read-drain.ts";
 export function createExplainHandler(source: DrainSource): ServiceImpl<typeof ExplainService> {
   const { cache } = source;
   return {
-    explainVm({ vm: reference }) {
+    explainVm({ vm: reference, project }) {
       const view = cache.snapshot();
-      const vm = findVm(view, reference);
+      const vm = findVm(view, reference, project);
       const { summary, entries } = explainVm(view, vm);
       return { vmId: vm.intent.id, name: vm.intent.name, summary, entries: entries.map(toMessage) };
     },

@@ -45,8 +45,8 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
       return { parts: (await machines.appendLog(vmId, known)).map(logPositionToMessage) };
     },
     openConsole: (requests, { signal }) =>
-      attachConsole(requests, signal, (vmId, until) => machines.openConsole(vmId, until)),
-    openSsh: (requests, { signal }) => attachConsole(requests, signal, (vmId, until) => machines.openSsh(vmId, until)),
+      attachConsole(requests, signal, ({ vm }, until) => machines.openConsole(vm, until)),
+    openSsh: (requests, { signal }) => attachConsole(requests, signal, ({ vm }, until) => machines.openSsh(vm, until)),
     async *saveGuest({ vmId }, { signal }) {
       await using saved = await machines.saveGuest(vmId, signal);
       const { machine, bootMs } = saved.guest;

@@ -11,7 +11,7 @@ import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
 import type { PeerIdentity } from "#trust/spiffe-id.ts";
-import { tokenRoleCodec } from "#wire/enum-codec.ts";
+import { grantsToMessage } from "#wire/enum-codec.ts";
 import { callingNode } from "../call/call.ts";
 import type { ClusterContact } from "./access-handler.ts";
 
@@ -51,11 +51,11 @@ export function createMembershipHandler(options: MembershipHandlerOptions): Serv
         throw invalid("keys", `${keys.length} keys are too many`, `Send at most ${accessLimits.checkedKeys}.`);
       }
       const view = cache.snapshot();
-      const roles = keys.map(({ owner, fingerprint }) => {
-        const role = roleOfKey(view, { identity: identityOf(owner), fingerprint });
-        return role === undefined ? CallerRole.UNSPECIFIED : tokenRoleCodec.toWire(role);
+      const grants = keys.map(({ owner, fingerprint }) => {
+        const access = roleOfKey(view, { identity: identityOf(owner), fingerprint }) ?? { role: undefined };
+        return access === "node" ? { role: CallerRole.NODE } : grantsToMessage(access);
       });
-      return { roles, accessRevision: view.accessRevision };
+      return { roles: grants.map(({ role }) => role), grants, accessRevision: view.accessRevision };
     },
   };
 }

@@ -10,7 +10,7 @@ import { vmStatusToMessage } from "#wire/vm-status-codec.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { vmToMessage } from "#wire/vm-message.ts";
-import { callerOf } from "../call/call.ts";
+import { principalOf, requestOf } from "../call/call.ts";
 import { parsePageRequest, selectPage } from "./pages.ts";
 
 export interface OrphanHandlerOptions {
@@ -25,21 +25,21 @@ export function createOrphanHandler({
   clock,
 }: OrphanHandlerOptions): ServiceImpl<typeof OrphanService> {
   return {
-    listOrphans(request) {
-      const page = selectPage(orphans.list(), parsePageRequest(request), {
+    listOrphans(request, { values }) {
+      const page = selectPage(orphans.list(principalOf(values), request), parsePageRequest(request), {
         nameOf: ({ nodeId, vmId }) => `${nodeId}/${vmId}`,
       });
       return { orphans: page.items.map(orphanToMessage), nextPageToken: page.nextToken };
     },
-    async adoptOrphan({ vm, newName, operationId }, { signal, values }) {
-      const request = { vm, newName, caller: callerOf(values) };
-      const { vm: adopted, revision } = await orphans.adopt(request, { operationId, signal });
-      await readBack(cache, clock, revision, signal);
+    async adoptOrphan({ vm, newName, ...rest }, context) {
+      const request = requestOf(rest, context);
+      const { vm: adopted, revision } = await orphans.adopt({ vm, newName, caller: request.caller }, request);
+      await readBack(cache, clock, revision, context.signal);
       const { placement, status } = cache.snapshot().vm(adopted.id) ?? joinVm(adopted, undefined, undefined);
       return { vm: vmToMessage({ intent: adopted, placement, status }) };
     },
-    async deleteOrphan({ vm, operationId }, { signal }) {
-      await readBack(cache, clock, await orphans.delete(vm, { operationId, signal }), signal);
+    async deleteOrphan({ vm, ...request }, context) {
+      await readBack(cache, clock, await orphans.delete(vm, requestOf(request, context)), context.signal);
       return {};
     },
   };
@@ -50,6 +50,7 @@ function orphanToMessage(status: Orphan): OrphanMessage {
   return create(OrphanSchema, {
     vmId: status.vmId,
     nodeId: status.nodeId,
+    project: description?.project ?? "",
     name: description?.vmName ?? "",
     spec: description && vmSpecToReply(description.spec),
     status: vmStatusToMessage(status),

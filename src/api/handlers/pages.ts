@@ -1,5 +1,6 @@
 /** Pagination by name: a page begins after the last name of the previous one. Pure. */
 import { BlixardError } from "#base/errors.ts";
+import type { ProjectObject } from "#model/project.ts";
 
 export interface PageRequest {
   readonly size: number;
@@ -14,7 +15,7 @@ export interface Page<T> {
 }
 
 const MAXIMUM_PAGE_SIZE = 1000;
-const MAXIMUM_NAME_LENGTH = 128;
+const MAXIMUM_NAME_LENGTH = 192;
 
 /** @throws BlixardError INVALID_ARGUMENT */
 export function parsePageRequest(request: { readonly pageSize: number; readonly pageToken: string }): PageRequest {
@@ -81,6 +82,11 @@ export function selectPage<T>(items: Iterable<T>, page: PageRequest, rules: Page
     page,
     rules,
   );
+}
+
+/** For `nameOf`: sorts by project, then by name. A space comes before every character of a name. */
+export function pageNameOf({ project, name }: ProjectObject): string {
+  return `${project} ${name}`;
 }
 
 function tokenOf(name: string): string {

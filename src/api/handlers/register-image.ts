@@ -1,6 +1,9 @@
 /** What images and templates have in common. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, errorCodes } from "#base/errors.ts";
+import { type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import { qualifiedName, SHARED } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import type { ImportedImage } from "../ports.ts";
@@ -35,11 +38,46 @@ function mayHaveHappened(error: unknown): boolean {
   return !(error instanceof BlixardError) || errorCodes[error.code].fault === "system";
 }
 
-/** Names of VMs. */
-export function imageUsers(view: Pick<StoreView, "imageUsers" | "vm">, name: string): string[] {
-  const ids = view.imageUsers(name).values().take(MAXIMUM_USERS);
-  return ids
-    .map((id) => view.vm(id)?.intent.name ?? id)
-    .toArray()
-    .toSorted();
+/** An image as one caller sees it. */
+export interface ShownImage {
+  readonly image: ImageManifest;
+  /** It is shared, or there is a shared copy of it. */
+  readonly shared: boolean;
+  /** Names of VMs. Those of other projects are qualified. */
+  readonly usedBy: readonly string[];
+}
+
+/** Of the VMs that use a shared image, only those of the selected projects are shown. */
+export function showImage(
+  view: StoreView,
+  image: ImageManifest,
+  principal: Principal,
+  selection: ProjectSelection,
+): ShownImage {
+  const isSelected = selectProjects(principal, selection);
+  const isQualified = selection.allProjects && image.project === SHARED;
+  const usedBy = view
+    .imageUsers(qualifiedName(image))
+    .values()
+    .flatMap((id) => {
+      const vm = view.intents.get(id)?.value;
+      return vm === undefined || !isSelected(vm.project) ? [] : [isQualified ? qualifiedName(vm) : vm.name];
+    })
+    .take(MAXIMUM_USERS);
+  const shared = view.images.get(qualifiedName({ ...image, project: SHARED }))?.value.digest === image.digest;
+  return { image, shared, usedBy: usedBy.toArray().toSorted() };
+}
+
+/** Those of the selected projects, and the shared ones that the project's own do not hide. */
+export function selectImages(
+  view: StoreView,
+  principal: Principal,
+  selection: ProjectSelection,
+): readonly ImageManifest[] {
+  const isSelected = selectProjects(principal, selection);
+  const isHidden = (name: string): boolean =>
+    !selection.allProjects && view.images.has(qualifiedName({ ...selection, name }));
+  return [...view.images.values()]
+    .map(({ value }) => value)
+    .filter(({ project, name }) => (project === SHARED ? !isHidden(name) : isSelected(project)));
 }

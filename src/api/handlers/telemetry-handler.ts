@@ -12,16 +12,19 @@ import {
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
-import type { VmIntent } from "#model/vm/vm.ts";
+import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { spansFromRequest, spanToMessage } from "#wire/span-message.ts";
 import type { TraceRules } from "#control/trace-rules.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
+import { selectProjects } from "#model/access/principal.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
+import { principalOf, requestOf } from "../call/call.ts";
 import type { CardinalityForecast, CardinalityReader, TraceReader } from "../ports.ts";
 import { createDiagnoseTelemetry, type DiagnoseTelemetryOptions } from "./diagnose-telemetry.ts";
 import { createLogLevelHandler, type LogLevelHandlerOptions } from "./log-level-handler.ts";
+import { CLIENT_SERVICE_NAME, visibleSpans } from "./visible-spans.ts";
 
 export interface NodeTelemetryHandlerOptions
   extends LogLevelHandlerOptions, DiagnoseTelemetryOptions, CardinalityHandlerOptions {
@@ -43,8 +46,6 @@ export interface CollectedSpans {
 
 const TRACE_ID = /^(?!0{32})[0-9a-f]{32}$/;
 const MAXIMUM_SPANS = 256;
-/** Spans from clients cannot claim to be from a node. */
-const CLIENT_SERVICE_NAME = "blixard-cli";
 
 /** Methods about the node that is called. */
 export function createNodeTelemetryHandler(options: NodeTelemetryHandlerOptions) {
@@ -66,20 +67,19 @@ export function createNodeTelemetryHandler(options: NodeTelemetryHandlerOptions)
 export function createTelemetryHandler(options: TelemetryHandlerOptions): ServiceImpl<typeof TelemetryService> {
   const { traces, cache } = options;
 
-  function traceIdOf({ subject, operation }: GetTraceRequest): string {
+  function traceIdOf({ subject, operation, project }: GetTraceRequest): string {
     switch (subject.case) {
       case "traceId":
         if (TRACE_ID.test(subject.value)) return subject.value;
         throw invalid("traceId", "this is not a trace id", "Use 32 lower-case hex digits.");
       case "vm":
-        return traceIdOfVm(subject.value, operation);
+        return traceIdOfVm(findVm(cache.snapshot(), subject.value, project), operation);
       default:
         throw invalid("subject", "the request is empty", "Give a trace id or a VM.");
     }
   }
 
-  function traceIdOfVm(reference: string, operation: string): string {
-    const vm = findVm(cache.snapshot(), reference);
+  function traceIdOfVm(vm: Vm, operation: string): string {
     const traceId =
       operation === "move" ? vm.placement?.move?.trace?.traceId : traceIdOfOperation(vm.intent, operation);
     if (traceId !== undefined) return traceId;
@@ -92,11 +92,12 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
   return {
     ...createTraceRulesHandler(options),
     ...createNodeTelemetryHandler(options),
-    async getTrace(request, { signal }) {
+    async getTrace(request, { signal, values }) {
       const traceId = traceIdOf(request);
       const own = traces.trace(traceId);
       const others = await options.collectTrace(traceId, signal);
-      const spans = [...(own?.spans.map((span) => spanToMessage(span, own.exported)) ?? []), ...others.spans];
+      const all = [...(own?.spans.map((span) => spanToMessage(span, own.exported)) ?? []), ...others.spans];
+      const spans = visibleSpans(all, principalOf(values), (vmId) => cache.snapshot().intents.get(vmId)?.value.project);
       if (spans.length === 0) throw unknownTrace(traceId, others.silentNodeIds);
       return {
         traceId,
@@ -178,14 +179,22 @@ type TraceRulesHandler = Pick<
 
 function createTraceRulesHandler({ traceRules }: TraceRulesHandlerOptions): TraceRulesHandler {
   return {
-    async createTraceRule({ vm, duration, operationId }, { signal }) {
+    async createTraceRule({ vm, duration, ...request }, context) {
       if (duration === undefined) throw invalid("duration", "the duration is missing", "Use 1 s to 24 h.");
-      const rule = await traceRules.create({ vm, durationMs: durationMs(duration) }, { operationId, signal });
+      const rule = await traceRules.create({ vm, durationMs: durationMs(duration) }, requestOf(request, context));
       return { rule: ruleToMessage(rule) };
     },
-    listTraceRules: () => ({ rules: traceRules.list().map(ruleToMessage) }),
-    async deleteTraceRule({ ruleId, operationId }, { signal }) {
-      await traceRules.delete(ruleId, { operationId, signal });
+    listTraceRules(request, { values }) {
+      const isSelected = selectProjects(principalOf(values), request);
+      return {
+        rules: traceRules
+          .list()
+          .filter(({ project }) => isSelected(project))
+          .map(ruleToMessage),
+      };
+    },
+    async deleteTraceRule({ ruleId, ...request }, context) {
+      await traceRules.delete(ruleId, requestOf(request, context));
       return {};
     },
   };
@@ -195,6 +204,7 @@ function ruleToMessage(rule: TraceRule): TraceRuleMessage {
   return create(TraceRuleSchema, {
     ruleId: rule.id,
     vmId: rule.vmId,
+    project: rule.project,
     vmName: rule.vmName,
     createTime: timeToMessage(rule.createTimeMs),
     expireTime: timeToMessage(rule.expireTimeMs),

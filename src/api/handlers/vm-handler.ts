@@ -4,6 +4,8 @@ import type { VmService, WatchVmsRequest, WatchVmsResponse } from "#gen/api/blix
 import type { VmAdmission } from "#control/vm/vm-admission.ts";
 import type { Migrations } from "#control/moves/migrations.ts";
 import type { ChangeKind } from "#control/vm/operation-legality.ts";
+import type { Orphans } from "#control/vm/orphans.ts";
+import type { Principal } from "#model/access/principal.ts";
 import type { Clock } from "#base/clock.ts";
 import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
@@ -14,13 +16,13 @@ import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
 import { estimateVmBytes, vmToMessage } from "#wire/vm-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
-import { callerOf } from "../call/call.ts";
+import { principalOf, requestOf } from "../call/call.ts";
 import type { Machines } from "#agent/machines.ts";
 import { attachConsole } from "./attach-console.ts";
 import { findVm } from "#store/cache/find.ts";
 import { followVmLog, readStoredLog } from "./follow-vm-log.ts";
-import { type Page, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
-import { parseVmFilter, type VmFilter } from "./vm-filter.ts";
+import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
+import { parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
 import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 
@@ -28,67 +30,76 @@ export interface VmHandlerOptions {
   readonly admission: VmAdmission;
   readonly migrations: Migrations;
   readonly olderDisks: OlderDisksRequests;
+  readonly orphans: Orphans;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
   readonly machines: Machines;
   readonly clock: Clock;
   readonly newOperationId: () => string;
 }
 
+interface VmRequest {
+  /** Name or ID. */
+  readonly vm: string;
+  readonly project: string;
+}
+
 export function createVmHandler({
   admission,
   migrations,
   olderDisks,
+  orphans,
   cache,
   machines,
   clock,
   newOperationId,
 }: VmHandlerOptions): ServiceImpl<typeof VmService> {
-  const find = (reference: string): Vm => findVm(cache.snapshot(), reference);
+  const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
 
-  function readVms({ nodeId, matches }: VmFilter, request: PageRequest): Page<Vm> {
+  function readVms({ nodeId, matches, isSelected }: VmFilter, request: PageRequest): Page<Vm> {
     const view = cache.snapshot();
-    const rules = { nameOf: (vm: Vm) => vm.intent.name, matches, bytesOf: estimateVmBytes };
-    if (nodeId === undefined) return readPage(view.vmsByName(request.after), request, rules);
+    const rules = { nameOf: ({ intent }: Vm) => pageNameOf(intent), matches, bytesOf: estimateVmBytes };
+    if (nodeId === undefined) return readPage(vmsInOrder(view, isSelected, request.after), request, rules);
     const onNode = [...view.vmIdsOnNode(nodeId)].flatMap((id) => view.vm(id) ?? []);
-    return selectPage(onNode, request, rules);
+    return selectPage(onNode.filter(matches), request, rules);
   }
 
   const change =
     (kind: ChangeKind) =>
     async (
-      request: { vm: string; operationId: string; force?: boolean; fromDisk?: boolean },
+      request: VmRequest & { operationId: string; force?: boolean; fromDisk?: boolean },
       context: HandlerContext,
     ) => {
-      const { vm, operationId, force, fromDisk } = request;
-      const input = { vm, operationId, force, fromDisk, caller: callerOf(context.values) };
+      const { vm, force, fromDisk } = request;
+      const input = { vm, force, fromDisk, ...requestOf(request, context) };
       return { vm: vmToMessage(await admission.changeVm(kind, input, context.signal)) };
     };
 
   /** The node of the VM has its snapshots. */
   const changeSnapshots =
     (kind: SnapshotChange["kind"]) =>
-    async (request: { readonly vm: string; readonly name: string; readonly operationId: string }) => {
+    async (request: VmRequest & { readonly name: string; readonly operationId: string }) => {
       const name = parseSnapshotName(request.name);
       const operationId = parseOperationId(request.operationId) ?? newOperationId();
-      const { id } = find(request.vm).intent;
+      const { id } = find(request).intent;
       return { snapshot: vmSnapshotToMessage(await machines.changeSnapshots(id, { kind, name, operationId })) };
     };
 
   return {
-    async createVm({ name, spec, operationId, stopped, template }, context) {
-      const caller = callerOf(context.values);
-      const input = { name, spec: vmSpecInputFromMessage(spec), operationId, stopped, template, caller };
+    async createVm(request, context) {
+      const { name, spec, stopped, template } = request;
+      const input = { name, spec: vmSpecInputFromMessage(spec), stopped, template, ...requestOf(request, context) };
       return { vm: vmToMessage(await admission.createVm(input, context.signal)) };
     },
-    getVm: (request) => ({ vm: vmToMessage(find(request.vm)) }),
-    async listVms(request, { signal }) {
-      const page = readVms(parseVmFilter(request.filter, cache.snapshot()), parsePageRequest(request));
-      const orphanCount = cache.snapshot().orphans().toArray().length;
+    getVm: (request) => ({ vm: vmToMessage(find(request)) }),
+    async listVms(request, { signal, values }) {
+      const principal = principalOf(values);
+      const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));
+      const orphanCount = orphans.list(principal).length;
       const vms = await flatMapInTurns(page.items, createTurns(clock, signal), vmToMessage);
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },
     async *watchVms(request, context) {
-      const { matches, onlyVmId } = planWatch(request);
+      const { matches, onlyVmId } = planWatch(request, principalOf(context.values));
       for await (const event of watchVms(cache, matches, context.signal)) {
         yield { event: toWatchMessage(event) };
         // IDs are never reused, so there will be no more changes.
@@ -101,30 +112,35 @@ export function createVmHandler({
     pauseVm: change("pause"),
     resumeVm: change("resume"),
     suspendVm: change("suspend"),
-    async migrateVm({ vm, node, operationId }, { signal }) {
-      return { vm: vmToMessage(await migrations.migrate({ vm, node }, { operationId, signal })) };
+    async migrateVm({ vm, node, ...request }, context) {
+      return { vm: vmToMessage(await migrations.migrate({ vm, node }, requestOf(request, context))) };
     },
-    async restoreVmOlderDisks({ vm, node, epoch, operationId }, { signal }) {
-      return { vm: vmToMessage(await olderDisks.restore({ vm, node, epoch: Number(epoch) }, { operationId, signal })) };
+    async restoreVmOlderDisks({ vm, node, epoch, ...request }, context) {
+      return {
+        vm: vmToMessage(await olderDisks.restore({ vm, node, epoch: Number(epoch) }, requestOf(request, context))),
+      };
     },
-    async deleteVmOlderDisks({ vm, node, epoch, operationId }, { signal }) {
-      return { vm: vmToMessage(await olderDisks.delete({ vm, node, epoch: Number(epoch) }, { operationId, signal })) };
+    async deleteVmOlderDisks({ vm, node, epoch, ...request }, context) {
+      return {
+        vm: vmToMessage(await olderDisks.delete({ vm, node, epoch: Number(epoch) }, requestOf(request, context))),
+      };
     },
-    async updateVm({ vm, spec, removedLabels, operationId, expectedNetwork: expected, replaceRootDisk }, context) {
-      const caller = callerOf(context.values);
+    async updateVm({ vm, spec, removedLabels, expectedNetwork: expected, replaceRootDisk, ...request }, context) {
       const expectedNetwork = networkInputFromMessage(expected);
-      const input = { vm, spec: vmSpecInputFromMessage(spec), removedLabels, expectedNetwork, operationId, caller };
-      return { vm: vmToMessage(await admission.updateVm({ ...input, replaceRootDisk }, context.signal)) };
+      const input = { vm, spec: vmSpecInputFromMessage(spec), removedLabels, expectedNetwork, replaceRootDisk };
+      return {
+        vm: vmToMessage(await admission.updateVm({ ...input, ...requestOf(request, context) }, context.signal)),
+      };
     },
     deleteVm: change("delete"),
     createVmSnapshot: changeSnapshots("create"),
     restoreVmSnapshot: changeSnapshots("restore"),
     deleteVmSnapshot: changeSnapshots("delete"),
-    listVmSnapshots: async ({ vm }) => ({
-      snapshots: (await machines.listSnapshots(find(vm).intent.id)).map(vmSnapshotToMessage),
+    listVmSnapshots: async (request) => ({
+      snapshots: (await machines.listSnapshots(find(request).intent.id)).map(vmSnapshotToMessage),
     }),
     async *readVmLog(request, { signal }) {
-      const { id: vmId } = find(request.vm).intent;
+      const { id: vmId } = find(request).intent;
       const tailBytes = Number(request.tailBytes > MAXIMUM_TAIL_BYTES ? MAXIMUM_TAIL_BYTES : request.tailBytes);
       const lines = request.tailLines;
       const tail = lines === undefined ? { tailBytes } : { tailBytes, tailLines: Math.min(lines, MAXIMUM_TAIL_LINES) };
@@ -135,19 +151,20 @@ export function createVmHandler({
       }
     },
     attachVmConsole: (requests, context) =>
-      attachConsole(requests, context.signal, (reference, signal) =>
-        machines.openConsole(find(reference).intent.id, signal),
+      attachConsole(requests, context.signal, (request, signal) =>
+        machines.openConsole(find(request).intent.id, signal),
       ),
     connectVmSsh: (requests, context) =>
-      attachConsole(requests, context.signal, (reference, signal) =>
-        machines.openSsh(find(reference).intent.id, signal),
-      ),
+      attachConsole(requests, context.signal, (request, signal) => machines.openSsh(find(request).intent.id, signal)),
   };
 
-  function planWatch(request: WatchVmsRequest): { matches: (vm: Vm) => boolean; onlyVmId: string | undefined } {
-    const filter = parseVmFilter(request.filter, cache.snapshot());
+  function planWatch(
+    request: WatchVmsRequest,
+    principal: Principal,
+  ): { matches: (vm: Vm) => boolean; onlyVmId: string | undefined } {
+    const filter = parseVmFilter(request, principal, cache.snapshot());
     if (request.vm === undefined) return { matches: (vm) => filter.matches(vm), onlyVmId: undefined };
-    const onlyVmId = find(request.vm).intent.id;
+    const onlyVmId = find({ ...request, vm: request.vm }).intent.id;
     return { matches: (vm) => vm.intent.id === onlyVmId && filter.matches(vm), onlyVmId };
   }
 }

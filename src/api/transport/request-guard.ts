@@ -10,11 +10,13 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { type AddressedRequest, refuseForeignRequest } from "#base/own-host.ts";
-import { describePrincipal, mayCall, type Principal, type RequiredRole } from "#model/access/principal.ts";
+import { describePrincipal, mayCall, type Principal, type RequiredRole, type Scope } from "#model/access/principal.ts";
 
 export interface GuardedRequest extends AddressedRequest {
   readonly principal: Principal;
   readonly requiredRole: RequiredRole;
+  /** Default: the whole cluster. */
+  readonly scope?: Scope;
 }
 
 export interface GuardPolicy {
@@ -23,6 +25,13 @@ export interface GuardPolicy {
   readonly tokenFile: string;
 }
 
+const places: Readonly<Record<Scope, string>> = {
+  project: "",
+  "any-project": "",
+  nodes: " in the whole cluster, or with the right nodes,",
+  cluster: " in the whole cluster",
+};
+
 /** Returns why the request is refused, or undefined. */
 export function refuseRequest(request: GuardedRequest, policy: GuardPolicy): BlixardError | undefined {
   return refuseForeignRequest(request, policy.allowedHosts) ?? refuseCaller(request, policy);
@@ -30,12 +39,19 @@ export function refuseRequest(request: GuardedRequest, policy: GuardPolicy): Bli
 
 /** Returns why the caller's role does not allow the call, or undefined. */
 export function refuseCaller(
-  { principal, requiredRole, scheme }: Pick<GuardedRequest, "principal" | "requiredRole" | "scheme">,
+  {
+    principal,
+    requiredRole,
+    scope = "cluster",
+    scheme,
+  }: Pick<GuardedRequest, "principal" | "requiredRole" | "scope" | "scheme">,
   { tokenFile }: Pick<GuardPolicy, "tokenFile">,
 ): BlixardError | undefined {
-  if (mayCall(principal, requiredRole)) return undefined;
+  if (mayCall(principal, requiredRole, scope)) return undefined;
   if (principal.kind !== "anonymous") {
-    const needed = requiredRole === "node" ? "Only nodes of the cluster" : `Only callers with the role ${requiredRole}`;
+    const where = principal.kind === "user" && principal.projects !== undefined ? places[scope] : "";
+    const needed =
+      requiredRole === "node" ? "Only nodes of the cluster" : `Only callers with the role ${requiredRole}${where}`;
     return new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not make this call`, {
       hint: `${needed} may make this call. An admin can change your role: \`blixard access create NAME --role ROLE\`.`,
     });

@@ -9,6 +9,7 @@ import {
   accessLimits,
   type AccessToken,
   DEFAULT_TOKEN_LIFETIME_MS,
+  grantRole,
   type TokenRole,
   tokenRoles,
   type User,
@@ -16,16 +17,19 @@ import {
 import type { Authority } from "#model/access/authority.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { invalid, parseNodeId, parseUserName } from "#model/names.ts";
-import { type UserRole, userRoles } from "#model/access/principal.ts";
+import { describe, invalid, parseNodeId, parseUserName } from "#model/names.ts";
+import { allRights, describeGrants, type Grants, type UserRole, userRoles } from "#model/access/principal.ts";
 import { formatDuration } from "#base/quantity.ts";
 import type { Secret } from "#base/secret.ts";
+import { projectNotFound } from "#model/not-found.ts";
+import { parseProjectName } from "#model/project.ts";
 import {
   type AccessRepository,
   type RecordChange,
   type TokenCreated,
   tokenNotFound,
 } from "#store/repositories/access-repository.ts";
+import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import {
@@ -42,6 +46,9 @@ import { beginOperation, type OperationSource, type RequestOptions } from "../re
 export interface CreateTokenInput {
   /** Default: valid for one node and one user. */
   readonly role?: TokenRole | undefined;
+  /** The role applies only to these projects. Default: to the whole cluster. */
+  readonly projects?: readonly string[] | undefined;
+  readonly rights?: readonly string[] | undefined;
   /** A node, or a user with this role. Needs a role. Default: a new user or node. */
   readonly name?: string | undefined;
   /** Default: one hour. */
@@ -70,8 +77,11 @@ export interface Access extends Logins {
     options?: RequestOptions,
   ): Promise<CreatedToken & { readonly user: User; readonly revision: bigint }>;
   listUsers(): readonly User[];
-  /** @throws BlixardError USER_NOT_FOUND, STORE_* */
-  revokeUser(name: string, options?: RequestOptions): Promise<bigint>;
+  /**
+   * With `projects`, removes only the roles in them. A user without any role is removed.
+   * @throws BlixardError USER_NOT_FOUND, INVALID_ARGUMENT, STORE_*
+   */
+  revokeUser(name: string, options?: RequestOptions & Pick<CreateTokenInput, "projects">): Promise<bigint>;
 }
 
 export interface AccessOptions extends OperationSource {
@@ -102,18 +112,20 @@ export function createAccess(accessOptions: AccessOptions): Access {
     request?: RequestOptions,
   ): Promise<TokenCreated & { readonly text: Secret }> {
     const { role, name } = input;
+    const scope = parseScope(input);
     const lifetimeMs = checkLifetime(input.lifetimeMs ?? DEFAULT_TOKEN_LIFETIME_MS);
     const { nodes: authorities } = await issuer.authorities(request);
     const known = authorityFingerprint();
     const authority = authorities.find((each) => fingerprintOfAuthority(each) === known) ?? authorities[0];
     if (authority === undefined) throw new Error("the cluster has no certificate authority");
     const id = newTokenId();
-    const operation = beginOperation(accessOptions, request?.operationId, what, { role, name, lifetimeMs });
+    const operation = beginOperation(accessOptions, request?.operationId, what, { role, name, lifetimeMs, ...scope });
     const createTimeMs = operation.timeMs;
     const token: AccessToken = {
       id,
       secretHash: hashTokenSecret(deriveJoinToken(authority, id).secret),
       role,
+      ...scope,
       name: name === undefined ? undefined : role === "node" ? parseNodeId(name, "name") : parseUserName(name),
       createTimeMs,
       expireTimeMs: createTimeMs + lifetimeMs,
@@ -121,6 +133,8 @@ export function createAccess(accessOptions: AccessOptions): Access {
     };
     const plan = async (): Promise<RecordChange<User> | undefined> => {
       await checkTokenCount(request);
+      const missing = scope.projects?.find((project) => !projectDirectoryOf(cache.snapshot()).has(project));
+      if (missing !== undefined) throw projectNotFound(missing);
       return planUser(createTimeMs);
     };
     const created = await repository.createToken({ operation, what, token, plan }, request);
@@ -128,12 +142,24 @@ export function createAccess(accessOptions: AccessOptions): Access {
   }
 
   /** A token neither creates nor changes the user that it names. */
-  async function requireUser(name: string, role: UserRole, options?: CallOptions): Promise<void> {
+  async function requireUser(
+    name: string,
+    role: UserRole,
+    input: CreateTokenInput,
+    options?: CallOptions,
+  ): Promise<void> {
+    const { projects = [], rights = [] } = parseScope(input);
+    const scope = [...projects.map((each) => ` --project ${each}`), ...rights.map((each) => ` --allow ${each}`)].join(
+      "",
+    );
     const user = await repository.user(name, options);
-    const hint = `Use \`blixard access create ${name} --role ${role}\` instead: it also prints a token.`;
+    const hint = `Use \`blixard access create ${name} --role ${role}${scope}\` instead: it also prints a token.`;
     if (user === undefined)
       throw new BlixardError("USER_NOT_FOUND", `there is no user ${name}`, { field: "name", hint });
-    if (user.value.role !== role) throw invalid("role", `the role of user ${name} is ${user.value.role}`, hint);
+    const { value } = user;
+    const roles = projects.length === 0 ? [value.role] : projects.map((each) => value.projects?.get(each));
+    if (roles.every((each) => each === role) && rights.every((right) => value.rights?.includes(right))) return;
+    throw invalid("role", `the role of user ${name} is ${describeGrants(value)}`, hint);
   }
 
   return {
@@ -144,7 +170,7 @@ export function createAccess(accessOptions: AccessOptions): Access {
         throw invalid("role", "a token with a name needs a role", `Use one of ${tokenRoles.join(", ")}.`);
       }
       const checkUser = async (): Promise<undefined> => {
-        if (role !== undefined && role !== "node" && name !== undefined) await requireUser(name, role, request);
+        if (role !== undefined && role !== "node" && name !== undefined) await requireUser(name, role, input, request);
       };
       return writeToken("create a token", input, checkUser, request);
     },
@@ -166,7 +192,9 @@ export function createAccess(accessOptions: AccessOptions): Access {
       const planUser = async (createTimeMs: number): Promise<RecordChange<User>> => {
         const previous = await repository.user(name, request);
         if (previous === undefined) checkUserCount(cache);
-        return { previous, next: { createTimeMs, keys: [], ...previous?.value, name, role } };
+        const grants = grantRole(previous?.value, role, parseScope(input));
+        checkProjectCount(grants.projects?.size ?? 0);
+        return { previous, next: withGrants({ createTimeMs, keys: [], ...previous?.value, name, role }, grants) };
       };
       const created = await writeToken(`create user ${name}`, { ...input, name }, planUser, request);
       const { user } = created;
@@ -176,10 +204,50 @@ export function createAccess(accessOptions: AccessOptions): Access {
     listUsers: () => [...cache.snapshot().users.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1)),
     async revokeUser(reference, request) {
       const name = parseUserName(reference);
-      const operation = beginOperation(accessOptions, request?.operationId, "revoke user", { name });
-      return repository.deleteUser(operation, name, request);
+      const { projects } = parseScope({ role: "viewer", projects: request?.projects });
+      const operation = beginOperation(accessOptions, request?.operationId, "revoke user", { name, projects });
+      const plan = (user: User): User | undefined =>
+        projects === undefined ? undefined : withoutProjects(user, projects);
+      return repository.revokeUser(operation, name, plan, request);
     },
   };
+}
+
+/** Leaves out what is empty. @throws BlixardError INVALID_ARGUMENT */
+function parseScope({ role, projects = [], rights = [] }: CreateTokenInput): Pick<AccessToken, "projects" | "rights"> {
+  if (projects.length + rights.length > 0 && (role === undefined || role === "node")) {
+    throw invalid("role", "projects and rights need the role of a user", `Use one of ${userRoles.join(", ")}.`);
+  }
+  checkProjectCount(projects.length);
+  const unknown = rights.find((right) => !allRights.some((each) => each === right));
+  if (unknown !== undefined)
+    throw invalid("rights", `${describe(unknown)} is not a right`, `Use ${allRights.join(", ")}.`);
+  const names = new Set(projects.map((project) => parseProjectName(project, "projects")));
+  return {
+    ...(names.size === 0 ? {} : { projects: [...names].toSorted() }),
+    ...(rights.length === 0 ? {} : { rights: allRights.filter((right) => rights.includes(right)) }),
+  };
+}
+
+function checkProjectCount(count: number): void {
+  if (count <= accessLimits.projects) return;
+  const hint = `Use at most ${accessLimits.projects}, or a role in the whole cluster.`;
+  throw invalid("projects", `${count} projects are too many for one user`, hint);
+}
+
+function withGrants({ projects: _projects, rights: _rights, ...user }: User, grants: Grants): User {
+  return { ...user, ...grants };
+}
+
+/** Undefined if no role remains. */
+function withoutProjects(user: User, projects: readonly string[]): User | undefined {
+  const missing = projects.find((project) => user.projects?.has(project) !== true);
+  if (missing !== undefined) {
+    const message = `user ${user.name} has no role of their own in project ${missing}, but is ${describeGrants(user)}`;
+    throw invalid("projects", message, "To remove the user, leave out the project.");
+  }
+  const rest = new Map([...(user.projects ?? [])].filter(([project]) => !projects.includes(project)));
+  return rest.size === 0 ? undefined : { ...user, projects: rest };
 }
 
 /** A repeated request gets the text of the first token. */

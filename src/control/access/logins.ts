@@ -1,5 +1,5 @@
 /** Exchanges tokens for personal certificates, and renews these. access.ts creates the tokens. */
-import { accessLimits, addKey, DEFAULT_USER_ROLE, type User } from "#model/access/access.ts";
+import { accessLimits, addKey, DEFAULT_USER_ROLE, grantRole, type User } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { parseUserName } from "#model/names.ts";
@@ -67,8 +67,7 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
         if (previous === undefined) checkUserCount(cache);
         const user: User = {
           createTimeMs: nowMs,
-          role,
-          ...previous?.value,
+          ...(previous?.value ?? grantRole(undefined, role, token)),
           name,
           keys: addKey(previous?.value.keys ?? [], key, nowMs),
         };

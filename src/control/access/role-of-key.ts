@@ -1,16 +1,16 @@
 /** Permissions come from the store, so changed roles and revoked users apply at the next call. */
-import type { CertifiedKey, TokenRole } from "#model/access/access.ts";
+import { type CertifiedKey, grantsOf, type KeyAccess } from "#model/access/access.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { PresentedKey } from "#trust/certificate-holder.ts";
 
 type AccessView = Pick<StoreView, "users" | "nodeKeys">;
 
 /** Undefined if the cluster does not accept the key. */
-export function roleOfKey({ users, nodeKeys }: AccessView, key: PresentedKey): TokenRole | undefined {
+export function roleOfKey({ users, nodeKeys }: AccessView, key: PresentedKey): KeyAccess | undefined {
   const { identity, fingerprint } = key;
   if (identity.kind === "node") return hasKey(nodeKeys.get(identity.nodeId)?.keys, fingerprint) ? "node" : undefined;
   const user = users.get(identity.name);
-  return hasKey(user?.keys, fingerprint) ? user?.role : undefined;
+  return user !== undefined && hasKey(user.keys, fingerprint) ? grantsOf(user) : undefined;
 }
 
 function hasKey(keys: readonly CertifiedKey[] = [], fingerprint: string): boolean {

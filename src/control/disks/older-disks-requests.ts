@@ -14,7 +14,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { PlacementRepository, PlacementWrite } from "#store/repositories/placement-repository.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
+import { beginProjectOperation, type OperationSource, type RequestOptions } from "../request.ts";
 import { type PlacedVm, planRestore, whyNotRestorable } from "./plan-older-disks.ts";
 
 /** It names the disks exactly, because they may have changed since the user confirmed. */
@@ -52,9 +52,9 @@ export function createOlderDisksRequests(options: OlderDisksRequestsOptions): Ol
     (verb: string, plan: (found: Found) => PlacementWrite) =>
     async ({ vm, node, epoch }: OlderDisksRequest, request?: RequestOptions): Promise<Vm> => {
       const [reference, nodeId] = [parseVmReference(vm), parseNodeId(node)];
-      const operation = beginOperation(options, request?.operationId, verb, { nodeId, epoch });
+      const operation = beginProjectOperation(options, request, verb, { nodeId, epoch });
       const decide = (): PlacementWrite & { readonly answer: Vm } => {
-        const found = find(cache.snapshot(), reference, nodeId, epoch);
+        const found = find(cache.snapshot(), findVm(cache.snapshot(), reference, operation.project), nodeId, epoch);
         const write = plan(found);
         const status = write.assignment === undefined ? found.joined.status : undefined;
         return { ...write, answer: joinVm(write.vm.value, write.placement, status) };
@@ -76,8 +76,7 @@ export function createOlderDisksRequests(options: OlderDisksRequestsOptions): Ol
   };
 }
 
-function find(view: StoreView, reference: string, nodeId: string, epoch: number): Found {
-  const joined = findVm(view, reference);
+function find(view: StoreView, joined: Vm, nodeId: string, epoch: number): Found {
   const { id, name, desiredState } = joined.intent;
   const [vm, previous] = [view.intents.get(id), view.placements.get(id)];
   const older = olderDisksOf(previous?.value).find((each) => each.nodeId === nodeId && each.epoch === epoch);

@@ -8,7 +8,7 @@ import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planMigration } from "./plan-migration.ts";
-import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
+import { beginProjectOperation, type OperationSource, type RequestOptions } from "../request.ts";
 
 export interface MigrateVm {
   /** Name or ID. */
@@ -36,10 +36,10 @@ export function createMigrations(options: MigrationsOptions): Migrations {
     async migrate({ vm, node }, request) {
       const reference = parseVmReference(vm);
       const toNodeId = node === "" ? undefined : parseNodeId(node);
-      const operation = beginOperation(options, request?.operationId, "migrate VM", { node: toNodeId });
+      const operation = beginProjectOperation(options, request, "migrate VM", { node: toNodeId });
       const trace = telemetry.tracing.active();
       const attributes = {
-        "blixard.vm.id": cache.snapshot().findVm(reference)?.intent.id ?? "",
+        "blixard.vm.id": cache.snapshot().findVm(reference, operation.project)?.intent.id ?? "",
         "blixard.vm.operation": "migrate",
         "blixard.operation.id": operation.operationId,
       } as const;
@@ -48,7 +48,7 @@ export function createMigrations(options: MigrationsOptions): Migrations {
           { ...operation, vm: reference },
           () => {
             const view = cache.snapshot();
-            const found = findVm(view, reference);
+            const found = findVm(view, reference, operation.project);
             const { timeMs } = operation;
             const planned = planMigration(view, found, {
               toNodeId,

@@ -9,6 +9,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import type { PlacementRefusal, Vm, VmIntent, VmMoveReason } from "#model/vm/vm.ts";
+import { imageOfVm } from "#model/image/image.ts";
 import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
@@ -119,8 +120,9 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
 }
 
 /** Only guests with a kernel can have a microvm. Without KVM, nodes choose it only if they are configured to. */
-function machineTypeOf(view: StoreView, { spec }: VmIntent, { accelerator }: Node): "q35" | "microvm" {
-  const files = view.images.get(spec.image)?.value.files;
+function machineTypeOf(view: StoreView, intent: VmIntent, { accelerator }: Node): "q35" | "microvm" {
+  const { spec } = intent;
+  const files = view.images.get(imageOfVm(intent))?.value.files;
   if (files !== undefined && !files.some(({ role }) => role === "kernel")) return "q35";
   return spec.machine ?? (accelerator === "tcg" ? "q35" : "microvm");
 }

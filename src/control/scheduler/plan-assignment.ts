@@ -6,6 +6,7 @@ export function planAssignment(intent: VmIntent, cause: TraceContext | undefined
   const operation = newestOperation(intent);
   return {
     vmId: intent.id,
+    project: intent.project,
     vmName: intent.name,
     spec: intent.spec,
     desiredState: intent.desiredState,
@@ -18,6 +19,7 @@ export function planAssignment(intent: VmIntent, cause: TraceContext | undefined
     operationKind: operation.kind,
     operationTimeMs: operation.timeMs,
     imageDigest: intent.imageDigest,
+    ...(intent.isImageShared ? { isImageShared: true } : {}),
     imageDiskBytes: intent.imageDiskBytes,
     ...(intent.rootResetTimeMs !== undefined && { rootResetTimeMs: intent.rootResetTimeMs }),
     epoch,

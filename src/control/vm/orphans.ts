@@ -10,12 +10,16 @@ import type { KeptVm, VmDescription, VmIntent, VmOperation, VmState, VmStatus } 
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import type { Operation } from "#store/writes/operations.ts";
 import type { OrphanAdopted, OrphanRepository } from "#store/repositories/orphan-repository.ts";
+import { lookUpImage } from "#store/cache/find.ts";
+import { projectOfOrphan } from "#store/cache/project-directory.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
+import { hasRole, type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
+import { DEFAULT_PROJECT, projectOrDefault, SHARED } from "#model/project.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
-import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
+import { beginProjectOperation, type OperationSource, type RequestOptions } from "../request.ts";
 
 /** The node's report about an orphan. */
 export type Orphan = VmStatus & { readonly nodeId: string; readonly orphan: KeptVm };
@@ -30,7 +34,8 @@ export interface AdoptOrphan {
 }
 
 export interface Orphans {
-  list(): readonly Orphan[];
+  /** Default: all. */
+  list(principal?: Principal, selection?: ProjectSelection): readonly Orphan[];
   /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_NAME_TAKEN, VM_STATE_CONFLICT, IMAGE_NOT_FOUND, STORE_* */
   adopt(orphan: AdoptOrphan, options?: RequestOptions): Promise<OrphanAdopted>;
   /** Resolves with the revision. @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_STATE_CONFLICT, STORE_* */
@@ -43,23 +48,25 @@ export interface OrphansOptions extends OperationSource {
   readonly telemetry: Telemetry;
 }
 
+type OrphanOperation = Operation & { readonly project: string };
+
 export function createOrphans(options: OrphansOptions): Orphans {
   const { repository, cache, telemetry } = options;
 
   /** Like a new VM, but with its old ID, by which its node finds the disks and the guest. */
   function intentOf(
     vmId: string,
-    { operationId, timeMs }: Operation,
+    { project, operationId, timeMs }: OrphanOperation,
     { kind, caller }: Pick<VmOperation, "kind" | "caller">,
     { name, spec, image }: Pick<VmIntent, "name" | "spec"> & { readonly image?: ImageManifest },
   ): VmIntent {
     const trace = telemetry.tracing.active();
-    const request = { name, spec, desiredState: "stopped", operationId, timeMs, trace, caller } as const;
+    const request = { project, name, spec, desiredState: "stopped", operationId, timeMs, trace, caller } as const;
     return { ...newIntent(vmId, request, image), operations: [{ operationId, kind, trace, timeMs, caller }] };
   }
 
-  function planAdoption(operation: Operation, { vm, caller = "" }: AdoptOrphan, newName: string | undefined) {
-    const { vmId, nodeId, state, orphan } = findOrphan(cache.snapshot(), vm);
+  function planAdoption(operation: OrphanOperation, found: Orphan, caller: string, newName: string | undefined) {
+    const { vmId, nodeId, state, orphan } = found;
     const { description } = orphan;
     const known = cache.snapshot().vm(vmId);
     if (known !== undefined) {
@@ -88,8 +95,7 @@ export function createOrphans(options: OrphansOptions): Orphans {
     return { nodeId, vm: { ...intent, desiredState: desiredStateOf(state) } };
   }
 
-  function planDeletion(operation: Operation, vm: string) {
-    const { vmId, nodeId, orphan } = findOrphan(cache.snapshot(), vm);
+  function planDeletion(operation: OrphanOperation, { vmId, nodeId, orphan }: Orphan) {
     const { vmName: name = vmId, spec = parseVmSpec({ image: "unknown" }) } = orphan.description ?? {};
     const intent = intentOf(vmId, operation, { kind: "delete", caller: "" }, { name, spec });
     const deletion = planAssignment({ ...intent, desiredState: "deleted", force: true }, intent.origin, 0);
@@ -97,23 +103,32 @@ export function createOrphans(options: OrphansOptions): Orphans {
   }
 
   return {
-    list: () => listOrphans(cache.snapshot()),
+    list: (principal, selection) => listOrphans(cache.snapshot(), principal, selection),
     adopt(orphan, request) {
       const { vm, newName } = orphan;
       const name = newName === undefined || newName === "" ? undefined : parseVmName(newName);
-      const operation = beginOperation(options, request?.operationId, "adopt orphan", { vm, name });
-      return repository.adopt(operation, () => planAdoption(operation, orphan, name), request);
+      const operation = beginProjectOperation(options, request, "adopt orphan", { vm, name });
+      return repository.adopt(
+        operation,
+        () => planAdoption(operation, findOrphan(cache.snapshot(), vm, request), orphan.caller ?? "", name),
+        request,
+      );
     },
     delete(vm, request) {
-      const operation = beginOperation(options, request?.operationId, "delete orphan", { vm });
-      return repository.delete(operation, () => planDeletion(operation, vm), request);
+      const operation = beginProjectOperation(options, request, "delete orphan", { vm });
+      return repository.delete(
+        operation,
+        () => planDeletion(operation, findOrphan(cache.snapshot(), vm, request)),
+        request,
+      );
     },
   };
 }
 
-function findOrphan(view: StoreView, reference: string): Orphan {
+function findOrphan(view: StoreView, reference: string, request: RequestOptions | undefined): Orphan {
   const wanted = parseVmReference(reference);
-  const found = listOrphans(view).filter(
+  const selection = { project: projectOrDefault(request?.project), allProjects: false };
+  const found = listOrphans(view, request?.principal, selection).filter(
     ({ vmId, orphan }) => vmId === wanted || orphan.description?.vmName === wanted,
   );
   const [first, second] = found;
@@ -130,18 +145,28 @@ function findOrphan(view: StoreView, reference: string): Orphan {
   });
 }
 
-function listOrphans(view: StoreView): readonly Orphan[] {
+function listOrphans(
+  view: StoreView,
+  principal: Principal = { kind: "owner" },
+  selection: ProjectSelection = { project: DEFAULT_PROJECT, allProjects: true },
+): readonly Orphan[] {
+  const isSelected = selectProjects(principal, selection);
+  // An orphan of an unknown project may be anybody's. So the role must come from the whole cluster.
+  const isShown = (project: string | undefined): boolean =>
+    project === undefined ? hasRole(principal, "viewer") && isSelected(DEFAULT_PROJECT) : isSelected(project);
   return view
     .orphans()
     .filter((status): status is Orphan => status.orphan !== undefined && status.nodeId !== undefined)
+    .filter((status) => isShown(projectOfOrphan(view, status)))
     .toArray();
 }
 
-/** The image from which its disks were created. It may have another name now. */
-function findImage(view: StoreView, { spec, imageDigest: digest }: VmDescription): ImageManifest {
-  const named = view.images.get(spec.image)?.value;
+/** The image from which its disks were created. It may have another name now, but no other project. */
+function findImage(view: StoreView, { project, spec, imageDigest: digest }: VmDescription): ImageManifest {
+  const fits = (image: ImageManifest): boolean => image.digest === digest && [project, SHARED].includes(image.project);
+  const named = lookUpImage(view, { project, name: spec.image })?.value;
   const image =
-    named?.digest === digest ? named : view.images.values().find(({ value }) => value.digest === digest)?.value;
+    named !== undefined && fits(named) ? named : view.images.values().find(({ value }) => fits(value))?.value;
   if (image !== undefined) return image;
   throw new BlixardError("IMAGE_NOT_FOUND", `the VM needs image ${spec.image} (${digest}), which does not exist`, {
     hint: "Import the same files again, under any name.",

@@ -67,9 +67,9 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
   if (!waits) return { ...next, pending: undefined };
   // Pending settings stay pending, because the start checks them again.
   if (isStopped(vm) && intent.pending === undefined) return { ...next, pending: undefined };
-  const { spec, imageDigest, imageDiskBytes, isNodeLossDefault, rootResetTimeMs } = intent;
+  const { spec, imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs } = intent;
   const immediate = Object.fromEntries(immediateFields.map((name) => [name, next.spec[name]]));
-  const active = { imageDigest, imageDiskBytes, isNodeLossDefault, rootResetTimeMs };
+  const active = { imageDigest, isImageShared, imageDiskBytes, isNodeLossDefault, rootResetTimeMs };
   return { ...active, spec: { ...spec, ...immediate }, pending: next };
 }
 

@@ -145,7 +145,7 @@ describe("admission", () => {
     const stored = await vms.get(first.intent.id);
     assert.ok(stored !== undefined);
     await vms.remove(await takeOffice(store), stored, []);
-    const deleted = await images.delete({ name: "warm", operationId: "op-d", timeMs: 1 });
+    const deleted = await images.delete({ project: "default", name: "warm", operationId: "op-d", timeMs: 1 });
     await cache.waitForRevision(deleted.revision);
 
     assert.equal((await admission.createVm(request)).intent.id, first.intent.id);

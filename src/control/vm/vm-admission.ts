@@ -9,15 +9,18 @@ import { vmAdmit } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { parseImageName, parseOperationId, parseVmName, parseVmReference } from "#model/names.ts";
-import type { ImageManifest } from "#model/image/image.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
 import { wantedSettings, withPendingSettings } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
+import { requireHostAccess } from "#model/access/host-access.ts";
+import { imageCandidates, type ImageManifest, imageOfVm } from "#model/image/image.ts";
+import { type ProjectObject, projectOrDefault, qualifiedName } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
 import { digestRequest } from "#store/writes/operations.ts";
+import { lookUpImage } from "#store/cache/find.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import {
@@ -78,15 +81,20 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
   const { vms, images, cache, clock, telemetry } = options;
 
   /** The cache may not contain an image that was registered just now. */
-  async function findImage(name: string, signal?: AbortSignal): Promise<Versioned<ImageManifest> | undefined> {
-    return cache.snapshot().images.get(name) ?? images.get(name, { signal });
+  async function findImage(image: ProjectObject, signal?: AbortSignal): Promise<Versioned<ImageManifest> | undefined> {
+    const [own, shared] = imageCandidates(image);
+    return (
+      lookUpImage(cache.snapshot(), image) ?? (await images.get(own, { signal })) ?? images.get(shared, { signal })
+    );
   }
 
   async function createVm(input: CreateVmInput, signal?: AbortSignal): Promise<Vm> {
     const name = parseVmName(input.name);
-    const image = await findImage(imageNameOf(input), signal);
+    const project = projectOrDefault(input.project);
+    const image = await findImage({ project, name: imageNameOf(input) }, signal);
     const spec = parseNewVmSpec(input, image?.value);
     checkUserData(spec.userData);
+    if (input.principal !== undefined) requireHostAccess(input.principal, spec.network);
     const desiredState = input.stopped === true ? "stopped" : "running";
     const operationId = parseOperationId(input.operationId) ?? options.newOperationId();
     // The span of the call, because all later work belongs to it.
@@ -95,7 +103,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
       vmAdmit,
       {
         attributes: {
-          "blixard.vm.id": vmIdOf(operationId),
+          "blixard.vm.id": vmIdOf(operationId, project),
           "blixard.vm.name": name,
           "blixard.vm.operation": "create",
           "blixard.operation.id": operationId,
@@ -107,7 +115,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
       async (span) => {
         const requestDigest = digestCreate(input);
         const timeMs = clock.now();
-        const request = { name, spec, desiredState, operationId, requestDigest, timeMs, trace } as const;
+        const request = { project, name, spec, desiredState, operationId, requestDigest, timeMs, trace } as const;
         try {
           const written = await vms.create({ ...request, caller: input.caller ?? "" }, { signal, knownImage: image });
           return await answer(written, span, signal);
@@ -129,7 +137,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
       try {
         return await vms.changeIntent(reference, { ...operation, force: input.force === true }, { ...found, admit });
       } catch (error) {
-        throw explainConflict(kind, reference, error);
+        throw explainConflict(kind, cache.snapshot().findVm(reference, found.project), error);
       }
     });
   }
@@ -137,13 +145,21 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
   async function updateVm(input: UpdateVmInput, signal?: AbortSignal): Promise<Vm> {
     const { spec, removedLabels, replaceRootDisk = false, isWhole = false } = input;
     const named = spec.image ? parseImageName(spec.image, "spec.image") : undefined;
-    const found = named === undefined ? undefined : await findImage(named, signal);
-    const imageOf = (name: string) => cache.snapshot().images.get(name) ?? (name === named ? found : undefined);
+    const found =
+      named === undefined
+        ? undefined
+        : await findImage({ project: projectOrDefault(input.project), name: named }, signal);
+    const imageOf = (name: string) =>
+      cache.snapshot().images.get(name) ?? (found && name === qualifiedName(found.value) ? found : undefined);
     const plan = (current: VmIntent) => {
       const name = named ?? wantedSettings(current).spec.image;
-      const image = imageOf(name)?.value;
+      // A VM stays with a shared image, also if its project has since got one with the same name.
+      const used = [wantedSettings(current), current].find((settings) => settings.spec.image === name);
+      const image = (used === undefined ? found : (imageOf(imageOfVm({ ...current, ...used })) ?? found))?.value;
       if (image === undefined) throw imageNotFound(name, "spec.image");
       const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
+      if (input.principal !== undefined)
+        requireHostAccess(input.principal, values.network, wantedSettings(current).spec.network);
       return planVmUpdate(cache.snapshot(), viewOf(current), { values, image, replaceRootDisk, timeMs: clock.now() });
     };
     const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
@@ -169,7 +185,8 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     const operationId = parseOperationId(input.operationId) ?? options.newOperationId();
     const trace = telemetry.tracing.active();
     // The cache may not contain a VM that was just created. The repository then reads the store.
-    const knownId = (): string | undefined => cache.snapshot().findVm(reference)?.intent.id;
+    const project = projectOrDefault(input.project);
+    const knownId = (): string | undefined => cache.snapshot().findVm(reference, project)?.intent.id;
     const attributes = {
       "blixard.vm.id": knownId() ?? "",
       "blixard.vm.operation": kind,
@@ -177,7 +194,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     };
     return telemetry.tracing.span(vmAdmit, { attributes }, async (span) => {
       const operation = { operationId, kind, trace, timeMs: clock.now(), caller: input.caller ?? "" };
-      return answer(await write(reference, operation, { signal, knownId, view: viewOf }), span, signal);
+      return answer(await write(reference, operation, { signal, project, knownId, view: viewOf }), span, signal);
     });
   }
 
@@ -187,10 +204,9 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
   }
 
   /** The store detects the conflict. The cache knows the state, which the hint needs. */
-  function explainConflict(kind: ChangeKind, reference: string, error: unknown): unknown {
+  function explainConflict(kind: ChangeKind, vm: Vm | undefined, error: unknown): unknown {
     if (!(error instanceof BlixardError) || error.code !== "VM_STATE_CONFLICT" || error.hint !== undefined)
       return error;
-    const vm = cache.snapshot().findVm(reference);
     return vm === undefined ? error : stateConflict(kind, vm, error);
   }
 

@@ -28,7 +28,14 @@ test("the recorder gets the rules in the store, and a name refers to a VM only w
   const vmId = vm.value.id;
   const now = clock.now();
   const times = { createTimeMs: Math.floor(now), expireTimeMs: Math.floor(now) + 60_000 };
-  const rule: TraceRule = { id: crypto.randomUUID(), vmId, vmName: "web", ...times, traceId: undefined };
+  const rule: TraceRule = {
+    id: crypto.randomUUID(),
+    vmId,
+    project: "default",
+    vmName: "web",
+    ...times,
+    traceId: undefined,
+  };
   const rules = createTraceRuleRepository(store);
   const operation = (operationId: string) => ({ operationId, requestDigest: "", timeMs: now });
   await rules.create(operation("create-rule"), () => rule);

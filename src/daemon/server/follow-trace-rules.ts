@@ -1,5 +1,6 @@
 /** Passes the trace rules in the watch cache to this node's recorder. */
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
+import { qualifiedName } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { SpanRecorder } from "#telemetry/recorder/recorder.ts";
@@ -24,6 +25,7 @@ export async function followTraceRules(
 }
 
 /** After a VM was deleted, its name can belong to another VM. */
-function toRule({ vmId, vmName, expireTimeMs }: TraceRule, view: StoreView): VmTraceRule {
-  return { vmId, vmName: view.vmIdByName(vmName) === vmId ? vmName : undefined, expireTimeMs };
+function toRule({ vmId, project, vmName, expireTimeMs }: TraceRule, view: StoreView): VmTraceRule {
+  const hasName = view.findVm(vmName, project)?.intent.id === vmId;
+  return { vmId, vmName: hasName ? qualifiedName({ project, name: vmName }) : undefined, expireTimeMs };
 }

@@ -3,6 +3,7 @@
  * was imported loses nothing.
  */
 import type { ImageStore } from "#image/image-store.ts";
+import { keyOfImage } from "#image/kept-manifests.ts";
 import type { Clock } from "#base/clock.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { pause } from "#base/waiting.ts";
@@ -35,17 +36,18 @@ async function replicateMissing(
   signal: AbortSignal,
 ): Promise<boolean> {
   const manifests: readonly ImageManifest[] = [...cache.snapshot().images.values()].map(({ value }) => value);
-  const digests = new Set(manifests.map(({ digest }) => digest));
-  for (const digest of done) if (!digests.has(digest)) done.delete(digest);
+  // Not only by digest: each project's manifest is kept, so that it can be registered again if the store is lost.
+  const keys = new Set(manifests.map(keyOfImage));
+  for (const key of done) if (!keys.has(key)) done.delete(key);
   let complete = true;
   for (const manifest of manifests) {
     if (signal.aborted) return true;
-    if (done.has(manifest.digest)) continue;
+    if (done.has(keyOfImage(manifest))) continue;
     try {
       await images.replicate(manifest, signal);
       // VMs without a disk move when their node is lost. Then users should not wait for the files, which are small.
       if (manifest.files.every(({ role }) => role !== "disk")) await images.materialize(manifest, signal);
-      done.add(manifest.digest);
+      done.add(keyOfImage(manifest));
     } catch (error) {
       if (signal.aborted) return true;
       complete = false;

@@ -3,6 +3,7 @@
 /** Every attribute that Blixard may put on a signal, by its name. */
 export const attributes = {
   "blixard.operation.id": { type: "string", brief: "ID of an operation that a user requested. A repeated request with the same ID is the same operation." },
+  "blixard.project.name": { type: "string", brief: "Name of the project." },
   "blixard.error.code": { type: "string", brief: "Code of the error, from Blixard's table of errors." },
   "blixard.error.hint": { type: "string", brief: "What to do next about the error." },
   "blixard.link.relation": { type: "string", brief: "Reason for a link between two spans." },

@@ -61,6 +61,7 @@ export const audit = {
     "blixard.audit.caller": { type: "string", requirement: "required" },
     "blixard.audit.outcome": { type: "string", requirement: "required", values: attributes["blixard.audit.outcome"].values },
     "blixard.audit.subject": { type: "string", requirement: "conditionally_required" },
+    "blixard.project.name": { type: "string", requirement: "conditionally_required" },
     "blixard.audit.detail": { type: "string", requirement: "conditionally_required" },
     "blixard.grpc.listener": { type: "string", requirement: "required", values: attributes["blixard.grpc.listener"].values },
     "blixard.operation.id": { type: "string", requirement: "conditionally_required" },

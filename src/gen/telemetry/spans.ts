@@ -683,6 +683,7 @@ export const rpcServer = {
     "blixard.grpc.listener": { type: "string", requirement: "recommended", values: attributes["blixard.grpc.listener"].values },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.image.name": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },

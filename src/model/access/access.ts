@@ -1,5 +1,5 @@
 /** Access to the cluster: users with a role, nodes, and the tokens with which both get their certificates. */
-import { type UserRole, userRoles } from "./principal.ts";
+import { type Grants, type Right, type UserRole, userRoles } from "./principal.ts";
 
 export const tokenRoles = ["node", ...userRoles] as const;
 export type TokenRole = (typeof tokenRoles)[number];
@@ -10,6 +10,10 @@ export interface AccessToken {
   readonly secretHash: string;
   /** Undefined: for one node and one user, who gets the role `DEFAULT_USER_ROLE`. */
   readonly role: TokenRole | undefined;
+  /** The role applies only to these projects. Absent: to the whole cluster. */
+  readonly projects?: readonly string[] | undefined;
+  /** Absent: none. */
+  readonly rights?: readonly Right[] | undefined;
   /** The node or user that the token is for. Undefined: a new one, named at the first use. */
   readonly name: string | undefined;
   readonly createTimeMs: number;
@@ -35,9 +39,8 @@ export interface CertifiedKey {
   readonly expireTimeMs: number;
 }
 
-export interface User {
+export interface User extends Grants {
   readonly name: string;
-  readonly role: UserRole;
   readonly createTimeMs: number;
   /** One for each device, newest last. */
   readonly keys: readonly CertifiedKey[];
@@ -54,6 +57,8 @@ export const DEFAULT_USER_ROLE: UserRole = "operator";
 export const accessLimits = {
   tokens: 1_000,
   users: 10_000,
+  /** Maximum number of projects in which one user has a role. */
+  projects: 64,
   /** Maximum number of keys per user or node. The oldest is removed first. */
   keys: 16,
   /** Maximum number of keys that a node without a store remembers, and asks a server about at once. */
@@ -63,6 +68,27 @@ export const accessLimits = {
 } as const;
 
 export const DEFAULT_TOKEN_LIFETIME_MS = 3_600_000;
+
+/** What the cluster knows about a key that it accepts. */
+export type KeyAccess = "node" | Grants;
+
+/** Only the roles and rights, without empty parts, so that equal ones compare as equal. */
+export function grantsOf({ role, projects, rights }: Grants): Grants {
+  return { role, ...(projects?.size ? { projects } : {}), ...(rights?.length ? { rights } : {}) };
+}
+
+/**
+ * Gives a user the role in the projects, or without projects in the whole cluster. A role in projects replaces the one in
+ * the whole cluster, which would otherwise show the user everything.
+ */
+export function grantRole(
+  before: Grants | undefined,
+  role: UserRole,
+  { projects = [], rights }: Pick<AccessToken, "projects" | "rights">,
+): Grants {
+  const roles = new Map([...(before?.projects ?? []), ...projects.map((project) => [project, role] as const)]);
+  return grantsOf(projects.length === 0 ? { role, rights } : { role: undefined, projects: roles, rights });
+}
 
 /** Adds a key and removes those whose certificate has expired. */
 export function addKey(keys: readonly CertifiedKey[], key: CertifiedKey, nowMs: number): readonly CertifiedKey[] {

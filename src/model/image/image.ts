@@ -1,6 +1,7 @@
 /** Content-addressed images: manifests are in the store, chunks on the nodes. */
 
-import type { VmSpec } from "../vm/vm.ts";
+import { type ProjectObject, qualifiedName, SHARED } from "../project.ts";
+import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
 
 /** `memory` and `devices`: of a saved guest, in templates. */
 export type ImageFileRole = "kernel" | "initrd" | "disk" | "memory" | "devices";
@@ -26,6 +27,8 @@ export interface ImageFile {
 
 /** images/<name>. */
 export interface ImageManifest {
+  /** `SHARED` if every project may use it. */
+  readonly project: string;
   readonly name: string;
   /** `sha256:` and hex, computed from the files' roles, formats and checksums, the command line and the agent flag. */
   readonly digest: string;
@@ -137,4 +140,23 @@ export interface CatalogImage {
   readonly sha512: string;
 }
 
-export type ImageReference = Pick<ImageManifest, "name" | "digest">;
+export type ImageReference = Pick<ImageManifest, "project" | "name" | "digest">;
+
+/** Qualified names of what a name can mean in a project. The project's own image comes first. */
+export function imageCandidates({ project, name }: ProjectObject): readonly [string, string] {
+  return [qualifiedName({ project, name }), qualifiedName({ project: SHARED, name })];
+}
+
+/** Qualified name of the image that a VM uses. */
+export function imageOfVm({
+  project,
+  isImageShared,
+  spec,
+}: Pick<VmAssignment, "project" | "isImageShared" | "spec">): string {
+  return qualifiedName({ project: isImageShared === true ? SHARED : project, name: spec.image });
+}
+
+/** The same for its present and its pending settings. These images must not be deleted. */
+export function imagesOf(intent: VmIntent): ReadonlySet<string> {
+  return new Set([imageOfVm(intent), imageOfVm({ ...intent, ...intent.pending })]);
+}

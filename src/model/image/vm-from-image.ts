@@ -9,6 +9,7 @@ import { approximateSize } from "#base/quantity.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { invalid, parseImageName } from "../names.ts";
 import { templateNotFound } from "../not-found.ts";
+import { SHARED } from "../project.ts";
 import type { VmIntent, VmSettings } from "../vm/vm.ts";
 import type { VmSpecValues } from "../vm/vm-fields.ts";
 import { completeVmSpec, parseVmSpecValues, refuseHoldWithCopies, type VmSpecInput } from "../vm/vm-spec.ts";
@@ -23,6 +24,7 @@ export interface NewVmSpecInput {
 }
 
 export interface NewVm {
+  readonly project: string;
   readonly name: string;
   readonly spec: VmSpecValues;
   readonly desiredState: "running" | "stopped";
@@ -69,15 +71,22 @@ export function fitToImage(values: VmSpecValues, image: ImageManifest | undefine
     isContainerImage: image === undefined || isContainerImage(image),
     minimumMemoryBytes: image === undefined ? 0 : minimumMemoryBytesOf(image),
   });
-  return { spec, imageDigest: image?.digest ?? "", imageDiskBytes, isNodeLossDefault: values.onNodeLoss === undefined };
+  return {
+    spec,
+    imageDigest: image?.digest ?? "",
+    isImageShared: image?.project === SHARED,
+    imageDiskBytes,
+    isNodeLossDefault: values.onNodeLoss === undefined,
+  };
 }
 
 /** @throws BlixardError INVALID_ARGUMENT if the settings do not fit the image */
 export function newIntent(id: string, request: NewVm, image: ImageManifest | undefined): VmIntent {
-  const { name, desiredState, operationId, timeMs, trace, caller } = request;
+  const { project, name, desiredState, operationId, timeMs, trace, caller } = request;
   if (image !== undefined) checkFitsTemplate(request.spec, image);
   return {
     id,
+    project,
     name,
     ...fitToImage(request.spec, image),
     desiredState,

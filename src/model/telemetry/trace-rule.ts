@@ -8,6 +8,8 @@ export interface TraceRule {
   readonly vmId: string;
   /** Name of the VM when the rule was created. */
   readonly vmName: string;
+  /** Of the VM. */
+  readonly project: string;
   readonly createTimeMs: number;
   readonly expireTimeMs: number;
   /** Trace context of the call that created it. */

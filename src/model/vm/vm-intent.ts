@@ -19,11 +19,6 @@ export function wantedSettings(intent: VmIntent): VmSettings {
   return intent.pending ?? intent;
 }
 
-/** Names of the images that must not be deleted. */
-export function imagesOf({ spec, pending }: VmIntent): ReadonlySet<string> {
-  return new Set([spec.image, pending?.spec.image ?? spec.image]);
-}
-
 /** Its guest is not fenced. If its node never got the restart, it would run twice. */
 export function needsStop({ spec, pending }: Pick<VmIntent, "spec" | "pending">): boolean {
   return pending !== undefined && mayStartElsewhere(pending.spec) && !mayStartElsewhere(spec);

@@ -62,6 +62,8 @@ export interface VmOperation {
 export interface VmSettings {
   readonly spec: VmSpec;
   readonly imageDigest: string;
+  /** `spec.image` names a shared image, not one of the VM's project. */
+  readonly isImageShared: boolean;
   /** Size of the VM's copy of the image's disk. 0 if there is none. */
   readonly imageDiskBytes: number;
   /** The user has not chosen `spec.onNodeLoss`, so it follows changes of the disks. */
@@ -76,6 +78,7 @@ export interface VmSettings {
 /** vms/<id>. */
 export interface VmIntent extends VmSettings {
   readonly id: string;
+  readonly project: string;
   readonly name: string;
   readonly desiredState: DesiredVmState;
   readonly generation: number;
@@ -238,6 +241,7 @@ export type PlacementRefusalReason = (typeof placementRefusalReasons)[number];
 /** assign/<node>/<vm>. */
 export interface VmAssignment {
   readonly vmId: string;
+  readonly project: string;
   readonly vmName: string;
   readonly spec: VmSpec;
   readonly desiredState: DesiredVmState;
@@ -253,6 +257,7 @@ export interface VmAssignment {
   /** When the operation was accepted. */
   readonly operationTimeMs: number;
   readonly imageDigest: string;
+  readonly isImageShared?: boolean | undefined;
   readonly imageDiskBytes: number;
   readonly rootResetTimeMs?: number | undefined;
   /** Epoch of the placement. Older ones are outdated. */
@@ -364,6 +369,7 @@ export interface KeptVm {
 
 /** Everything that is needed to identify a VM and to create its record again without the store. */
 export interface VmDescription {
+  readonly project: string;
   readonly vmName: string;
   readonly spec: VmSpec;
   readonly imageDigest: string;

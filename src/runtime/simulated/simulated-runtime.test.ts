@@ -8,6 +8,7 @@ import { createSimulatedRuntime } from "./simulated-runtime.ts";
 
 const request = (vmId: string): LaunchRequest => ({
   vmId,
+  project: "default",
   vmName: vmId,
   instanceId: `${vmId}-1`,
   spec: parseVmSpec({ image: "demo" }),

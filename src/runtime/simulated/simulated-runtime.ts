@@ -113,6 +113,7 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
       disks.set(request.vmId, true);
       suspended.delete(request.vmId);
       kept.set(request.vmId, {
+        project: request.project,
         vmName: request.vmName,
         spec: request.spec,
         imageDigest: request.image.digest,

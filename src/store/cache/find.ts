@@ -3,13 +3,25 @@ import { parseNodeId, parseVmReference } from "#model/names.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { nodeNotFound, vmNotFound } from "#model/not-found.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { imageCandidates, type ImageManifest } from "#model/image/image.ts";
+import type { ProjectObject } from "#model/project.ts";
+import type { Versioned } from "../records/record-codec.ts";
 import type { StoreView } from "./store-view.ts";
 
 /** @throws BlixardError VM_NOT_FOUND, INVALID_ARGUMENT */
-export function findVm(view: Pick<StoreView, "findVm">, reference: string): Vm {
-  const vm = view.findVm(parseVmReference(reference));
-  if (vm === undefined) throw vmNotFound(reference);
+export function findVm(view: Pick<StoreView, "findVm">, reference: string, project: string): Vm {
+  const vm = view.findVm(parseVmReference(reference), project);
+  if (vm === undefined) throw vmNotFound(reference, project);
   return vm;
+}
+
+/** The image that a name means in a project: its own, otherwise a shared one. */
+export function lookUpImage(
+  view: Pick<StoreView, "images">,
+  image: ProjectObject,
+): Versioned<ImageManifest> | undefined {
+  const [own, shared] = imageCandidates(image);
+  return view.images.get(own) ?? view.images.get(shared);
 }
 
 /** @throws BlixardError NODE_NOT_FOUND, INVALID_ARGUMENT */

@@ -213,8 +213,8 @@ test("a cache that follows all changes has the same content as a new one", async
       intents: new Map(view.intents),
       placements: new Map(view.placements),
       unplaced: [...view.unplacedVms.from()],
-      listed: [...view.vmsByName()],
-      names: vmIds.map((id) => view.vmIdByName(`name-of-${id}`)),
+      listed: [...view.vmsByName("default")],
+      names: vmIds.map((id) => view.findVm(`name-of-${id}`)?.intent.id),
       deleted: new Set(view.deletedVmIds),
       starting: new Set(view.startingVmIds),
       strays: new Set(view.strayVmIds),
@@ -234,6 +234,7 @@ test("a cache that follows all changes has the same content as a new one", async
 function assignmentOf(id: string): Parameters<typeof assignmentCodec.encode>[0] {
   return {
     vmId: id,
+    project: "default",
     vmName: id,
     spec: aSpec(),
     desiredState: "running",

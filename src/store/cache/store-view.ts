@@ -3,7 +3,7 @@ import type { KindView, ObjectName } from "#kinds/kind.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import type { MemberReport, ServerPart } from "#model/cluster/consensus.ts";
 import type { ImageManifest } from "#model/image/image.ts";
-import type { Node, NodeAllocation, NodeRegistration } from "#model/cluster/node.ts";
+import type { Node, NodeAllocation, NodeRegistration, VmShare } from "#model/cluster/node.ts";
 import type { NodeHistory } from "#model/cluster/node-history.ts";
 import type { SeenHeartbeat } from "#model/cluster/silence.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
@@ -68,13 +68,14 @@ export interface StoreView extends KindView {
   vmIdsOnNode(nodeId: string): ReadonlySet<string>;
   /** Intent and placement, with the status from the placement's node. */
   vm(vmId: string): Vm | undefined;
-  vmIdByName(name: string): string | undefined;
-  /** Finds a VM by ID, otherwise by name. */
-  findVm(nameOrId: string): Vm | undefined;
+  /** Finds a VM of the project by ID, otherwise by name. Default: the default project. */
+  findVm(nameOrId: string, project?: string): Vm | undefined;
   /** In no particular order. */
   vms(): IteratorObject<Vm>;
   /** In the order of their names, from the first name after `after`. */
-  vmsByName(after?: string): IteratorObject<Vm>;
+  vmsByName(project: string, after?: string): IteratorObject<Vm>;
+  /** What the VMs of each project hold, whether they run or not. Projects without VMs are missing. */
+  readonly vmUsage: ReadonlyMap<string, VmShare>;
 
   assignment(nodeId: string, vmId: string): Versioned<VmAssignment> | undefined;
   /** IDs of VMs with an assignment to a node on which they are not placed, also of VMs that no longer exist. */
@@ -106,9 +107,10 @@ export interface StoreView extends KindView {
   /** Sum over all VMs placed there, in any state, because a VM keeps its resources until it is deleted. Includes older disks. */
   allocation(nodeId: string): NodeAllocation;
 
+  /** By qualified name. */
   readonly images: ReadonlyMap<string, Versioned<ImageManifest>>;
   /** IDs of VMs that use the image. */
-  imageUsers(name: string): ReadonlySet<string>;
+  imageUsers(qualifiedName: string): ReadonlySet<string>;
 
   /** By ID. Rules that have just ended may still be included. */
   readonly traceRules: ReadonlyMap<string, TraceRule>;

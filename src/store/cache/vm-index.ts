@@ -1,17 +1,18 @@
 /** VMs by ID, name, node and state, and the resources that they use on each node. Updated VM by VM. */
 import { isDeepStrictEqual } from "node:util";
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
-import type { Node, NodeAllocation, VmShare } from "#model/cluster/node.ts";
+import type { Node, NodeAllocation, NodeResources, VmShare } from "#model/cluster/node.ts";
 import { fixedPortsOf } from "#model/vm/vm-network.ts";
 import type { Vm, VmIntent, VmPlacement, VmState, VmStatus } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { resourcesOf } from "#model/cluster/vm-resources.ts";
+import { heldBy, resourcesOf } from "#model/cluster/vm-resources.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { createNeighbourIndex, type Neighbour } from "./neighbour-index.ts";
 import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
 
 export type VmView = Pick<
   StoreView,
@@ -24,10 +25,10 @@ export type VmView = Pick<
   | "publishingVmIds"
   | "vmIdsOnNode"
   | "vm"
-  | "vmIdByName"
   | "findVm"
   | "vms"
   | "vmsByName"
+  | "vmUsage"
   | "allocation"
 >;
 
@@ -49,6 +50,7 @@ export function createVmIndex(): VmIndex {
   const intents = new Map<string, Versioned<VmIntent>>();
   const deleted = new Set<string>();
   const joined = new Map<string, Vm>();
+  /** By qualified name. */
   const idsByName = new Map<string, string>();
   const idsByNode = new Map<string, Set<string>>();
   const byName = createSortedSet<Named>(compareNames);
@@ -57,6 +59,7 @@ export function createVmIndex(): VmIndex {
   const starting = new Set<string>();
   const publishing = new Set<string>();
   const allocations = new Map<string, NodeAllocation>();
+  const usage = new Map<string, VmShare>();
   let roomRevision = 0;
 
   function add(vm: Vm): void {
@@ -93,19 +96,27 @@ export function createVmIndex(): VmIndex {
 
   /** Most changes only concern the state. */
   function noteChange(before: Vm | undefined, after: Vm | undefined): void {
-    if (before?.intent !== after?.intent) noteName(before?.intent, after?.intent);
+    if (before?.intent !== after?.intent) noteIntent(before?.intent, after?.intent);
     noteMove(before, after);
   }
 
-  function noteName(before: VmIntent | undefined, after: VmIntent | undefined): void {
+  function noteIntent(before: VmIntent | undefined, after: VmIntent | undefined): void {
     if (before !== undefined) {
-      if (idsByName.get(before.name) === before.id) idsByName.delete(before.name);
+      if (idsByName.get(qualifiedName(before)) === before.id) idsByName.delete(qualifiedName(before));
       byName.delete(before);
+      addUsage(before, -1);
     }
     if (after !== undefined) {
-      idsByName.set(after.name, after.id);
+      idsByName.set(qualifiedName(after), after.id);
       byName.add(after);
+      addUsage(after, 1);
     }
+  }
+
+  function addUsage(intent: VmIntent, sign: 1 | -1): void {
+    const after = addShare(usage.get(intent.project) ?? nothing, heldBy(intent), sign);
+    if (after.vmCount === 0) usage.delete(intent.project);
+    else usage.set(intent.project, after);
   }
 
   function noteMove(before: Vm | undefined, after: Vm | undefined): void {
@@ -123,8 +134,8 @@ export function createVmIndex(): VmIndex {
 
   function allocate(nodeId: string, { intent, status }: Vm, sign: 1 | -1): void {
     const before = allocations.get(nodeId) ?? nothingAllocated;
-    const stopped = status.state === "stopped" ? addShare(before.stopped, intent, sign) : before.stopped;
-    setAllocation(nodeId, { ...addShare(before, intent, sign), stopped });
+    const stopped = status.state === "stopped" ? addShare(before.stopped, resourcesOf(intent), sign) : before.stopped;
+    setAllocation(nodeId, { ...addShare(before, resourcesOf(intent), sign), stopped });
   }
 
   /** They take only disk space. */
@@ -154,13 +165,16 @@ export function createVmIndex(): VmIndex {
       publishingVmIds: publishing,
       vmIdsOnNode: (nodeId) => idsByNode.get(nodeId) ?? noVms,
       vm: (vmId) => joined.get(vmId),
-      vmIdByName: (name) => idsByName.get(name),
-      findVm: (nameOrId) => joined.get(nameOrId) ?? joined.get(idsByName.get(nameOrId) ?? ""),
+      findVm(name, project = DEFAULT_PROJECT) {
+        const vm = joined.get(name) ?? joined.get(idsByName.get(qualifiedName({ project, name })) ?? "");
+        return vm?.intent.project === project ? vm : undefined;
+      },
       vms: () => joined.values(),
-      *vmsByName(after) {
-        const start = after === undefined ? undefined : { name: after, id: "" };
-        for (const { id, name } of byName.from(start)) {
-          const vm = name === after ? undefined : joined.get(id);
+      vmUsage: usage,
+      *vmsByName(project, after = "") {
+        for (const named of byName.from({ project, name: after, id: "" })) {
+          if (named.project !== project) return;
+          const vm = named.name === after ? undefined : joined.get(named.id);
           if (vm !== undefined) yield vm;
         }
       },
@@ -216,11 +230,15 @@ function neighbourOf(vm: Vm | undefined): Neighbour | undefined {
   return { nodeId, labels, antiAffinity };
 }
 
-type Named = Pick<VmIntent, "name" | "id">;
+type Named = Pick<VmIntent, "project" | "name" | "id">;
 
 /** Two VMs have the same name for a moment, while one replaces the other. */
 function compareNames(left: Named, right: Named): number {
-  return compareStrings(left.name, right.name) || compareStrings(left.id, right.id);
+  return (
+    compareStrings(left.project, right.project) ||
+    compareStrings(left.name, right.name) ||
+    compareStrings(left.id, right.id)
+  );
 }
 
 /** Oldest first. */
@@ -228,8 +246,7 @@ export function compareAges(left: VmIntent, right: VmIntent): number {
   return left.createTimeMs - right.createTimeMs || compareStrings(left.id, right.id);
 }
 
-function addShare(share: VmShare, intent: VmIntent, sign: 1 | -1): VmShare {
-  const { vcpus, memoryBytes, diskBytes } = resourcesOf(intent);
+function addShare(share: VmShare, { vcpus, memoryBytes, diskBytes }: NodeResources, sign: 1 | -1): VmShare {
   return {
     vcpus: share.vcpus + sign * vcpus,
     memoryBytes: share.memoryBytes + sign * memoryBytes,

@@ -36,9 +36,13 @@ export const recordKinds = [
 ] as const;
 export type RecordKind = (typeof recordKinds)[number];
 
+/** `shop/web` becomes `shop~web`, because "/" separates the parts of a key. No name contains "~". */
+const toPart = (qualified: string): string => qualified.replace("/", "~");
+
 export const clusterKey = `${STORE_PREFIX}cluster`;
 export const vmKey = (vmId: string): string => `${STORE_PREFIX}vms/${vmId}`;
-export const vmNameKey = (name: string): string => `${STORE_PREFIX}vm-names/${name}`;
+/** Names of VMs and images, and operation IDs, are qualified: see `qualifiedName`. */
+export const vmNameKey = (name: string): string => `${STORE_PREFIX}vm-names/${toPart(name)}`;
 export const placementKey = (vmId: string): string => `${STORE_PREFIX}placements/${vmId}`;
 export const assignmentPrefix = (nodeId: string): string => `${STORE_PREFIX}assign/${nodeId}/`;
 export const assignmentKey = (nodeId: string, vmId: string): string => `${assignmentPrefix(nodeId)}${vmId}`;
@@ -50,13 +54,13 @@ export const nodeHistoryKey = (nodeId: string): string => `${STORE_PREFIX}node-h
 export const livenessKey = (nodeId: string): string => `${STORE_PREFIX}live/${nodeId}`;
 export const serverPartKey = (nodeId: string): string => `${STORE_PREFIX}servers/${nodeId}`;
 export const memberReportKey = (nodeId: string): string => `${STORE_PREFIX}members/${nodeId}`;
-export const imageKey = (name: string): string => `${STORE_PREFIX}images/${name}`;
-export const imageUserPrefix = (image: string): string => `${STORE_PREFIX}image-users/${image}/`;
+export const imageKey = (name: string): string => `${STORE_PREFIX}images/${toPart(name)}`;
+export const imageUserPrefix = (image: string): string => `${STORE_PREFIX}image-users/${toPart(image)}/`;
 export const imageUserKey = (image: string, vmId: string): string => `${imageUserPrefix(image)}${vmId}`;
 export const imageDeletionKey = (image: string, digest: string): string =>
-  `${STORE_PREFIX}image-deletions/${image}/${digest}`;
+  `${STORE_PREFIX}image-deletions/${toPart(image)}/${digest}`;
 export const traceRuleKey = (ruleId: string): string => `${STORE_PREFIX}trace-rules/${ruleId}`;
-export const operationKey = (operationId: string): string => `${STORE_PREFIX}operations/${operationId}`;
+export const operationKey = (operationId: string): string => `${STORE_PREFIX}operations/${toPart(operationId)}`;
 /**
  * Every writer of a rule changes this key, so that two concurrent writers cannot both stay below the limit. It is not a
  * record, and readers ignore it.
@@ -115,7 +119,7 @@ export function parseKey(key: string): ParsedKey | undefined {
   const [kind, ...parts] = key.slice(STORE_PREFIX.length).split("/");
   if (kind === undefined || !isRecordKind(kind)) return undefined;
   if (parts.length !== partCounts[kind] || parts.includes("")) return undefined;
-  return { kind, parts };
+  return { kind, parts: kind.startsWith("image") ? parts.map((part) => part.replace("~", "/")) : parts };
 }
 
 /** Kind of the records with this key or prefix. `other` outside our prefix. */

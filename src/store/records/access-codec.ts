@@ -19,8 +19,9 @@ import {
 import type { AccessToken, CertifiedKey, NodeKeys, TokenUse, User } from "#model/access/access.ts";
 import type { Authority, ClusterAuthorities } from "#model/access/authority.ts";
 import { Secret } from "#base/secret.ts";
+import { allRights } from "#model/access/principal.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
-import { tokenRoleCodec } from "#wire/enum-codec.ts";
+import { grantsFromMessage, grantsToMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
 import { keepUnknown, restoreUnknown } from "#wire/unknown-fields.ts";
 import { createRecordCodec } from "./record-codec.ts";
 
@@ -91,16 +92,17 @@ function authorityToMessage(authority: Authority): AuthorityRecord {
 function userFromMessage(message: UserRecord): User {
   return {
     name: message.name,
-    role: roleOfUser(message.role),
+    ...grantsFromMessage(message),
     createTimeMs: timeFromMessage(message.createTime),
     keys: message.keys.map(keyFromMessage),
   };
 }
 
-function userToMessage({ name, role, createTimeMs, keys }: User): UserRecord {
+function userToMessage(user: User): UserRecord {
+  const { name, createTimeMs, keys } = user;
   return create(UserRecordSchema, {
     name,
-    role: tokenRoleCodec.toWire(role),
+    ...grantsToMessage(user),
     createTime: timeToMessage(createTimeMs),
     keys: keys.map(keyToMessage),
   });
@@ -112,6 +114,8 @@ function tokenFromMessage(message: AccessTokenRecord): AccessToken {
     secretHash: message.secretHash,
     // A user with a role of a newer version may only read.
     role: message.role === CallerRole.UNSPECIFIED ? undefined : (tokenRoleCodec.fromWire(message.role) ?? "viewer"),
+    ...(message.projects.length === 0 ? {} : { projects: message.projects }),
+    ...(message.rights.length === 0 ? {} : { rights: allRights.filter((right) => message.rights.includes(right)) }),
     name: message.name === "" ? undefined : message.name,
     createTimeMs: timeFromMessage(message.createTime),
     expireTimeMs: timeFromMessage(message.expireTime),
@@ -124,6 +128,8 @@ function tokenToMessage({ uses, ...token }: AccessToken): AccessTokenRecord {
     id: token.id,
     secretHash: token.secretHash,
     role: token.role === undefined ? CallerRole.UNSPECIFIED : tokenRoleCodec.toWire(token.role),
+    projects: [...(token.projects ?? [])],
+    rights: [...(token.rights ?? [])],
     name: token.name ?? "",
     createTime: timeToMessage(token.createTimeMs),
     expireTime: timeToMessage(token.expireTimeMs),
@@ -142,11 +148,6 @@ function useToMessage(use: TokenUse | undefined): AccessTokenUse | undefined {
   if (use === undefined) return undefined;
   const { timeMs, name, keyFingerprint } = use;
   return restoreUnknown(use, create(AccessTokenUseSchema, { time: timeToMessage(timeMs), name, keyFingerprint }));
-}
-
-function roleOfUser(wire: number): User["role"] {
-  const role = tokenRoleCodec.fromWire(wire);
-  return role === undefined || role === "node" ? "viewer" : role;
 }
 
 function keyFromMessage(message: CertifiedKeyMessage): CertifiedKey {

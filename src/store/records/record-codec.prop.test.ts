@@ -23,6 +23,7 @@ import { BlixardError } from "#base/errors.ts";
 import { nodeLifeEventKinds, nodePolicyChanges } from "#model/cluster/node-history.ts";
 import { placementRefusalReasons, vmExitCauses, vmMoveReasons, vmOperationKinds } from "#model/vm/vm.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
+import { allRights } from "#model/access/principal.ts";
 import { anyVmSpec } from "#test/support/vm-spec-arbitrary.ts";
 import { createSharingSpecDecoder } from "#wire/shared-specs.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
@@ -54,6 +55,8 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   machine_type: fc.constantFrom("q35", "microvm"),
   member_id: word,
   operation_kind: fc.constantFrom(...vmOperationKinds),
+  project: word,
+  rights: fc.subarray([...allRights]),
   protocol: fc.constantFrom("tcp", "udp"),
   // Only the record itself has one.
   schema_version: fc.constant(0),
@@ -65,6 +68,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
   "PlacementRefusal.reason": fc.constantFrom(...placementRefusalReasons),
+  "UserRecord.projects": fc.dictionary(word, role, { maxKeys: 3 }),
   "UserRecord.role": role,
   "VmExit.cause": fc.constantFrom(...vmExitCauses),
   "VmMove.reason": fc.constantFrom(...vmMoveReasons),

@@ -8,6 +8,7 @@ import {
   type VmSettingsRecord,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { VmIntent, VmSettings } from "#model/vm/vm.ts";
+import { projectOrDefault } from "#model/project.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { desiredVmStateCodec } from "#wire/enum-codec.ts";
 import { vmOperationFromMessage, vmOperationToMessage } from "#wire/vm-operation-codec.ts";
@@ -31,6 +32,7 @@ export const imageUserCodec = createRecordCodec(
 export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec = decodeVmSpec): VmIntent {
   return {
     id: message.id,
+    project: projectOrDefault(message.project),
     name: message.name,
     ...settingsFromMessage(message, decodeSpec),
     // An unknown request of a newer version is ignored, so the VM stays as it is.
@@ -49,6 +51,7 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
 export function vmIntentToMessage(intent: VmIntent): VmRecord {
   return create(VmRecordSchema, {
     id: intent.id,
+    project: intent.project,
     name: intent.name,
     ...settingsToMessage(intent),
     desiredState: desiredVmStateCodec.toWire(intent.desiredState),
@@ -69,6 +72,7 @@ function settingsFromMessage(message: SettingsFields, decodeSpec: DecodeVmSpec):
   return {
     spec: decodeSpec(message.spec),
     imageDigest: message.imageDigest,
+    isImageShared: message.isImageShared,
     imageDiskBytes: Number(message.imageDiskBytes),
     isNodeLossDefault: message.isNodeLossDefault,
     ...(message.rootResetTimeMs > 0n && { rootResetTimeMs: Number(message.rootResetTimeMs) }),
@@ -79,6 +83,7 @@ function settingsToMessage(settings: VmSettings): SettingsFields {
   return {
     spec: encodeVmSpec(settings.spec),
     imageDigest: settings.imageDigest,
+    isImageShared: settings.isImageShared,
     imageDiskBytes: BigInt(settings.imageDiskBytes),
     isNodeLossDefault: settings.isNodeLossDefault,
     rootResetTimeMs: BigInt(settings.rootResetTimeMs ?? 0),

@@ -65,27 +65,20 @@ export interface AccessRepository {
   nodeKeys(nodeId: string, options?: CallOptions): Promise<Versioned<NodeKeys> | undefined>;
   /** Writes all or nothing. Returns the revision, or undefined if a record has changed since it was read. */
   apply(change: AccessChange, options?: CallOptions): Promise<bigint | undefined>;
-  /** Returns the revision. @throws BlixardError USER_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
-  deleteUser(operation: Operation, name: string, options?: CallOptions): Promise<bigint>;
+  /**
+   * Returns the revision.
+   * @param plan returns what remains of the user, if anything. May throw to refuse the request
+   * @throws BlixardError USER_NOT_FOUND, OPERATION_ID_REUSED, STORE_*
+   */
+  revokeUser(
+    operation: Operation,
+    name: string,
+    plan: (user: User) => User | undefined,
+    options?: CallOptions,
+  ): Promise<bigint>;
 }
 
 export function createAccessRepository(store: KeyValueStore): AccessRepository {
-  function remove(
-    operation: Operation,
-    { what, key, notFound }: { readonly what: string; readonly key: string; readonly notFound: () => BlixardError },
-    options?: CallOptions,
-  ): Promise<bigint> {
-    const attempt: OnceChange["attempt"] = async (once) => {
-      const result = await store.transact(
-        { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), once.record] },
-        options,
-      );
-      if (result.succeeded) return result.revision;
-      throw notFound();
-    };
-    return changeOnce(store, { what, operation, attempt }, options);
-  }
-
   async function tryCreateToken(
     { token, plan }: CreateToken,
     once: OncePart<TokenAnswer>,
@@ -164,8 +157,18 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
       return entry && { ...accessTokenCodec.decode(entry), leaseId: entry.leaseId };
     },
     tokens: listTokens,
-    deleteToken: (operation, id, options) =>
-      remove(operation, { what: `revoke token ${id}`, key: tokenKey(id), notFound: () => tokenNotFound(id) }, options),
+    deleteToken(operation, id, options) {
+      const key = tokenKey(id);
+      const attempt: OnceChange["attempt"] = async (once) => {
+        const result = await store.transact(
+          { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), once.record] },
+          options,
+        );
+        if (result.succeeded) return result.revision;
+        throw tokenNotFound(id);
+      };
+      return changeOnce(store, { what: `revoke token ${id}`, operation, attempt }, options);
+    },
 
     user: (name, options) => readRecord(store, userKey(name), userCodec, options),
     nodeKeys: (nodeId, options) => readRecord(store, nodeKeysKey(nodeId), nodeKeysCodec, options),
@@ -184,12 +187,21 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
         ...(await revokedTokens(user, token?.next.id, options)),
       ]);
     },
-    deleteUser: (operation, name, options) =>
-      remove(
-        operation,
-        { what: `revoke user ${name}`, key: userKey(name), notFound: () => userNotFound(name) },
-        options,
-      ),
+    revokeUser(operation, name, plan, options) {
+      const key = userKey(name);
+      const attempt: OnceChange["attempt"] = async (once) => {
+        const user = await readRecord(store, key, userCodec, options);
+        if (user === undefined) throw userNotFound(name);
+        const rest = plan(user.value);
+        const change = rest === undefined ? deleteKey(key) : putRecord(key, userCodec, rest);
+        const result = await store.transact(
+          { compare: [once.compare, unchanged(key, user)], success: [change, once.record] },
+          options,
+        );
+        return result.succeeded ? result.revision : undefined;
+      };
+      return changeOnce(store, { what: `revoke user ${name}`, operation, attempt }, options);
+    },
   };
 }
 

@@ -1,10 +1,11 @@
 /** Manifests of images. The nodes store the content; the store only knows which images exist and who uses them. */
 import { BlixardError } from "#base/errors.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
+import { qualifiedName, SHARED, splitQualifiedName } from "#model/project.ts";
 import { imageDeletionKey, imageKey, imageUserPrefix, kindPrefix, parseKey, vmKey } from "../kv/keys.ts";
-import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
 import { digestRequest, findAnswer, type OncePart, settleOnce } from "../writes/operations.ts";
 import { imageCodec, imageDeletionCodec } from "../records/image-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
@@ -23,7 +24,8 @@ export interface ImageWritten {
   readonly revision: bigint;
 }
 
-export interface DeleteImage {
+export interface ImageRequest {
+  readonly project: string;
   readonly name: string;
   readonly operationId: string;
   readonly timeMs: number;
@@ -36,6 +38,7 @@ export interface ImageDeleted {
 }
 
 export interface TemplateRequest {
+  readonly project: string;
   readonly name: string;
   /** As the caller names it. */
   readonly vm: string;
@@ -47,6 +50,8 @@ export interface ImageRepository {
    * @throws BlixardError IMAGE_NAME_TAKEN, OPERATION_ID_REUSED, STORE_*
    */
   create(image: ImageManifest, options?: CallOptions): Promise<ImageWritten>;
+  /** Stores a shared copy of the manifest. @throws BlixardError IMAGE_NOT_FOUND; like `create` */
+  share(request: ImageRequest, options?: CallOptions): Promise<ImageWritten>;
   /** Like `create`, for a template. Each attempt to save a guest has other content, so the request identifies it. */
   createTemplate(template: ImageManifest, request: TemplateRequest, options?: CallOptions): Promise<ImageWritten>;
   /** The template that this request has created before. @throws BlixardError OPERATION_ID_REUSED, STORE_* */
@@ -55,16 +60,16 @@ export interface ImageRepository {
     request: TemplateRequest,
     options?: CallOptions,
   ): Promise<ImageManifest | undefined>;
-  get(name: string, options?: CallOptions): Promise<Versioned<ImageManifest> | undefined>;
+  get(qualifiedName: string, options?: CallOptions): Promise<Versioned<ImageManifest> | undefined>;
   list(
     options?: CallOptions & { readonly limit?: number; readonly startAfter?: string },
   ): Promise<readonly Versioned<ImageManifest>[]>;
   /** IDs of VMs that use the image. */
-  users(name: string, options?: CallOptions & { readonly limit?: number }): Promise<readonly string[]>;
+  users(qualifiedName: string, options?: CallOptions & { readonly limit?: number }): Promise<readonly string[]>;
   /** Images that were deleted in the last 90 days and not imported again. */
-  deletions(options?: CallOptions): Promise<readonly Pick<ImageManifest, "name" | "digest">[]>;
+  deletions(options?: CallOptions): Promise<readonly ImageReference[]>;
   /** Records the deletion. @throws BlixardError IMAGE_IN_USE, IMAGE_NOT_FOUND, OPERATION_ID_REUSED, STORE_* */
-  delete(request: DeleteImage, options?: CallOptions): Promise<ImageDeleted>;
+  delete(request: ImageRequest, options?: CallOptions): Promise<ImageDeleted>;
 }
 
 const USERS_IN_MESSAGE = 3;
@@ -79,7 +84,9 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
   }
 
   async function vmNameOf(vmId: string, options?: CallOptions): Promise<string> {
-    return (await readRecord(store, vmKey(vmId), vmIntentCodec, options))?.value.name ?? vmId;
+    const vm = (await readRecord(store, vmKey(vmId), vmIntentCodec, options))?.value;
+    if (vm === undefined) return vmId;
+    return vm.isImageShared ? qualifiedName(vm) : vm.name;
   }
 
   /** Keys of old deletions that every node must know by now. */
@@ -95,16 +102,17 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
     image: ImageManifest,
     once: OncePart<ImageManifest>,
     options?: CallOptions,
+    conditions: readonly Compare[] = [],
   ): Promise<{ value: ImageWritten } | undefined> {
-    const key = imageKey(image.name);
+    const key = imageKey(qualifiedName(image));
     const existing = await readRecord(store, key, imageCodec, options);
     if (existing !== undefined) checkSameImage(existing.value, image);
     const { succeeded, revision } = await store.transact(
       {
-        compare: [once.compare, unchanged(key, existing)],
+        compare: [once.compare, unchanged(key, existing), ...conditions],
         success: [
           ...(existing === undefined ? [putRecord(key, imageCodec, image)] : []),
-          deleteKey(imageDeletionKey(image.name, image.digest)),
+          deleteKey(imageDeletionKey(qualifiedName(image), image.digest)),
           once.record(withoutChunks(existing?.value ?? image)),
         ],
       },
@@ -116,13 +124,15 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
   }
 
   async function tryDelete(
-    { name, timeMs }: DeleteImage,
+    request: ImageRequest,
     once: OncePart<ImageManifest>,
     options?: CallOptions,
   ): Promise<{ value: ImageDeleted } | undefined> {
+    const { timeMs } = request;
+    const name = qualifiedName(request);
     const key = imageKey(name);
     const read = await readRecord(store, key, imageCodec, options);
-    if (read === undefined) throw imageNotFound(name);
+    if (read === undefined) throw imageNotFound(request.name);
     const { value: image } = read;
     const result = await store.transact(
       {
@@ -138,7 +148,8 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
     );
     if (result.succeeded) return { value: { revision: result.revision, image } };
     const usedBy = await users(name, { ...options, limit: USERS_IN_MESSAGE + 1 });
-    if (usedBy.length > 0) throw imageInUse(name, await Promise.all(usedBy.map((vmId) => vmNameOf(vmId, options))));
+    if (usedBy.length > 0)
+      throw imageInUse(request.name, await Promise.all(usedBy.map((vmId) => vmNameOf(vmId, options))));
     return undefined;
   }
 
@@ -147,20 +158,15 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
     request: { readonly what: string; readonly requestDigest: string },
     options?: CallOptions,
   ): Promise<ImageWritten> {
-    const { operationId, createTimeMs } = image;
+    const { project, operationId, createTimeMs } = image;
     return settleOnce(
       store,
       {
         what: request.what,
-        operation: { operationId, requestDigest: request.requestDigest, timeMs: createTimeMs },
+        operation: { project, operationId, requestDigest: request.requestDigest, timeMs: createTimeMs },
         codec: imageCodec,
         attempt: (once) => tryCreate(image, once, options),
-        repeat: (value, revision) => ({
-          image: { value, modRevision: revision },
-          created: false,
-          repeated: true,
-          revision,
-        }),
+        repeat: answeredBefore,
       },
       options,
     );
@@ -172,6 +178,24 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
       const requestDigest = digestRequest("import image", { name, digest });
       return createOnce(image, { what: `import image ${name}`, requestDigest }, options);
     },
+    share: ({ project, name, ...operation }, options) =>
+      settleOnce(
+        store,
+        {
+          what: `share image ${name}`,
+          operation: { ...operation, requestDigest: digestRequest("share image", { project, name }) },
+          codec: imageCodec,
+          async attempt(once) {
+            const key = imageKey(qualifiedName({ project, name }));
+            const own = await readRecord(store, key, imageCodec, options);
+            if (own === undefined) throw imageNotFound(name, "name");
+            // If it were deleted in between, its content could be removed.
+            return tryCreate({ ...own.value, project: SHARED }, once, options, [unchanged(key, own)]);
+          },
+          repeat: answeredBefore,
+        },
+        options,
+      ),
     createTemplate: (template, request, options) =>
       createOnce(
         template,
@@ -179,7 +203,7 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
         options,
       ),
     async createdTemplate(operationId, request, options) {
-      const operation = { operationId, requestDigest: digestTemplate(request) };
+      const operation = { project: request.project, operationId, requestDigest: digestTemplate(request) };
       return (await findAnswer(store, { operation, codec: imageCodec }, options))?.value;
     },
     get: (name, options) => readRecord(store, imageKey(name), imageCodec, options),
@@ -196,7 +220,7 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
       const { entries } = await store.range(kindPrefix("image-deletions"), options);
       return entries.flatMap(({ key }) => {
         const [name = "", digest = ""] = parseKey(key)?.parts ?? [];
-        return name === "" ? [] : [{ name, digest }];
+        return name === "" ? [] : [{ ...splitQualifiedName(name), digest }];
       });
     },
     delete: ({ name, ...operation }, options) =>
@@ -214,6 +238,10 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
   };
 }
 
+function answeredBefore(value: ImageManifest, revision: bigint): ImageWritten {
+  return { image: { value, modRevision: revision }, created: false, repeated: true, revision };
+}
+
 function digestTemplate({ name, vm }: TemplateRequest): string {
   return digestRequest("create template", { name, vm });
 }
@@ -226,7 +254,8 @@ function withoutChunks({ guest, ...image }: ImageManifest): ImageManifest {
 
 function checkSameImage(existing: ImageManifest, wanted: ImageManifest): void {
   if (existing.digest === wanted.digest) return;
-  throw new BlixardError("IMAGE_NAME_TAKEN", `an image named ${existing.name} with other content already exists`, {
+  const what = existing.project === SHARED ? "a shared image" : "an image";
+  throw new BlixardError("IMAGE_NAME_TAKEN", `${what} named ${existing.name} with other content already exists`, {
     field: "name",
     hint: "Choose another name, or delete the image first.",
   });

@@ -6,6 +6,8 @@ import { BlixardError } from "#base/errors.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import type { Vm, VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
+import { imageOfVm } from "#model/image/image.ts";
+import { qualifiedName } from "#model/project.ts";
 import { assignmentKey, imageKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import { changeOnce, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
@@ -43,7 +45,8 @@ export function createOrphanRepository(store: KeyValueStore): OrphanRepository {
     options?: CallOptions,
   ): Promise<{ value: OrphanAdopted } | undefined> {
     const { id, name, spec } = vm;
-    const keys = [vmKey(id), vmNameKey(name), imageKey(spec.image), statusKey(nodeId, id)];
+    const [nameKey, image] = [vmNameKey(qualifiedName(vm)), imageOfVm(vm)];
+    const keys = [vmKey(id), nameKey, imageKey(image), statusKey(nodeId, id)];
     const placement = {
       vmId: id,
       nodeId,
@@ -60,15 +63,15 @@ export function createOrphanRepository(store: KeyValueStore): OrphanRepository {
         compare: [
           once.compare,
           absent(vmKey(id)),
-          absent(vmNameKey(name)),
-          { kind: "exists", key: imageKey(spec.image) },
+          absent(nameKey),
+          { kind: "exists", key: imageKey(image) },
           { kind: "exists", key: statusKey(nodeId, id) },
           absent(assignmentKey(nodeId, id)),
         ],
         success: [
           putRecord(vmKey(id), vmIntentCodec, vm),
-          putRecord(vmNameKey(name), vmNameCodec, { vmId: id }),
-          putRecord(imageUserKey(spec.image, id), imageUserCodec, { vmId: id }),
+          putRecord(nameKey, vmNameCodec, { vmId: id }),
+          putRecord(imageUserKey(image, id), imageUserCodec, { vmId: id }),
           putRecord(placementKey(id), placementCodec, placement),
           once.record(joinVm(vm, undefined, undefined)),
         ],

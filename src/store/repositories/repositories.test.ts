@@ -63,6 +63,7 @@ function placementOf(vm: Versioned<VmIntent>, nodeId: string | undefined): VmPla
 function assignmentOf({ value }: Versioned<VmIntent>): VmAssignment {
   return {
     vmId: value.id,
+    project: "default",
     vmName: value.name,
     spec: value.spec,
     desiredState: value.desiredState,

@@ -4,6 +4,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { tooManyTraceRules, traceRuleLimits, type TraceRule } from "#model/telemetry/trace-rule.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import { kindPrefix, traceRuleGuardKey, traceRuleKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import { changeOnce, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
@@ -77,7 +78,9 @@ export function createTraceRuleRepository(store: KeyValueStore): TraceRuleReposi
           operation,
           async attempt(once) {
             const entry = await store.get(key, options);
-            if (entry === undefined) throw traceRuleNotFound(ruleId);
+            const { project = DEFAULT_PROJECT } = operation;
+            if (entry === undefined || traceRuleCodec.decode(entry).value.project !== project)
+              throw traceRuleNotFound(ruleId);
             leaseId = entry.leaseId;
             const result = await store.transact(
               { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), once.record] },

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
-import type { ImageManifest } from "#model/image/image.ts";
+import { imageCandidates, type ImageManifest, imageOfVm, imagesOf } from "#model/image/image.ts";
 import { newIntent, type NewVm } from "#model/image/vm-from-image.ts";
 import { vmNotFound } from "#model/not-found.ts";
 import type { Vm, VmIntent, VmOperation, VmPlacement } from "#model/vm/vm.ts";
@@ -18,13 +18,8 @@ import { imageCodec } from "../records/image-codec.ts";
 import { vmAnswerCodec } from "../records/operation-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
-import {
-  changeSettings,
-  imagesOf,
-  type IntentOperation,
-  planIntentChange,
-  type UpdatedSettings,
-} from "#model/vm/vm-intent.ts";
+import { changeSettings, type IntentOperation, planIntentChange, type UpdatedSettings } from "#model/vm/vm-intent.ts";
+import { DEFAULT_PROJECT, inProject, qualifiedName } from "#model/project.ts";
 import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
@@ -48,6 +43,8 @@ export interface CreateVmOptions extends CallOptions {
 }
 
 export interface ChangeIntentOptions extends CallOptions {
+  /** The VM is looked for only there. Default: the default project. */
+  readonly project?: string | undefined;
   /**
    * Returns the intent to store, or throws to refuse the change. A repeated request still gets the first response.
    */
@@ -67,7 +64,7 @@ export interface UpdateSettings {
   /** The placement that `plan` has seen. It must still be the same. */
   readonly placementOf: (vmId: string) => Versioned<VmPlacement> | undefined;
   /** The same for an image that the VM begins to use. */
-  readonly imageOf: (name: string) => Versioned<ImageManifest> | undefined;
+  readonly imageOf: (qualifiedName: string) => Versioned<ImageManifest> | undefined;
 }
 
 interface PlannedChange {
@@ -81,7 +78,7 @@ export interface VmRepository {
   /** @throws BlixardError VM_NAME_TAKEN, OPERATION_ID_REUSED, IMAGE_NOT_FOUND, STORE_* */
   create(request: CreateVm, options?: CreateVmOptions): Promise<VmWritten>;
   get(vmId: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
-  getByName(name: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
+  getByName(qualifiedName: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
   /**
    * `reference`: ID or name of the VM.
    * @throws BlixardError VM_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_*
@@ -102,8 +99,10 @@ export interface VmRepository {
 }
 
 /** A UUID (version 8) derived from the operation ID. */
-export function vmIdOf(operationId: string): string {
-  const hex = createHash("sha256").update(`blixard vm ${operationId}`).digest("hex");
+export function vmIdOf(operationId: string, project = DEFAULT_PROJECT): string {
+  const hex = createHash("sha256")
+    .update(`blixard vm ${qualifiedName({ project, name: operationId })}`)
+    .digest("hex");
   const variant = ((Number.parseInt(hex.slice(16, 17), 16) & 0x3) | 0x8).toString(16);
   return [
     hex.slice(0, 8),
@@ -124,33 +123,56 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
     return named && get(named.value.vmId, options);
   }
 
+  async function find(reference: string, options: ChangeIntentOptions): Promise<Versioned<VmIntent>> {
+    const { project = DEFAULT_PROJECT } = options;
+    const byId = await get(options.knownId?.() ?? reference, options);
+    const found =
+      byId?.value.project === project ? byId : await getByName(qualifiedName({ project, name: reference }), options);
+    if (found === undefined) throw vmNotFound(reference, project);
+    return found;
+  }
+
+  async function readImage(
+    { project, spec }: CreateVm,
+    options?: CallOptions,
+  ): Promise<Versioned<ImageManifest> | undefined> {
+    const [own, shared] = imageCandidates({ project, name: spec.image });
+    return (
+      (await readRecord(store, imageKey(own), imageCodec, options)) ??
+      readRecord(store, imageKey(shared), imageCodec, options)
+    );
+  }
+
   async function tryCreate(
     request: CreateVm,
     once: OncePart<Vm>,
     image: Versioned<ImageManifest> | undefined,
     options?: CallOptions,
   ): Promise<{ value: VmWritten } | undefined> {
-    const vmId = vmIdOf(request.operationId);
+    const vmId = vmIdOf(request.operationId, request.project);
     const intent = newIntent(vmId, request, image?.value);
     const answer = joinVm(intent, undefined, undefined);
+    const [nameKey, imageName] = [vmNameKey(qualifiedName(intent)), imageOfVm(intent)];
     const result = await store.transact(
       {
         compare: [
           once.compare,
           absent(vmKey(vmId)),
-          absent(vmNameKey(request.name)),
-          { kind: "modRevision", key: imageKey(request.spec.image), equals: image?.modRevision ?? -1n },
+          absent(nameKey),
+          { kind: "modRevision", key: imageKey(imageName), equals: image?.modRevision ?? -1n },
         ],
         success: [
           putRecord(vmKey(vmId), vmIntentCodec, intent),
-          putRecord(vmNameKey(request.name), vmNameCodec, { vmId }),
-          putRecord(imageUserKey(request.spec.image, vmId), imageUserCodec, { vmId }),
+          putRecord(nameKey, vmNameCodec, { vmId }),
+          putRecord(imageUserKey(imageName, vmId), imageUserCodec, { vmId }),
           once.record(answer),
         ],
         failure: [
           { kind: "get", key: vmKey(vmId) },
-          { kind: "get", key: vmNameKey(request.name) },
-          { kind: "get", key: imageKey(request.spec.image) },
+          { kind: "get", key: nameKey },
+          ...imageCandidates({ ...request, name: request.spec.image }).map(
+            (name) => ({ kind: "get", key: imageKey(name) }) as const,
+          ),
         ],
       },
       options,
@@ -169,8 +191,7 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
     once: OncePart<Vm>,
     options: ChangeIntentOptions,
   ): Promise<{ value: VmWritten } | undefined> {
-    const current = (await get(options.knownId?.() ?? reference, options)) ?? (await getByName(reference, options));
-    if (current === undefined) throw vmNotFound(reference);
+    const current = await find(reference, options);
     const planned = plan(current.value);
     const changed = planned !== current.value;
     const next = changed ? (options.admit?.(current.value, planned) ?? planned) : planned;
@@ -201,7 +222,7 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
       store,
       {
         what: `${operation.kind} VM ${reference}`,
-        operation: { ...operation, requestDigest: change.requestDigest },
+        operation: { ...operation, project: options.project ?? DEFAULT_PROJECT, requestDigest: change.requestDigest },
         codec: vmAnswerCodec,
         attempt: (once) => tryChange(reference, change, once, options),
         repeat(answer, revision) {
@@ -225,7 +246,7 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
           operation: request,
           codec: vmAnswerCodec,
           async attempt(once) {
-            const known = image ?? (await readRecord(store, imageKey(request.spec.image), imageCodec, options));
+            const known = image ?? (await readImage(request, options));
             image = undefined;
             return tryCreate(request, once, known, options);
           },
@@ -247,10 +268,10 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
     },
     remove: (term, vm, nodeIds) =>
       settle(`remove VM ${vm.value.name}`, async () => {
-        const { id, name } = vm.value;
+        const { id } = vm.value;
         const keys = [
           vmKey(id),
-          vmNameKey(name),
+          vmNameKey(qualifiedName(vm.value)),
           placementKey(id),
           ...[...imagesOf(vm.value)].map((image) => imageUserKey(image, id)),
           ...new Set(nodeIds.flatMap((nodeId) => [assignmentKey(nodeId, id), statusKey(nodeId, id)])),
@@ -279,21 +300,25 @@ function answeredBefore(answer: Vm, revision: bigint): VmWritten {
 
 /** Throws the reason why the VM cannot be created. Returns if the image changed in between; then retry. */
 function explainFailedCreate(request: CreateVm, { gets }: TransactionResult): void {
-  const [vmEntry, nameEntry, imageEntry] = gets;
+  const [vmEntry, nameEntry, ownImage, sharedImage] = gets;
   // The operation's record is so old that it was deleted.
   if (vmEntry !== undefined) {
     throw operationIdReused(request.operationId, `create VM ${vmIntentCodec.decode(vmEntry).value.name}`);
   }
   if (nameEntry !== undefined) {
-    throw new BlixardError("VM_NAME_TAKEN", `a VM named ${request.name} already exists`, {
+    throw new BlixardError("VM_NAME_TAKEN", `a VM named ${request.name} already exists${inProject(request.project)}`, {
       field: "name",
       hint: `Choose another name. \`blixard vm get ${request.name}\` shows the existing VM, and \`blixard vm update\` changes its settings.`,
     });
   }
-  if (imageEntry === undefined) {
-    throw new BlixardError("IMAGE_NOT_FOUND", `there is no image named ${request.spec.image}`, {
-      field: "spec.image",
-      hint: `\`blixard image list\` shows all images, \`blixard image catalog\` those that you can import by name. To use a container image: \`blixard image import ${request.spec.image} docker://${request.spec.image}\`.`,
-    });
+  if (ownImage === undefined && sharedImage === undefined) {
+    throw new BlixardError(
+      "IMAGE_NOT_FOUND",
+      `there is no image named ${request.spec.image}${inProject(request.project)}`,
+      {
+        field: "spec.image",
+        hint: `\`blixard image list\` shows all images, \`blixard image catalog\` those that you can import by name. To use a container image: \`blixard image import ${request.spec.image} docker://${request.spec.image}\`.`,
+      },
+    );
   }
 }

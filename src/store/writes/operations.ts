@@ -23,6 +23,8 @@ export const OPERATION_RETENTION_MS = 7 * 24 * 3_600_000;
 
 export interface Operation {
   readonly operationId: string;
+  /** Each project has its own operation IDs, so nobody gets the answer to a request of another one. Absent: none. */
+  readonly project?: string | undefined;
   /** Result of `digestRequest`. Distinguishes a retry from another request with the same ID. */
   readonly requestDigest: string;
   readonly timeMs: number;
@@ -52,7 +54,7 @@ export async function settleOnce<Answer extends object, Result>(
   { what, operation, codec, attempt, repeat }: OnceWrite<Answer, Result>,
   options?: CallOptions,
 ): Promise<Result> {
-  const key = operationKey(operation.operationId);
+  const key = keyOf(operation);
   const once: OncePart<Answer> = {
     compare: absent(key),
     record: (answer) => putRecord(key, operationCodec, { ...operation, what, answer: codec.encode(answer) }),
@@ -89,15 +91,19 @@ export async function findAnswer<Answer extends object>(
     operation,
     codec,
   }: Pick<OnceWrite<Answer, unknown>, "codec"> & {
-    readonly operation: Pick<Operation, "operationId" | "requestDigest">;
+    readonly operation: Omit<Operation, "timeMs">;
   },
   options?: CallOptions,
 ): Promise<Versioned<Answer> | undefined> {
-  const entry = await store.get(operationKey(operation.operationId), options);
+  const entry = await store.get(keyOf(operation), options);
   if (entry === undefined) return undefined;
   const earlier = operationCodec.decode(entry).value;
   if (earlier.requestDigest !== operation.requestDigest) throw operationIdReused(operation.operationId, earlier.what);
   return codec.decode({ ...entry, value: earlier.answer });
+}
+
+function keyOf({ project, operationId }: Pick<Operation, "project" | "operationId">): string {
+  return operationKey(project === undefined ? operationId : `${project}/${operationId}`);
 }
 
 export interface OnceChange {

@@ -9,6 +9,11 @@ groups:
         stability: development
         brief: ID of an operation that a user requested. A repeated request with the same ID is the same operation.
         examples: ["01jd0q6m5nqk9y3v9m3e5k2f7c"]
+      - id: blixard.project.name
+        type: string
+        stability: development
+        brief: Name of the project.
+        examples: ["default", "shop"]
       - id: blixard.error.code
         type: string
         stability: development

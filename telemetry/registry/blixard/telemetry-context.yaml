@@ -84,6 +84,7 @@ groups:
       - { ref: blixard.audit.caller, requirement_level: required }
       - { ref: blixard.audit.outcome, requirement_level: required }
       - { ref: blixard.audit.subject, requirement_level: { conditionally_required: if the call names one } }
+      - { ref: blixard.project.name, requirement_level: { conditionally_required: if the call is about one } }
       - { ref: blixard.audit.detail, requirement_level: { conditionally_required: if one word says it } }
       - { ref: blixard.grpc.listener, requirement_level: required }
       - { ref: blixard.operation.id, requirement_level: { conditionally_required: if the call has one } }

@@ -67,6 +67,7 @@ groups:
       - ref: blixard.grpc.listener
       - ref: blixard.operation.id
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.image.name
       - ref: blixard.error.code
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }

@@ -156,8 +156,8 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
           return [...running, ...[...ended].map(([vmId, end]) => ({ kind: "exited", vmId, ...end }) as const)];
         },
         async launch(request, signal) {
-          const { vmId, vmName, spec, image } = request;
-          kept.set(vmId, { vmName, spec, imageDigest: image.digest });
+          const { vmId, project, vmName, spec, image } = request;
+          kept.set(vmId, { project, vmName, spec, imageDigest: image.digest });
           await clock.delay(world.random.between(0, 50), signal);
           if (world.random.chance(world.faults.launchFailure)) {
             throw new BlixardError("HYPERVISOR_FAILED", "the hypervisor did not start");
@@ -172,11 +172,11 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
           }
           return machineOf(guest, world, life);
         },
-        async keepCopy({ vmId, spec, image, hasDisks }, signal) {
+        async keepCopy({ vmId, project, spec, image, hasDisks }, signal) {
           await clock.delay(world.random.between(0, 50), signal);
           if (hasDisks && !disks.has(vmId)) throw new BlixardError("DISK_MISSING", "a disk is missing");
           disksOf(vmId);
-          kept.set(vmId, { vmName: vmId, spec, imageDigest: image.digest });
+          kept.set(vmId, { project, vmName: vmId, spec, imageDigest: image.digest });
         },
         openCopy: async (vmId) => {
           const copy = disks.get(vmId);

@@ -20,7 +20,7 @@ test("a VM's files identify it without the store", async () => {
     labels: { tier: "web" },
     guestAgent: false,
   });
-  const description = { vmName: "web", spec, imageDigest: "sha256:ab" };
+  const description = { project: "default", vmName: "web", spec, imageDigest: "sha256:ab" };
   await writeVmDescription(directory.description, description);
   const kept = await readKeptVm(directory);
   assert.deepEqual(kept?.description, description);

@@ -6,14 +6,21 @@ import { readdir, readFile, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { KeptVm, VmDescription } from "#model/vm/vm.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { CopyRequest } from "../../runtime.ts";
 import { isVmId, OLDER_SUFFIX, type VmDirectory } from "../host/vm-directory.ts";
 
 const SCHEMA_VERSION = 1;
 
-export function descriptionOf({ vmName, spec, image, rootResetTimeMs }: Omit<CopyRequest, "epoch">): VmDescription {
-  return { vmName, spec, imageDigest: image.digest, rootResetTimeMs };
+export function descriptionOf({
+  project,
+  vmName,
+  spec,
+  image,
+  rootResetTimeMs,
+}: Omit<CopyRequest, "epoch">): VmDescription {
+  return { project, vmName, spec, imageDigest: image.digest, rootResetTimeMs };
 }
 
 /** Of the guest that last used the disks, here or on the node that they were copied from. */
@@ -26,8 +33,8 @@ export async function readLastDescription(directory: VmDirectory): Promise<VmDes
  * DATA_DIRECTORY_UNUSABLE
  */
 export async function writeVmDescription(path: string, description: VmDescription): Promise<void> {
-  const { vmName, spec, imageDigest, rootResetTimeMs } = description;
-  const text = `${JSON.stringify({ schemaVersion: SCHEMA_VERSION, vmName, imageDigest, rootResetTimeMs, spec }, null, 2)}\n`;
+  const { project, vmName, spec, imageDigest, rootResetTimeMs } = description;
+  const text = `${JSON.stringify({ schemaVersion: SCHEMA_VERSION, project, vmName, imageDigest, rootResetTimeMs, spec }, null, 2)}\n`;
   const current = await readFile(path, "utf8").catch(() => undefined);
   if (current !== text) await replaceDurableFile(path, text);
 }
@@ -57,10 +64,16 @@ export async function listKeptVmIds(vmsDir: string): Promise<readonly string[]> 
 
 function parseVmDescription(text: string): VmDescription | undefined {
   try {
-    const { vmName, imageDigest, spec, rootResetTimeMs } = JSON.parse(text) as Readonly<Record<string, unknown>>;
-    if (typeof vmName !== "string" || typeof imageDigest !== "string") return undefined;
+    const {
+      project = DEFAULT_PROJECT,
+      vmName,
+      imageDigest,
+      spec,
+      rootResetTimeMs,
+    } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    if (typeof project !== "string" || typeof vmName !== "string" || typeof imageDigest !== "string") return undefined;
     const reset = typeof rootResetTimeMs === "number" && { rootResetTimeMs };
-    return { vmName, imageDigest, spec: parseVmSpec(spec as VmSpecInput), ...reset };
+    return { project, vmName, imageDigest, spec: parseVmSpec(spec as VmSpecInput), ...reset };
   } catch {
     return undefined;
   }

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/access.proto.
  */
 export const file_blixard_v1_access: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSLAAQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAMoCSKyAQoEVXNlchIMCgRuYW1lGAEgASgJEiQKBHJvbGUYAiABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGUSLwoLY3JlYXRlX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhQKDGRldmljZV9jb3VudBgEIAEoDRIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiiwEKEkNyZWF0ZVRva2VuUmVxdWVzdBIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYAiABKAkSKwoIbGlmZXRpbWUYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAQgASgJIkcKE0NyZWF0ZVRva2VuUmVzcG9uc2USIAoFdG9rZW4YASABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgCIAEoCSITChFMaXN0VG9rZW5zUmVxdWVzdCI3ChJMaXN0VG9rZW5zUmVzcG9uc2USIQoGdG9rZW5zGAEgAygLMhEuYmxpeGFyZC52MS5Ub2tlbiI8ChJSZXZva2VUb2tlblJlcXVlc3QSEAoIdG9rZW5faWQYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhUKE1Jldm9rZVRva2VuUmVzcG9uc2UikAEKEUNyZWF0ZVVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIxCg50b2tlbl9saWZldGltZRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIUCgxvcGVyYXRpb25faWQYBCABKAkifgoSQ3JlYXRlVXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5ibGl4YXJkLnYxLlVzZXISIAoFdG9rZW4YAiABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCRIWCg53YXNfbGFzdF9hZG1pbhgEIAEoCCISChBMaXN0VXNlcnNSZXF1ZXN0IjQKEUxpc3RVc2Vyc1Jlc3BvbnNlEh8KBXVzZXJzGAEgAygLMhAuYmxpeGFyZC52MS5Vc2VyIjcKEVJldm9rZVVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIiwKElJldm9rZVVzZXJSZXNwb25zZRIWCg53YXNfbGFzdF9hZG1pbhgBIAEoCCJRCgxMb2dpblJlcXVlc3QSDQoFdG9rZW4YASABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgCIAEoCRIVCg1wcm9wb3NlZF9uYW1lGAMgASgJIjAKEVJlbmV3TG9naW5SZXF1ZXN0EhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYASABKAkiTwoSUmVuZXdMb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEg8KB3NlcnZlcnMYAyADKAkilAEKDUxvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSHgoEdXNlchgFIAEoCzIQLmJsaXhhcmQudjEuVXNlchIPCgdzZXJ2ZXJzGAYgAygJMrcFCg1BY2Nlc3NTZXJ2aWNlElgKC0NyZWF0ZVRva2VuEh4uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlcXVlc3QaHy5ibGl4YXJkLnYxLkNyZWF0ZVRva2VuUmVzcG9uc2UiCPrKGAQIBBABElMKCkxpc3RUb2tlbnMSHS5ibGl4YXJkLnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVzcG9uc2UiBvrKGAIIBBJYCgtSZXZva2VUb2tlbhIeLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5SZXZva2VUb2tlblJlc3BvbnNlIgj6yhgECAQQARJVCgpDcmVhdGVVc2VyEh0uYmxpeGFyZC52MS5DcmVhdGVVc2VyUmVxdWVzdBoeLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlc3BvbnNlIgj6yhgECAQQARJQCglMaXN0VXNlcnMSHC5ibGl4YXJkLnYxLkxpc3RVc2Vyc1JlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3RVc2Vyc1Jlc3BvbnNlIgb6yhgCCAQSVQoKUmV2b2tlVXNlchIdLmJsaXhhcmQudjEuUmV2b2tlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXNwb25zZSII+soYBAgEEAESRgoFTG9naW4SGC5ibGl4YXJkLnYxLkxvZ2luUmVxdWVzdBoZLmJsaXhhcmQudjEuTG9naW5SZXNwb25zZSII+soYBAgBEAESVQoKUmVuZXdMb2dpbhIdLmJsaXhhcmQudjEuUmVuZXdMb2dpblJlcXVlc3QaHi5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXNwb25zZSII+soYBAgCEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSLiAQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAMoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkivQIKBFVzZXISDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEi8KC2NyZWF0ZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxkZXZpY2VfY291bnQYBCABKA0SLwoLZXhwaXJlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjAKCHByb2plY3RzGAYgAygLMh4uYmxpeGFyZC52MS5Vc2VyLlByb2plY3RzRW50cnkSDgoGcmlnaHRzGAcgAygJGkcKDVByb2plY3RzRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlOgI4ASKtAQoSQ3JlYXRlVG9rZW5SZXF1ZXN0EiQKBHJvbGUYASABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGUSDAoEbmFtZRgCIAEoCRIrCghsaWZldGltZRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIUCgxvcGVyYXRpb25faWQYBCABKAkSEAoIcHJvamVjdHMYBSADKAkSDgoGcmlnaHRzGAYgAygJIkcKE0NyZWF0ZVRva2VuUmVzcG9uc2USIAoFdG9rZW4YASABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgCIAEoCSITChFMaXN0VG9rZW5zUmVxdWVzdCI3ChJMaXN0VG9rZW5zUmVzcG9uc2USIQoGdG9rZW5zGAEgAygLMhEuYmxpeGFyZC52MS5Ub2tlbiI8ChJSZXZva2VUb2tlblJlcXVlc3QSEAoIdG9rZW5faWQYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhUKE1Jldm9rZVRva2VuUmVzcG9uc2UisgEKEUNyZWF0ZVVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIxCg50b2tlbl9saWZldGltZRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIUCgxvcGVyYXRpb25faWQYBCABKAkSEAoIcHJvamVjdHMYBSADKAkSDgoGcmlnaHRzGAYgAygJIn4KEkNyZWF0ZVVzZXJSZXNwb25zZRIeCgR1c2VyGAEgASgLMhAuYmxpeGFyZC52MS5Vc2VyEiAKBXRva2VuGAIgASgLMhEuYmxpeGFyZC52MS5Ub2tlbhIOCgZzZWNyZXQYAyABKAkSFgoOd2FzX2xhc3RfYWRtaW4YBCABKAgiEgoQTGlzdFVzZXJzUmVxdWVzdCI0ChFMaXN0VXNlcnNSZXNwb25zZRIfCgV1c2VycxgBIAMoCzIQLmJsaXhhcmQudjEuVXNlciJJChFSZXZva2VVc2VyUmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIQCghwcm9qZWN0cxgDIAMoCSIsChJSZXZva2VVc2VyUmVzcG9uc2USFgoOd2FzX2xhc3RfYWRtaW4YASABKAgiUQoMTG9naW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJEhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYAiABKAkSFQoNcHJvcG9zZWRfbmFtZRgDIAEoCSIwChFSZW5ld0xvZ2luUmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJIk8KElJlbmV3TG9naW5SZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCRIPCgdzZXJ2ZXJzGAMgAygJIpQBCg1Mb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEhIKCmNsdXN0ZXJfaWQYAyABKAkSFAoMY2x1c3Rlcl9uYW1lGAQgASgJEh4KBHVzZXIYBSABKAsyEC5ibGl4YXJkLnYxLlVzZXISDwoHc2VydmVycxgGIAMoCTK5BQoNQWNjZXNzU2VydmljZRJYCgtDcmVhdGVUb2tlbhIeLmJsaXhhcmQudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlc3BvbnNlIgj6yhgECAQQARJTCgpMaXN0VG9rZW5zEh0uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdFRva2Vuc1Jlc3BvbnNlIgb6yhgCCAQSWAoLUmV2b2tlVG9rZW4SHi5ibGl4YXJkLnYxLlJldm9rZVRva2VuUmVxdWVzdBofLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXNwb25zZSII+soYBAgEEAESVQoKQ3JlYXRlVXNlchIdLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLkNyZWF0ZVVzZXJSZXNwb25zZSII+soYBAgEEAESUAoJTGlzdFVzZXJzEhwuYmxpeGFyZC52MS5MaXN0VXNlcnNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0VXNlcnNSZXNwb25zZSIG+soYAggEElUKClJldm9rZVVzZXISHS5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZXZva2VVc2VyUmVzcG9uc2UiCPrKGAQIBBABEkYKBUxvZ2luEhguYmxpeGFyZC52MS5Mb2dpblJlcXVlc3QaGS5ibGl4YXJkLnYxLkxvZ2luUmVzcG9uc2UiCPrKGAQIARABElcKClJlbmV3TG9naW4SHS5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW5ld0xvZ2luUmVzcG9uc2UiCvrKGAYIAhABKAJiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Token
@@ -55,6 +55,20 @@ export type Token = Message<"blixard.v1.Token"> & {
    * @generated from field: repeated string used_by = 6;
    */
   usedBy: string[];
+
+  /**
+   * The role applies only to these projects. Empty: to the whole cluster.
+   *
+   * @generated from field: repeated string projects = 7;
+   */
+  projects: string[];
+
+  /**
+   * As in User.
+   *
+   * @generated from field: repeated string rights = 8;
+   */
+  rights: string[];
 };
 
 /**
@@ -74,7 +88,7 @@ export type User = Message<"blixard.v1.User"> & {
   name: string;
 
   /**
-   * VIEWER, OPERATOR or ADMIN.
+   * In the whole cluster: VIEWER, OPERATOR or ADMIN. Unspecified: the user has roles only in projects.
    *
    * @generated from field: blixard.v1.CallerRole role = 2;
    */
@@ -98,6 +112,21 @@ export type User = Message<"blixard.v1.User"> & {
    * @generated from field: google.protobuf.Timestamp expire_time = 5;
    */
   expireTime?: Timestamp | undefined;
+
+  /**
+   * Roles in single projects, by their names.
+   *
+   * @generated from field: map<string, blixard.v1.CallerRole> projects = 6;
+   */
+  projects: { [key: string]: CallerRole };
+
+  /**
+   * "host-bridges": may connect VMs to bridges of hosts. "host-ports": may publish ports and use addresses of hosts.
+   * "nodes": may list, cordon and drain nodes. Operators of the whole cluster have the first two, its admins all.
+   *
+   * @generated from field: repeated string rights = 7;
+   */
+  rights: string[];
 };
 
 /**
@@ -138,6 +167,18 @@ export type CreateTokenRequest = Message<"blixard.v1.CreateTokenRequest"> & {
    * @generated from field: string operation_id = 4;
    */
   operationId: string;
+
+  /**
+   * See Token. They need a role of a user.
+   *
+   * @generated from field: repeated string projects = 5;
+   */
+  projects: string[];
+
+  /**
+   * @generated from field: repeated string rights = 6;
+   */
+  rights: string[];
 };
 
 /**
@@ -263,6 +304,21 @@ export type CreateUserRequest = Message<"blixard.v1.CreateUserRequest"> & {
    * @generated from field: string operation_id = 4;
    */
   operationId: string;
+
+  /**
+   * The user gets the role in these projects, keeps the roles in others, and has none in the whole cluster. Empty: the
+   * user gets it in the whole cluster. At most 64.
+   *
+   * @generated from field: repeated string projects = 5;
+   */
+  projects: string[];
+
+  /**
+   * They replace the user's rights. See User.
+   *
+   * @generated from field: repeated string rights = 6;
+   */
+  rights: string[];
 };
 
 /**
@@ -351,6 +407,13 @@ export type RevokeUserRequest = Message<"blixard.v1.RevokeUserRequest"> & {
    * @generated from field: string operation_id = 2;
    */
   operationId: string;
+
+  /**
+   * Remove only the roles in these projects. Empty: remove the user.
+   *
+   * @generated from field: repeated string projects = 3;
+   */
+  projects: string[];
 };
 
 /**

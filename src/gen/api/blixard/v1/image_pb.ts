@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/image.proto.
  */
 export const file_blixard_v1_image: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2ltYWdlLnByb3RvEgpibGl4YXJkLnYxImAKEkltcG9ydEltYWdlUmVxdWVzdBIvCgZoZWFkZXIYASABKAsyHS5ibGl4YXJkLnYxLkltcG9ydEltYWdlSGVhZGVySAASDgoEZGF0YRgCIAEoDEgAQgkKB21lc3NhZ2UijgEKEUltcG9ydEltYWdlSGVhZGVyEgwKBG5hbWUYASABKAkSKgoFZmlsZXMYAiADKAsyGy5ibGl4YXJkLnYxLkltcG9ydEltYWdlRmlsZRIUCgxjb21tYW5kX2xpbmUYAyABKAkSFAoMb3BlcmF0aW9uX2lkGAQgASgJEhMKC2d1ZXN0X2FnZW50GAUgASgIIrMBCg9JbXBvcnRJbWFnZUZpbGUSJwoEcm9sZRgBIAEoDjIZLmJsaXhhcmQudjEuSW1hZ2VGaWxlUm9sZRISCgpzaXplX2J5dGVzGAIgASgEEg4KBnNoYTI1NhgDIAEoCRIOCgZzaGE1MTIYBCABKAkSKgoIZmlybXdhcmUYBSABKA4yGC5ibGl4YXJkLnYxLkRpc2tGaXJtd2FyZRIXCg9jb250YWluZXJfaW1hZ2UYBiABKAkiNwoTSW1wb3J0SW1hZ2VSZXNwb25zZRIgCgVpbWFnZRgBIAEoCzIRLmJsaXhhcmQudjEuSW1hZ2UizAEKBUltYWdlEgwKBG5hbWUYASABKAkSDgoGZGlnZXN0GAIgASgJEiQKBWZpbGVzGAMgAygLMhUuYmxpeGFyZC52MS5JbWFnZUZpbGUSFAoMY29tbWFuZF9saW5lGAQgASgJEhIKCnNpemVfYnl0ZXMYBSABKAQSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2d1ZXN0X2FnZW50GAcgASgIEg8KB3VzZWRfYnkYCCADKAki4gEKCUltYWdlRmlsZRInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGc2hhMjU2GAMgASgJEisKC2Rpc2tfZm9ybWF0GAQgASgOMhYuYmxpeGFyZC52MS5EaXNrRm9ybWF0EhMKC2NodW5rX2NvdW50GAUgASgNEhoKEnZpcnR1YWxfc2l6ZV9ieXRlcxgGIAEoBBIqCghmaXJtd2FyZRgHIAEoDjIYLmJsaXhhcmQudjEuRGlza0Zpcm13YXJlIh8KD0dldEltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJIjQKEEdldEltYWdlUmVzcG9uc2USIAoFaW1hZ2UYASABKAsyES5ibGl4YXJkLnYxLkltYWdlIjoKEUxpc3RJbWFnZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJIlAKEkxpc3RJbWFnZXNSZXNwb25zZRIhCgZpbWFnZXMYASADKAsyES5ibGl4YXJkLnYxLkltYWdlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIaChhMaXN0Q2F0YWxvZ0ltYWdlc1JlcXVlc3QiRQoZTGlzdENhdGFsb2dJbWFnZXNSZXNwb25zZRIoCgZpbWFnZXMYASADKAsyGC5ibGl4YXJkLnYxLkNhdGFsb2dJbWFnZSJZCgxDYXRhbG9nSW1hZ2USDAoEbmFtZRgBIAEoCRINCgV0aXRsZRgCIAEoCRIMCgRkaXNrGAMgASgJEg4KBnNoYTI1NhgEIAEoCRIOCgZzaGE1MTIYBSABKAkiOAoSRGVsZXRlSW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhUKE0RlbGV0ZUltYWdlUmVzcG9uc2UquwEKDUltYWdlRmlsZVJvbGUSHwobSU1BR0VfRklMRV9ST0xFX1VOU1BFQ0lGSUVEEAASGgoWSU1BR0VfRklMRV9ST0xFX0tFUk5FTBABEhoKFklNQUdFX0ZJTEVfUk9MRV9JTklUUkQQAhIYChRJTUFHRV9GSUxFX1JPTEVfRElTSxADEhoKFklNQUdFX0ZJTEVfUk9MRV9NRU1PUlkQBBIbChdJTUFHRV9GSUxFX1JPTEVfREVWSUNFUxAFKl0KDERpc2tGaXJtd2FyZRIdChlESVNLX0ZJUk1XQVJFX1VOU1BFQ0lGSUVEEAASFgoSRElTS19GSVJNV0FSRV9CSU9TEAESFgoSRElTS19GSVJNV0FSRV9VRUZJEAIqVQoKRGlza0Zvcm1hdBIbChdESVNLX0ZPUk1BVF9VTlNQRUNJRklFRBAAEhMKD0RJU0tfRk9STUFUX1JBVxABEhUKEURJU0tfRk9STUFUX1FDT1cyEAIy0gMKDEltYWdlU2VydmljZRJaCgtJbXBvcnRJbWFnZRIeLmJsaXhhcmQudjEuSW1wb3J0SW1hZ2VSZXF1ZXN0Gh8uYmxpeGFyZC52MS5JbXBvcnRJbWFnZVJlc3BvbnNlIgj6yhgECAMQASgBEk0KCEdldEltYWdlEhsuYmxpeGFyZC52MS5HZXRJbWFnZVJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldEltYWdlUmVzcG9uc2UiBvrKGAIIAhJTCgpMaXN0SW1hZ2VzEh0uYmxpeGFyZC52MS5MaXN0SW1hZ2VzUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdEltYWdlc1Jlc3BvbnNlIgb6yhgCCAISaAoRTGlzdENhdGFsb2dJbWFnZXMSJC5ibGl4YXJkLnYxLkxpc3RDYXRhbG9nSW1hZ2VzUmVxdWVzdBolLmJsaXhhcmQudjEuTGlzdENhdGFsb2dJbWFnZXNSZXNwb25zZSIG+soYAggCElgKC0RlbGV0ZUltYWdlEh4uYmxpeGFyZC52MS5EZWxldGVJbWFnZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkRlbGV0ZUltYWdlUmVzcG9uc2UiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2ltYWdlLnByb3RvEgpibGl4YXJkLnYxInEKEkltcG9ydEltYWdlUmVxdWVzdBIvCgZoZWFkZXIYASABKAsyHS5ibGl4YXJkLnYxLkltcG9ydEltYWdlSGVhZGVySAASDgoEZGF0YRgCIAEoDEgAEg8KB3Byb2plY3QYDyABKAlCCQoHbWVzc2FnZSKOAQoRSW1wb3J0SW1hZ2VIZWFkZXISDAoEbmFtZRgBIAEoCRIqCgVmaWxlcxgCIAMoCzIbLmJsaXhhcmQudjEuSW1wb3J0SW1hZ2VGaWxlEhQKDGNvbW1hbmRfbGluZRgDIAEoCRIUCgxvcGVyYXRpb25faWQYBCABKAkSEwoLZ3Vlc3RfYWdlbnQYBSABKAgiswEKD0ltcG9ydEltYWdlRmlsZRInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGc2hhMjU2GAMgASgJEg4KBnNoYTUxMhgEIAEoCRIqCghmaXJtd2FyZRgFIAEoDjIYLmJsaXhhcmQudjEuRGlza0Zpcm13YXJlEhcKD2NvbnRhaW5lcl9pbWFnZRgGIAEoCSI3ChNJbXBvcnRJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSLtAQoFSW1hZ2USDAoEbmFtZRgBIAEoCRIOCgZkaWdlc3QYAiABKAkSJAoFZmlsZXMYAyADKAsyFS5ibGl4YXJkLnYxLkltYWdlRmlsZRIUCgxjb21tYW5kX2xpbmUYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIvCgtjcmVhdGVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEwoLZ3Vlc3RfYWdlbnQYByABKAgSDwoHdXNlZF9ieRgIIAMoCRIPCgdwcm9qZWN0GA4gASgJEg4KBnNoYXJlZBgPIAEoCCLiAQoJSW1hZ2VGaWxlEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBBIOCgZzaGEyNTYYAyABKAkSKwoLZGlza19mb3JtYXQYBCABKA4yFi5ibGl4YXJkLnYxLkRpc2tGb3JtYXQSEwoLY2h1bmtfY291bnQYBSABKA0SGgoSdmlydHVhbF9zaXplX2J5dGVzGAYgASgEEioKCGZpcm13YXJlGAcgASgOMhguYmxpeGFyZC52MS5EaXNrRmlybXdhcmUiMAoPR2V0SW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSI0ChBHZXRJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSJhChFMaXN0SW1hZ2VzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIPCgdwcm9qZWN0GA8gASgJEhQKDGFsbF9wcm9qZWN0cxgOIAEoCCJQChJMaXN0SW1hZ2VzUmVzcG9uc2USIQoGaW1hZ2VzGAEgAygLMhEuYmxpeGFyZC52MS5JbWFnZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiGgoYTGlzdENhdGFsb2dJbWFnZXNSZXF1ZXN0IkUKGUxpc3RDYXRhbG9nSW1hZ2VzUmVzcG9uc2USKAoGaW1hZ2VzGAEgAygLMhguYmxpeGFyZC52MS5DYXRhbG9nSW1hZ2UiWQoMQ2F0YWxvZ0ltYWdlEgwKBG5hbWUYASABKAkSDQoFdGl0bGUYAiABKAkSDAoEZGlzaxgDIAEoCRIOCgZzaGEyNTYYBCABKAkSDgoGc2hhNTEyGAUgASgJIkgKEVNoYXJlSW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg8KB3Byb2plY3QYDyABKAkiNgoSU2hhcmVJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSI5ChNVbnNoYXJlSW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhYKFFVuc2hhcmVJbWFnZVJlc3BvbnNlIkkKEkRlbGV0ZUltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIPCgdwcm9qZWN0GA8gASgJIhUKE0RlbGV0ZUltYWdlUmVzcG9uc2UquwEKDUltYWdlRmlsZVJvbGUSHwobSU1BR0VfRklMRV9ST0xFX1VOU1BFQ0lGSUVEEAASGgoWSU1BR0VfRklMRV9ST0xFX0tFUk5FTBABEhoKFklNQUdFX0ZJTEVfUk9MRV9JTklUUkQQAhIYChRJTUFHRV9GSUxFX1JPTEVfRElTSxADEhoKFklNQUdFX0ZJTEVfUk9MRV9NRU1PUlkQBBIbChdJTUFHRV9GSUxFX1JPTEVfREVWSUNFUxAFKl0KDERpc2tGaXJtd2FyZRIdChlESVNLX0ZJUk1XQVJFX1VOU1BFQ0lGSUVEEAASFgoSRElTS19GSVJNV0FSRV9CSU9TEAESFgoSRElTS19GSVJNV0FSRV9VRUZJEAIqVQoKRGlza0Zvcm1hdBIbChdESVNLX0ZPUk1BVF9VTlNQRUNJRklFRBAAEhMKD0RJU0tfRk9STUFUX1JBVxABEhUKEURJU0tfRk9STUFUX1FDT1cyEAIyigUKDEltYWdlU2VydmljZRJaCgtJbXBvcnRJbWFnZRIeLmJsaXhhcmQudjEuSW1wb3J0SW1hZ2VSZXF1ZXN0Gh8uYmxpeGFyZC52MS5JbXBvcnRJbWFnZVJlc3BvbnNlIgj6yhgECAMQASgBEk0KCEdldEltYWdlEhsuYmxpeGFyZC52MS5HZXRJbWFnZVJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldEltYWdlUmVzcG9uc2UiBvrKGAIIAhJTCgpMaXN0SW1hZ2VzEh0uYmxpeGFyZC52MS5MaXN0SW1hZ2VzUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdEltYWdlc1Jlc3BvbnNlIgb6yhgCCAISagoRTGlzdENhdGFsb2dJbWFnZXMSJC5ibGl4YXJkLnYxLkxpc3RDYXRhbG9nSW1hZ2VzUmVxdWVzdBolLmJsaXhhcmQudjEuTGlzdENhdGFsb2dJbWFnZXNSZXNwb25zZSII+soYBAgCKAISVwoKU2hhcmVJbWFnZRIdLmJsaXhhcmQudjEuU2hhcmVJbWFnZVJlcXVlc3QaHi5ibGl4YXJkLnYxLlNoYXJlSW1hZ2VSZXNwb25zZSIK+soYBggEEAEoARJbCgxVbnNoYXJlSW1hZ2USHy5ibGl4YXJkLnYxLlVuc2hhcmVJbWFnZVJlcXVlc3QaIC5ibGl4YXJkLnYxLlVuc2hhcmVJbWFnZVJlc3BvbnNlIgj6yhgECAQQARJYCgtEZWxldGVJbWFnZRIeLmJsaXhhcmQudjEuRGVsZXRlSW1hZ2VSZXF1ZXN0Gh8uYmxpeGFyZC52MS5EZWxldGVJbWFnZVJlc3BvbnNlIgj6yhgECAMQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.ImportImageRequest
@@ -35,6 +35,13 @@ export type ImportImageRequest = Message<"blixard.v1.ImportImageRequest"> & {
     value: Uint8Array;
     case: "data";
   } | { case: undefined; value?: undefined };
+
+  /**
+   * Only in the first message. See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
 };
 
 /**
@@ -199,6 +206,20 @@ export type Image = Message<"blixard.v1.Image"> & {
    * @generated from field: repeated string used_by = 8;
    */
   usedBy: string[];
+
+  /**
+   * Empty if it belongs to no project, because it is only shared.
+   *
+   * @generated from field: string project = 14;
+   */
+  project: string;
+
+  /**
+   * Every project may use it.
+   *
+   * @generated from field: bool shared = 15;
+   */
+  shared: boolean;
 };
 
 /**
@@ -269,6 +290,13 @@ export type GetImageRequest = Message<"blixard.v1.GetImageRequest"> & {
    * @generated from field: string name = 1;
    */
   name: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
 };
 
 /**
@@ -308,6 +336,20 @@ export type ListImagesRequest = Message<"blixard.v1.ListImagesRequest"> & {
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+
+  /**
+   * All projects that the caller may see.
+   *
+   * @generated from field: bool all_projects = 14;
+   */
+  allProjects: boolean;
 };
 
 /**
@@ -415,9 +457,55 @@ export const CatalogImageSchema: GenMessage<CatalogImage> = /*@__PURE__*/
   messageDesc(file_blixard_v1_image, 12);
 
 /**
- * @generated from message blixard.v1.DeleteImageRequest
+ * @generated from message blixard.v1.ShareImageRequest
  */
-export type DeleteImageRequest = Message<"blixard.v1.DeleteImageRequest"> & {
+export type ShareImageRequest = Message<"blixard.v1.ShareImageRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string operation_id = 2;
+   */
+  operationId: string;
+
+  /**
+   * The project that has the image.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+};
+
+/**
+ * Describes the message blixard.v1.ShareImageRequest.
+ * Use `create(ShareImageRequestSchema)` to create a new message.
+ */
+export const ShareImageRequestSchema: GenMessage<ShareImageRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_image, 13);
+
+/**
+ * @generated from message blixard.v1.ShareImageResponse
+ */
+export type ShareImageResponse = Message<"blixard.v1.ShareImageResponse"> & {
+  /**
+   * @generated from field: blixard.v1.Image image = 1;
+   */
+  image?: Image | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.ShareImageResponse.
+ * Use `create(ShareImageResponseSchema)` to create a new message.
+ */
+export const ShareImageResponseSchema: GenMessage<ShareImageResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_image, 14);
+
+/**
+ * @generated from message blixard.v1.UnshareImageRequest
+ */
+export type UnshareImageRequest = Message<"blixard.v1.UnshareImageRequest"> & {
   /**
    * @generated from field: string name = 1;
    */
@@ -430,11 +518,53 @@ export type DeleteImageRequest = Message<"blixard.v1.DeleteImageRequest"> & {
 };
 
 /**
+ * Describes the message blixard.v1.UnshareImageRequest.
+ * Use `create(UnshareImageRequestSchema)` to create a new message.
+ */
+export const UnshareImageRequestSchema: GenMessage<UnshareImageRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_image, 15);
+
+/**
+ * @generated from message blixard.v1.UnshareImageResponse
+ */
+export type UnshareImageResponse = Message<"blixard.v1.UnshareImageResponse"> & {
+};
+
+/**
+ * Describes the message blixard.v1.UnshareImageResponse.
+ * Use `create(UnshareImageResponseSchema)` to create a new message.
+ */
+export const UnshareImageResponseSchema: GenMessage<UnshareImageResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_image, 16);
+
+/**
+ * @generated from message blixard.v1.DeleteImageRequest
+ */
+export type DeleteImageRequest = Message<"blixard.v1.DeleteImageRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string operation_id = 2;
+   */
+  operationId: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+};
+
+/**
  * Describes the message blixard.v1.DeleteImageRequest.
  * Use `create(DeleteImageRequestSchema)` to create a new message.
  */
 export const DeleteImageRequestSchema: GenMessage<DeleteImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 13);
+  messageDesc(file_blixard_v1_image, 17);
 
 /**
  * @generated from message blixard.v1.DeleteImageResponse
@@ -447,7 +577,7 @@ export type DeleteImageResponse = Message<"blixard.v1.DeleteImageResponse"> & {
  * Use `create(DeleteImageResponseSchema)` to create a new message.
  */
 export const DeleteImageResponseSchema: GenMessage<DeleteImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 14);
+  messageDesc(file_blixard_v1_image, 18);
 
 /**
  * @generated from enum blixard.v1.ImageFileRole
@@ -606,6 +736,27 @@ export const ImageService: GenService<{
     methodKind: "unary";
     input: typeof ListCatalogImagesRequestSchema;
     output: typeof ListCatalogImagesResponseSchema;
+  },
+  /**
+   * Lets every project use an image or a template. The shared one is a copy that belongs to no project, and needs no
+   * more space. An image of a project hides a shared one with the same name.
+   *
+   * @generated from rpc blixard.v1.ImageService.ShareImage
+   */
+  shareImage: {
+    methodKind: "unary";
+    input: typeof ShareImageRequestSchema;
+    output: typeof ShareImageResponseSchema;
+  },
+  /**
+   * Deletes the shared copy. Refused while a VM uses it.
+   *
+   * @generated from rpc blixard.v1.ImageService.UnshareImage
+   */
+  unshareImage: {
+    methodKind: "unary";
+    input: typeof UnshareImageRequestSchema;
+    output: typeof UnshareImageResponseSchema;
   },
   /**
    * Refused while a VM uses the image.

@@ -12,7 +12,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/method_rules.proto.
  */
 export const file_blixard_v1_method_rules: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL3YxL21ldGhvZF9ydWxlcy5wcm90bxIKYmxpeGFyZC52MSJkCgtNZXRob2RSdWxlcxIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEg8KB2F1ZGl0ZWQYAiABKAgSEAoIdW50cmFjZWQYAyABKAgSDAoEc2xvdxgEIAEoCCqgAQoKQ2FsbGVyUm9sZRIbChdDQUxMRVJfUk9MRV9VTlNQRUNJRklFRBAAEhYKEkNBTExFUl9ST0xFX1BVQkxJQxABEhYKEkNBTExFUl9ST0xFX1ZJRVdFUhACEhgKFENBTExFUl9ST0xFX09QRVJBVE9SEAMSFQoRQ0FMTEVSX1JPTEVfQURNSU4QBBIUChBDQUxMRVJfUk9MRV9OT0RFEAU6TwoFcnVsZXMSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxiviQMgASgLMhcuYmxpeGFyZC52MS5NZXRob2RSdWxlc1IFcnVsZXNiBnByb3RvMw", [file_google_protobuf_descriptor]);
+  fileDesc("Ch1ibGl4YXJkL3YxL21ldGhvZF9ydWxlcy5wcm90bxIKYmxpeGFyZC52MSKMAQoLTWV0aG9kUnVsZXMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIPCgdhdWRpdGVkGAIgASgIEhAKCHVudHJhY2VkGAMgASgIEgwKBHNsb3cYBCABKAgSJgoFc2NvcGUYBSABKA4yFy5ibGl4YXJkLnYxLk1ldGhvZFNjb3BlIrsBCgZHcmFudHMSJAoEcm9sZRgBIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIyCghwcm9qZWN0cxgCIAMoCzIgLmJsaXhhcmQudjEuR3JhbnRzLlByb2plY3RzRW50cnkSDgoGcmlnaHRzGAMgAygJGkcKDVByb2plY3RzRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlOgI4ASp7CgtNZXRob2RTY29wZRIcChhNRVRIT0RfU0NPUEVfVU5TUEVDSUZJRUQQABIYChRNRVRIT0RfU0NPUEVfQ0xVU1RFUhABEhwKGE1FVEhPRF9TQ09QRV9BTllfUFJPSkVDVBACEhYKEk1FVEhPRF9TQ09QRV9OT0RFUxADKqABCgpDYWxsZXJSb2xlEhsKF0NBTExFUl9ST0xFX1VOU1BFQ0lGSUVEEAASFgoSQ0FMTEVSX1JPTEVfUFVCTElDEAESFgoSQ0FMTEVSX1JPTEVfVklFV0VSEAISGAoUQ0FMTEVSX1JPTEVfT1BFUkFUT1IQAxIVChFDQUxMRVJfUk9MRV9BRE1JThAEEhQKEENBTExFUl9ST0xFX05PREUQBTpPCgVydWxlcxIeLmdvb2dsZS5wcm90b2J1Zi5NZXRob2RPcHRpb25zGK+JAyABKAsyFy5ibGl4YXJkLnYxLk1ldGhvZFJ1bGVzUgVydWxlc2IGcHJvdG8z", [file_google_protobuf_descriptor]);
 
 /**
  * Who may call a method, and what the node records about a call. Every method of Blixard's services declares it.
@@ -47,6 +47,13 @@ export type MethodRules = Message<"blixard.v1.MethodRules"> & {
    * @generated from field: bool slow = 4;
    */
   slow: boolean;
+
+  /**
+   * Where the caller must have the role.
+   *
+   * @generated from field: blixard.v1.MethodScope scope = 5;
+   */
+  scope: MethodScope;
 };
 
 /**
@@ -55,6 +62,92 @@ export type MethodRules = Message<"blixard.v1.MethodRules"> & {
  */
 export const MethodRulesSchema: GenMessage<MethodRules> = /*@__PURE__*/
   messageDesc(file_blixard_v1_method_rules, 0);
+
+/**
+ * Roles and rights of a user.
+ *
+ * @generated from message blixard.v1.Grants
+ */
+export type Grants = Message<"blixard.v1.Grants"> & {
+  /**
+   * In the whole cluster, and so in every project. Unspecified: none.
+   *
+   * @generated from field: blixard.v1.CallerRole role = 1;
+   */
+  role: CallerRole;
+
+  /**
+   * In single projects, by their names.
+   *
+   * @generated from field: map<string, blixard.v1.CallerRole> projects = 2;
+   */
+  projects: { [key: string]: CallerRole };
+
+  /**
+   * "host-bridges", "host-ports" or "nodes".
+   *
+   * @generated from field: repeated string rights = 3;
+   */
+  rights: string[];
+};
+
+/**
+ * Describes the message blixard.v1.Grants.
+ * Use `create(GrantsSchema)` to create a new message.
+ */
+export const GrantsSchema: GenMessage<Grants> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_method_rules, 1);
+
+/**
+ * A role in the whole cluster applies to every scope.
+ *
+ * @generated from enum blixard.v1.MethodScope
+ */
+export const MethodScope = {
+  /**
+   * If the request has a field `project`: in that project. Otherwise: in the whole cluster.
+   *
+   * An empty `project` means "default", or the caller's only project. If the request names an object by its ID, the
+   * object's project applies instead. What a caller may not see looks exactly like what does not exist.
+   *
+   * @generated from enum value: METHOD_SCOPE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * In the whole cluster, although the request names a project.
+   *
+   * @generated from enum value: METHOD_SCOPE_CLUSTER = 1;
+   */
+  CLUSTER: 1,
+
+  /**
+   * In at least one project. The method itself shows and changes only what the caller's roles allow.
+   *
+   * @generated from enum value: METHOD_SCOPE_ANY_PROJECT = 2;
+   */
+  ANY_PROJECT: 2,
+
+  /**
+   * In the whole cluster. The right "nodes" replaces the role.
+   *
+   * @generated from enum value: METHOD_SCOPE_NODES = 3;
+   */
+  NODES: 3,
+} as const;
+
+/**
+ * A role in the whole cluster applies to every scope.
+ *
+ * @generated from enum blixard.v1.MethodScope
+ */
+export type MethodScope = (typeof MethodScope)[keyof typeof MethodScope] | UnknownEnum;
+
+/**
+ * Describes the enum blixard.v1.MethodScope.
+ */
+export const MethodScopeSchema: GenEnum<MethodScope> = /*@__PURE__*/
+  enumDesc(file_blixard_v1_method_rules, 0);
 
 /**
  * Each role includes the permissions of the roles before it, except NODE, which is separate.
@@ -114,7 +207,7 @@ export type CallerRole = (typeof CallerRole)[keyof typeof CallerRole] | UnknownE
  * Describes the enum blixard.v1.CallerRole.
  */
 export const CallerRoleSchema: GenEnum<CallerRole> = /*@__PURE__*/
-  enumDesc(file_blixard_v1_method_rules, 0);
+  enumDesc(file_blixard_v1_method_rules, 1);
 
 /**
  * @generated from extension: blixard.v1.MethodRules rules = 50351;

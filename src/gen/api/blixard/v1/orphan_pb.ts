@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/orphan.proto.
  */
 export const file_blixard_v1_orphan: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL29ycGhhbi5wcm90bxIKYmxpeGFyZC52MSKSAQoGT3JwaGFuEg0KBXZtX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIgCgRzcGVjGAQgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSJAoGc3RhdHVzGAUgASgLMhQuYmxpeGFyZC52MS5WbVN0YXR1cxISCgpkaXNrX2J5dGVzGAYgASgEIjsKEkxpc3RPcnBoYW5zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCSJTChNMaXN0T3JwaGFuc1Jlc3BvbnNlEiMKB29ycGhhbnMYASADKAsyEi5ibGl4YXJkLnYxLk9ycGhhbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiSAoSQWRvcHRPcnBoYW5SZXF1ZXN0EgoKAnZtGAEgASgJEhAKCG5ld19uYW1lGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCSIxChNBZG9wdE9ycGhhblJlc3BvbnNlEhoKAnZtGAEgASgLMg4uYmxpeGFyZC52MS5WbSI3ChNEZWxldGVPcnBoYW5SZXF1ZXN0EgoKAnZtGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIWChREZWxldGVPcnBoYW5SZXNwb25zZTKeAgoNT3JwaGFuU2VydmljZRJWCgtMaXN0T3JwaGFucxIeLmJsaXhhcmQudjEuTGlzdE9ycGhhbnNSZXF1ZXN0Gh8uYmxpeGFyZC52MS5MaXN0T3JwaGFuc1Jlc3BvbnNlIgb6yhgCCAISWAoLQWRvcHRPcnBoYW4SHi5ibGl4YXJkLnYxLkFkb3B0T3JwaGFuUmVxdWVzdBofLmJsaXhhcmQudjEuQWRvcHRPcnBoYW5SZXNwb25zZSII+soYBAgDEAESWwoMRGVsZXRlT3JwaGFuEh8uYmxpeGFyZC52MS5EZWxldGVPcnBoYW5SZXF1ZXN0GiAuYmxpeGFyZC52MS5EZWxldGVPcnBoYW5SZXNwb25zZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
+  fileDesc("ChdibGl4YXJkL3YxL29ycGhhbi5wcm90bxIKYmxpeGFyZC52MSKjAQoGT3JwaGFuEg0KBXZtX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRIgCgRzcGVjGAQgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSJAoGc3RhdHVzGAUgASgLMhQuYmxpeGFyZC52MS5WbVN0YXR1cxISCgpkaXNrX2J5dGVzGAYgASgEEg8KB3Byb2plY3QYByABKAkiYgoSTGlzdE9ycGhhbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYDyABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIIlMKE0xpc3RPcnBoYW5zUmVzcG9uc2USIwoHb3JwaGFucxgBIAMoCzISLmJsaXhhcmQudjEuT3JwaGFuEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJZChJBZG9wdE9ycGhhblJlcXVlc3QSCgoCdm0YASABKAkSEAoIbmV3X25hbWUYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEg8KB3Byb2plY3QYDyABKAkiMQoTQWRvcHRPcnBoYW5SZXNwb25zZRIaCgJ2bRgBIAEoCzIOLmJsaXhhcmQudjEuVm0iSAoTRGVsZXRlT3JwaGFuUmVxdWVzdBIKCgJ2bRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDwoHcHJvamVjdBgPIAEoCSIWChREZWxldGVPcnBoYW5SZXNwb25zZTKeAgoNT3JwaGFuU2VydmljZRJWCgtMaXN0T3JwaGFucxIeLmJsaXhhcmQudjEuTGlzdE9ycGhhbnNSZXF1ZXN0Gh8uYmxpeGFyZC52MS5MaXN0T3JwaGFuc1Jlc3BvbnNlIgb6yhgCCAISWAoLQWRvcHRPcnBoYW4SHi5ibGl4YXJkLnYxLkFkb3B0T3JwaGFuUmVxdWVzdBofLmJsaXhhcmQudjEuQWRvcHRPcnBoYW5SZXNwb25zZSII+soYBAgDEAESWwoMRGVsZXRlT3JwaGFuEh8uYmxpeGFyZC52MS5EZWxldGVPcnBoYW5SZXF1ZXN0GiAuYmxpeGFyZC52MS5EZWxldGVPcnBoYW5SZXNwb25zZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_vm]);
 
 /**
  * @generated from message blixard.v1.Orphan
@@ -52,6 +52,13 @@ export type Orphan = Message<"blixard.v1.Orphan"> & {
    * @generated from field: uint64 disk_bytes = 6;
    */
   diskBytes: bigint;
+
+  /**
+   * Empty if it is unknown. Only callers with a role in the whole cluster see such an orphan.
+   *
+   * @generated from field: string project = 7;
+   */
+  project: string;
 };
 
 /**
@@ -76,6 +83,20 @@ export type ListOrphansRequest = Message<"blixard.v1.ListOrphansRequest"> & {
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+
+  /**
+   * All projects that the caller may see.
+   *
+   * @generated from field: bool all_projects = 14;
+   */
+  allProjects: boolean;
 };
 
 /**
@@ -131,6 +152,13 @@ export type AdoptOrphanRequest = Message<"blixard.v1.AdoptOrphanRequest"> & {
    * @generated from field: string operation_id = 3;
    */
   operationId: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
 };
 
 /**
@@ -172,6 +200,13 @@ export type DeleteOrphanRequest = Message<"blixard.v1.DeleteOrphanRequest"> & {
    * @generated from field: string operation_id = 2;
    */
   operationId: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
 };
 
 /**

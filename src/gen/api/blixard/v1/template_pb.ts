@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/template.proto.
  */
 export const file_blixard_v1_template: GenFile = /*@__PURE__*/
-  fileDesc("ChlibGl4YXJkL3YxL3RlbXBsYXRlLnByb3RvEgpibGl4YXJkLnYxIpECCghUZW1wbGF0ZRIMCgRuYW1lGAEgASgJEg4KBmRpZ2VzdBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgEEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIgCgRzcGVjGAUgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKQoHbWFjaGluZRgGIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEjAKDWJvb3RfZHVyYXRpb24YByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHdXNlZF9ieRgIIAMoCRISCgpmcm9tX2ltYWdlGAkgASgIIq4BCgxTYXZlZE1hY2hpbmUSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAEgASgJEhMKC2FjY2VsZXJhdG9yGAIgASgJEhQKDG1hY2hpbmVfdHlwZRgDIAEoCRILCgNjcHUYBCABKAkSDwoHdHNjX2toehgFIAEoDRIPCgdiYWdnYWdlGAYgASgIEhIKCmNwdV92ZW5kb3IYByABKAkSFAoMY3B1X2ZlYXR1cmVzGAggAygJIlsKFUNyZWF0ZVRlbXBsYXRlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgoKAnZtGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpmcm9tX2ltYWdlGAQgASgIIkAKFkNyZWF0ZVRlbXBsYXRlUmVzcG9uc2USJgoIdGVtcGxhdGUYASABKAsyFC5ibGl4YXJkLnYxLlRlbXBsYXRlIiIKEkdldFRlbXBsYXRlUmVxdWVzdBIMCgRuYW1lGAEgASgJIj0KE0dldFRlbXBsYXRlUmVzcG9uc2USJgoIdGVtcGxhdGUYASABKAsyFC5ibGl4YXJkLnYxLlRlbXBsYXRlIj0KFExpc3RUZW1wbGF0ZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJIlkKFUxpc3RUZW1wbGF0ZXNSZXNwb25zZRInCgl0ZW1wbGF0ZXMYASADKAsyFC5ibGl4YXJkLnYxLlRlbXBsYXRlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCTKsAgoPVGVtcGxhdGVTZXJ2aWNlEmMKDkNyZWF0ZVRlbXBsYXRlEiEuYmxpeGFyZC52MS5DcmVhdGVUZW1wbGF0ZVJlcXVlc3QaIi5ibGl4YXJkLnYxLkNyZWF0ZVRlbXBsYXRlUmVzcG9uc2UiCvrKGAYIAxABIAESVgoLR2V0VGVtcGxhdGUSHi5ibGl4YXJkLnYxLkdldFRlbXBsYXRlUmVxdWVzdBofLmJsaXhhcmQudjEuR2V0VGVtcGxhdGVSZXNwb25zZSIG+soYAggCElwKDUxpc3RUZW1wbGF0ZXMSIC5ibGl4YXJkLnYxLkxpc3RUZW1wbGF0ZXNSZXF1ZXN0GiEuYmxpeGFyZC52MS5MaXN0VGVtcGxhdGVzUmVzcG9uc2UiBvrKGAIIAmIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChlibGl4YXJkL3YxL3RlbXBsYXRlLnByb3RvEgpibGl4YXJkLnYxIrICCghUZW1wbGF0ZRIMCgRuYW1lGAEgASgJEg4KBmRpZ2VzdBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgEEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIgCgRzcGVjGAUgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKQoHbWFjaGluZRgGIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEjAKDWJvb3RfZHVyYXRpb24YByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHdXNlZF9ieRgIIAMoCRISCgpmcm9tX2ltYWdlGAkgASgIEg8KB3Byb2plY3QYDiABKAkSDgoGc2hhcmVkGA8gASgIIq4BCgxTYXZlZE1hY2hpbmUSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAEgASgJEhMKC2FjY2VsZXJhdG9yGAIgASgJEhQKDG1hY2hpbmVfdHlwZRgDIAEoCRILCgNjcHUYBCABKAkSDwoHdHNjX2toehgFIAEoDRIPCgdiYWdnYWdlGAYgASgIEhIKCmNwdV92ZW5kb3IYByABKAkSFAoMY3B1X2ZlYXR1cmVzGAggAygJImwKFUNyZWF0ZVRlbXBsYXRlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgoKAnZtGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpmcm9tX2ltYWdlGAQgASgIEg8KB3Byb2plY3QYDyABKAkiQAoWQ3JlYXRlVGVtcGxhdGVSZXNwb25zZRImCgh0ZW1wbGF0ZRgBIAEoCzIULmJsaXhhcmQudjEuVGVtcGxhdGUiMwoSR2V0VGVtcGxhdGVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSI9ChNHZXRUZW1wbGF0ZVJlc3BvbnNlEiYKCHRlbXBsYXRlGAEgASgLMhQuYmxpeGFyZC52MS5UZW1wbGF0ZSJkChRMaXN0VGVtcGxhdGVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIPCgdwcm9qZWN0GA8gASgJEhQKDGFsbF9wcm9qZWN0cxgOIAEoCCJZChVMaXN0VGVtcGxhdGVzUmVzcG9uc2USJwoJdGVtcGxhdGVzGAEgAygLMhQuYmxpeGFyZC52MS5UZW1wbGF0ZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkyrAIKD1RlbXBsYXRlU2VydmljZRJjCg5DcmVhdGVUZW1wbGF0ZRIhLmJsaXhhcmQudjEuQ3JlYXRlVGVtcGxhdGVSZXF1ZXN0GiIuYmxpeGFyZC52MS5DcmVhdGVUZW1wbGF0ZVJlc3BvbnNlIgr6yhgGCAMQASABElYKC0dldFRlbXBsYXRlEh4uYmxpeGFyZC52MS5HZXRUZW1wbGF0ZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkdldFRlbXBsYXRlUmVzcG9uc2UiBvrKGAIIAhJcCg1MaXN0VGVtcGxhdGVzEiAuYmxpeGFyZC52MS5MaXN0VGVtcGxhdGVzUmVxdWVzdBohLmJsaXhhcmQudjEuTGlzdFRlbXBsYXRlc1Jlc3BvbnNlIgb6yhgCCAJiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Template
@@ -75,6 +75,18 @@ export type Template = Message<"blixard.v1.Template"> & {
    * @generated from field: bool from_image = 9;
    */
   fromImage: boolean;
+
+  /**
+   * As in Image.
+   *
+   * @generated from field: string project = 14;
+   */
+  project: string;
+
+  /**
+   * @generated from field: bool shared = 15;
+   */
+  shared: boolean;
 };
 
 /**
@@ -183,6 +195,13 @@ export type CreateTemplateRequest = Message<"blixard.v1.CreateTemplateRequest"> 
    * @generated from field: bool from_image = 4;
    */
   fromImage: boolean;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
 };
 
 /**
@@ -217,6 +236,13 @@ export type GetTemplateRequest = Message<"blixard.v1.GetTemplateRequest"> & {
    * @generated from field: string name = 1;
    */
   name: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
 };
 
 /**
@@ -256,6 +282,20 @@ export type ListTemplatesRequest = Message<"blixard.v1.ListTemplatesRequest"> & 
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+
+  /**
+   * All projects that the caller may see.
+   *
+   * @generated from field: bool all_projects = 14;
+   */
+  allProjects: boolean;
 };
 
 /**

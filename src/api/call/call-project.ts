@@ -1,0 +1,112 @@
+/**
+ * Decides which project a request is about, and checks the caller's role in it. Handlers get the request with this
+ * project, and look for objects only there. `MethodScope` in the API describes the rules.
+ */
+import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
+import type { StreamRequest, UnaryRequest } from "@connectrpc/connect";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import {
+  defaultProjectOf,
+  hasRole,
+  maySee,
+  ownProjects,
+  type Principal,
+  requireRole,
+} from "#model/access/principal.ts";
+import { invalid } from "#model/names.ts";
+import { projectNotFound } from "#model/not-found.ts";
+import { DEFAULT_PROJECT, parseProjectName } from "#model/project.ts";
+import type { Call, Refusal } from "./call.ts";
+import { fieldsOf } from "./request-attributes.ts";
+
+export interface ProjectDirectory {
+  has(project: string): boolean;
+  /** The project of the object with this ID. */
+  projectOfId(id: string): string | undefined;
+}
+
+type CallRequest = UnaryRequest | StreamRequest;
+type Message = MessageShape<DescMessage>;
+
+/** Fields that may have the ID of the object that a request is about. */
+const REFERENCE_FIELDS = ["vm", "name", "ruleId"] as const;
+
+/** @throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, PERMISSION_DENIED; for a stream, its first message does */
+export function enterProject(request: CallRequest, call: Call | undefined, projects?: ProjectDirectory): CallRequest {
+  // A call that is forwarded is public here. The server checks it.
+  if (call === undefined || !call.rules.namesProject || call.rules.requiredRole === "public") return request;
+  const enter = (message: Message): Message => {
+    const fields = fieldsOf(message);
+    const allProjects = fields["allProjects"] === true;
+    const project = chooseProject(call, fields, projects);
+    call.selection = { project, allProjects };
+    checkRole(call, call.caller.principal);
+    // Otherwise, a typing error would give an empty list.
+    const isList = call.rules.scope === "project" && fields["allProjects"] === false;
+    if (isList && projects?.has(project) === false) throw projectNotFound(project);
+    if (call.rules.scope === "project" && !allProjects) call.span?.setAttributes({ "blixard.project.name": project });
+    return Object.assign(message, { project });
+  };
+  return request.stream
+    ? { ...request, message: changeFirst(request.message, enter) }
+    : { ...request, message: enter(request.message) };
+}
+
+/** Why a call that has begun must end, now that its caller has other roles. */
+export function recheckProject(call: Call, now: Principal): Refusal | undefined {
+  const { selection, caller } = call;
+  try {
+    checkRole(call, now);
+    // These calls filter by the roles with which they began.
+    const isFiltered = selection?.allProjects === true || call.rules.scope === "any-project";
+    if (isFiltered && seesLess(now, caller.principal)) throw rolesChanged();
+    return undefined;
+  } catch (error) {
+    return { reason: "auth", error: toBlixardError(error) };
+  }
+}
+
+function chooseProject(
+  { caller: { principal }, rules }: Call,
+  fields: Readonly<Record<string, unknown>>,
+  projects: ProjectDirectory | undefined,
+): string {
+  const named = fields["project"] === "" ? undefined : parseProjectName(fields["project"]);
+  const reference = REFERENCE_FIELDS.map((name) => fields[name]).find((text) => typeof text === "string");
+  const owner = reference === undefined ? undefined : projects?.projectOfId(reference);
+  if (owner !== undefined && maySee(principal, owner)) return owner;
+  const own = ownProjects(principal);
+  const needsNone = fields["allProjects"] === true || rules.scope === "any-project";
+  const project = named ?? defaultProjectOf(principal) ?? (needsNone ? own[0] : undefined);
+  if (project !== undefined || own.length === 0) return project ?? DEFAULT_PROJECT;
+  throw invalid(
+    "project",
+    `you have several projects: ${own.join(", ")}`,
+    "Choose one with --project, or for all commands with `blixard context use --project NAME`.",
+  );
+}
+
+function checkRole({ rules: { scope, requiredRole }, selection }: Call, principal: Principal): void {
+  if (scope !== "project" || selection === undefined || selection.allProjects) return;
+  if (requiredRole !== "public" && requiredRole !== "node") requireRole(principal, requiredRole, selection.project);
+}
+
+function seesLess(now: Principal, before: Principal): boolean {
+  if (hasRole(now, "viewer")) return false;
+  return hasRole(before, "viewer") || ownProjects(before).some((project) => !maySee(now, project));
+}
+
+function rolesChanged(): BlixardError {
+  return new BlixardError("PERMISSION_DENIED", "your roles have changed during the call", { hint: "Try again." });
+}
+
+async function* changeFirst(
+  messages: AsyncIterable<Message>,
+  change: (message: Message) => Message,
+): AsyncGenerator<Message> {
+  let isFirst = true;
+  for await (const message of messages) {
+    yield isFirst ? change(message) : message;
+    isFirst = false;
+  }
+}

@@ -1,0 +1,46 @@
+/** Objects belong to a project, and their names are unique within it. Pure. */
+import { describe, invalid } from "./names.ts";
+
+/** It always exists, so people who need no other project never meet the word. */
+export const DEFAULT_PROJECT = "default";
+
+/** In place of a project, for images that every project may use. No project can have this name. */
+export const SHARED = "_shared";
+
+const PROJECT_NAME = /^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/;
+
+export interface ProjectObject {
+  readonly project: string;
+  readonly name: string;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function parseProjectName(value: unknown, field = "project"): string {
+  if (typeof value === "string" && PROJECT_NAME.test(value)) return value;
+  throw invalid(
+    field,
+    `${describe(value)} is not a project name`,
+    "Use 1 to 63 lower-case letters, digits and '-', starting with a letter and not ending with '-'.",
+  );
+}
+
+/** Records from before there were projects name none. */
+export function projectOrDefault(project: string | undefined): string {
+  return project === undefined || project === "" ? DEFAULT_PROJECT : project;
+}
+
+/** Unique in the cluster: `shop/web`, or `web` in the default project. */
+export function qualifiedName({ project, name }: ProjectObject): string {
+  return project === DEFAULT_PROJECT ? name : `${project}/${name}`;
+}
+
+export function splitQualifiedName(qualified: string): ProjectObject {
+  const slash = qualified.indexOf("/");
+  if (slash === -1) return { project: DEFAULT_PROJECT, name: qualified };
+  return { project: qualified.slice(0, slash), name: qualified.slice(slash + 1) };
+}
+
+/** For messages: ` in project shop`, or nothing for the default project. */
+export function inProject(project: string): string {
+  return project === DEFAULT_PROJECT || project === SHARED ? "" : ` in project ${project}`;
+}

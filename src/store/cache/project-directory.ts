@@ -1,0 +1,28 @@
+/** Which projects exist, and to which one an object belongs. */
+import { allKinds } from "#kinds/all-kinds.ts";
+import { projectKind } from "#kinds/project.ts";
+import type { VmStatus } from "#model/vm/vm.ts";
+import type { StoreView } from "./store-view.ts";
+
+const ID_LENGTH = 36;
+
+export function projectDirectoryOf(view: StoreView) {
+  return {
+    has: (project: string): boolean => view.object(projectKind, project, project) !== undefined,
+    projectOfId(id: string): string | undefined {
+      if (id.length !== ID_LENGTH) return undefined;
+      const known = view.intents.get(id)?.value ?? view.traceRules.get(id);
+      const object = allKinds.map((kind) => view.objectById(kind, id)).find((each) => each !== undefined);
+      return (
+        known?.project ??
+        object?.metadata.project ??
+        view.orphans().find(({ vmId }) => vmId === id)?.orphan?.description?.project
+      );
+    },
+  };
+}
+
+/** Undefined if the node has no description of the orphan, and the store no record. */
+export function projectOfOrphan(view: StoreView, { vmId, orphan }: VmStatus): string | undefined {
+  return view.intents.get(vmId)?.value.project ?? orphan?.description?.project;
+}
