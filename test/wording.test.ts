@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { commandTable, plainCommands } from "#cli/command-table.ts";
+import { allNouns } from "#cli/all-nouns.ts";
+import { plainCommands } from "#cli/command-table.ts";
 import { configSchema, flattenKeys } from "#config/schema.ts";
 
 const repositoryDir = join(import.meta.dirname, "..");
@@ -37,7 +38,7 @@ test("no hint advises to delete a VM or to create it again, which would lose its
 
 test("the help of every command, argument and option is made of full sentences", async () => {
   const commands = [
-    ...Object.entries(commandTable).flatMap(([noun, { verbs }]) =>
+    ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
       Object.entries(verbs).map(([verb, entry]) => [`${noun} ${verb}`, entry] as const),
     ),
     ...Object.entries(plainCommands),

@@ -1,6 +1,7 @@
 /** Generates docs/reference/cli.md from the commands of the CLI. */
 import { type Command, optionName, type OptionDefinition } from "../../src/cli/command.ts";
-import { commandTable, plainCommands, type VerbEntry } from "../../src/cli/command-table.ts";
+import { allNouns } from "../../src/cli/all-nouns.ts";
+import { plainCommands, type VerbEntry } from "../../src/cli/command-table.ts";
 import { vmFileSchema } from "../../src/cli/vm/vm-file.ts";
 import { isSection, type Key, type SectionKeys } from "../../src/config/schema-types.ts";
 import { escapeCell } from "./markdown.ts";
@@ -62,7 +63,7 @@ persistent = true
 
 export async function renderCliReference(): Promise<string> {
   const chapters: string[] = [];
-  for (const [noun, { verbs }] of Object.entries(commandTable)) {
+  for (const [noun, { verbs }] of Object.entries(allNouns)) {
     for (const [verb, entry] of Object.entries(verbs)) chapters.push(await commandChapter(`${noun} ${verb}`, entry));
   }
   for (const [name, entry] of Object.entries(plainCommands)) chapters.push(await commandChapter(name, entry));

@@ -16,6 +16,7 @@ import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
 import { forwardCalls, type ForwardCallsOptions } from "#peer/forward-calls.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { callKey } from "./call/call.ts";
@@ -28,6 +29,7 @@ import { createImageHandler, type ImageHandlerOptions } from "./handlers/image-h
 import { createMachineHandler, type MachineHandlerOptions } from "./handlers/machine-handler.ts";
 import { createMembershipHandler, type MembershipHandlerOptions } from "./handlers/membership-handler.ts";
 import { createNodeHandler, type NodeHandlerOptions } from "./handlers/node-handler.ts";
+import { createObjectHandler, type ObjectHandlerOptions } from "./handlers/object-handler.ts";
 import { createOrphanHandler, type OrphanHandlerOptions } from "./handlers/orphan-handler.ts";
 import {
   createNodeTelemetryHandler,
@@ -47,6 +49,7 @@ export interface ApiServicesOptions
     ClusterHandlerOptions,
     TelemetryHandlerOptions,
     OrphanHandlerOptions,
+    ObjectHandlerOptions,
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
     Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "maximumVmsPerNode" | "imagesAt">,
@@ -87,6 +90,7 @@ export const apiServices: readonly ApiService[] = [
   service(VmService, createVmHandler),
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
+  ...allKinds.map((kind) => service(kind.service, (options) => createObjectHandler(kind, options))),
   service(NodeService, createNodeHandler),
   service(ExplainService, createExplainHandler),
   service(OrphanService, createOrphanHandler),

@@ -1,6 +1,6 @@
 /**
  * All commands: noun → verb → summary and module. Only the module of the typed command is loaded. To add a command,
- * write `commands/<noun>/<verb>.ts` and add a line here.
+ * write `commands/<noun>/<verb>.ts` and add a line here. `all-nouns.ts` adds the commands that follow from kinds.
  */
 import type { Command } from "./command.ts";
 
@@ -312,6 +312,9 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
     },
   },
 };
+
+/** By kind: commands that it has besides or instead of the usual ones. */
+export const kindVerbs: Readonly<Record<string, NounEntry["verbs"]>> = {};
 
 /** Commands without a verb. */
 export const plainCommands: Readonly<Record<string, VerbEntry>> = {

@@ -8,7 +8,15 @@ import type { CommandContext } from "./context.ts";
 import type { Successor } from "./io.ts";
 
 /** Source of completions: names from the node or this machine, or files. */
-export type CompletionKind = "vm" | "image" | "template" | "node" | "context" | "file" | "directory";
+export type CompletionKind =
+  | "vm"
+  | "image"
+  | "template"
+  | "node"
+  | "context"
+  | "file"
+  | "directory"
+  | { readonly kind: string };
 
 export interface ArgumentDefinition {
   readonly description: string;

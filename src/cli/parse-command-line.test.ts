@@ -6,12 +6,13 @@ import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { runOn } from "#test/support/fake-vm.ts";
 import { optionName } from "./command.ts";
-import { commandTable, plainCommands } from "./command-table.ts";
+import { allNouns } from "./all-nouns.ts";
+import { plainCommands } from "./command-table.ts";
 import { parseCommandLine } from "./parse-command-line.ts";
 import { runCli } from "./run-cli.ts";
 
 const entries = [
-  ...Object.entries(commandTable).flatMap(([noun, { verbs }]) =>
+  ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
     Object.entries(verbs).map(([verb, entry]) => [`${noun} ${verb}`, entry] as const),
   ),
   ...Object.entries(plainCommands),

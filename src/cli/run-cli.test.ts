@@ -8,7 +8,8 @@ import { ListVmsResponseSchema, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { writeDataTime } from "#wire/data-time.ts";
-import { commandTable, plainCommands } from "./command-table.ts";
+import { allNouns } from "./all-nouns.ts";
+import { plainCommands } from "./command-table.ts";
 import { runCli } from "./run-cli.ts";
 
 test("a mistyped word causes a suggestion and exit code 2, and starts nothing", async () => {
@@ -58,7 +59,7 @@ test("words of similar tools lead to the equivalent command", async () => {
 
 test("every command has a help page with examples, and every example parses", async () => {
   const commands = [
-    ...Object.entries(commandTable).flatMap(([noun, { verbs }]) =>
+    ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
       Object.entries(verbs).map(([verb, entry]) => ({ words: [noun, verb], entry })),
     ),
     ...Object.entries(plainCommands).map(([name, entry]) => ({ words: [name], entry })),
@@ -87,7 +88,7 @@ test("help is available for everything, for a noun and for a verb, in the usual 
 });
 
 test("the help of a noun lists all its verbs", async () => {
-  for (const [noun, { verbs }] of Object.entries(commandTable)) {
+  for (const [noun, { verbs }] of Object.entries(allNouns)) {
     const io = new FakeCliIo();
     assert.equal(await runCli([noun, "--help"], io), 0, noun);
     for (const verb of Object.keys(verbs)) assert.match(io.output, new RegExp(`^  ${verb} `, "m"), `${noun} ${verb}`);

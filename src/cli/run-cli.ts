@@ -32,10 +32,16 @@ async function dispatch(argv: readonly string[], io: CliIo): Promise<number> {
   if (first === "__complete") return printCompletions(rest, io);
   const plain = own(plainCommands, first);
   if (plain !== undefined) return runVerb(first, plain, rest, io);
-  const noun = own(commandTable, first);
+  // Kinds add verbs to `explain`.
+  const nouns = first !== "explain" && own(commandTable, first) ? commandTable : await loadAllNouns();
+  const noun = own(nouns, first);
   if (noun === undefined)
-    throw unknownWord("command", first, suggestCommand(first, commandTable, Object.keys(plainCommands)), "blixard");
+    throw unknownWord("command", first, suggestCommand(first, nouns, Object.keys(plainCommands)), "blixard");
   return runNoun(first, noun, rest, io);
+}
+
+async function loadAllNouns(): Promise<typeof commandTable> {
+  return (await import("./all-nouns.ts")).allNouns;
 }
 
 async function runNoun(name: string, noun: NounEntry, [verb, ...rest]: readonly string[], io: CliIo): Promise<number> {
@@ -89,7 +95,7 @@ async function printTopHelp(words: readonly string[], io: CliIo): Promise<number
   const command = words.filter((word) => !word.startsWith("-")).slice(0, 3);
   if (command.length > 0) return dispatch([...command, "--help"], io);
   const { topExamples, topDescription } = await import("./overview.ts");
-  const entries = Object.entries({ ...commandTable, ...plainCommands }).map(([name, { summary }]) => ({
+  const entries = Object.entries({ ...(await loadAllNouns()), ...plainCommands }).map(([name, { summary }]) => ({
     name,
     summary,
   }));

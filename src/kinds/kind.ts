@@ -9,6 +9,7 @@
 import type { DescField, DescMessage, DescMethod, DescService, Message, MessageInitShape } from "@bufbuild/protobuf";
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
+import type { Right } from "#model/access/principal.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type {
   ChoiceField,
@@ -94,7 +95,7 @@ interface KindRules<T extends KindMessage> {
   /** One lower-case word: the noun of its commands, and a part of its keys. */
   readonly name: string;
   readonly plural: string;
-  /** One sentence for the help and the console. */
+  /** What the objects are, for the help and the console: a phrase in lower case. */
   readonly summary: string;
   /** The name and the options of a typical `create`, as words. The help and the contract test use it. */
   readonly example: readonly [name: string, ...options: string[]];
@@ -111,6 +112,8 @@ interface KindRules<T extends KindMessage> {
   normalize?(spec: SpecOf<T>): SpecOf<T>;
   /** The object's project is used without being named here. */
   uses?(spec: SpecOf<T>): readonly Use[];
+  /** Rights that a caller needs to create such a spec, or to change a spec to it. */
+  rights?(spec: SpecOf<T>): readonly { readonly right: Right; readonly field: string }[];
   /**
    * Chooses the part `assigned`, for a creation and for each update, in which `object` has the earlier choice. What it
    * uses exists in the view. If another request claims the same value first, it is called again with a newer view.
@@ -122,6 +125,10 @@ interface KindRules<T extends KindMessage> {
   status?(object: ObjectOf<T>, view: KindView): InitOf<T["status"]>;
   /** Columns of lists, after the name. */
   readonly columns: readonly { readonly title: string; text(object: ObjectOf<T>): string }[];
+  /** More lines for `get` and the console, each with its title. Only the first line of a list needs one. */
+  details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string])[];
+  /** What is probably not intended, usually from the status. Shown after a change, and with the details. */
+  warnings?(object: ObjectOf<T>): readonly string[];
   /** Nodes get the object, without its status, if they need its group. */
   readonly delivery?: {
     /** An object in the same project, which may be this one. A node needs the groups that its VMs use. */

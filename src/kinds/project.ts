@@ -14,7 +14,7 @@ const sizeText = (bytes: bigint | undefined): string => (bytes === undefined ? "
 export const projectKind = defineKind({
   name: "project",
   plural: "projects",
-  summary: "Projects group VMs and other objects, and limit what they may use.",
+  summary: "groups of VMs and other objects, with quotas",
   example: ["shop", "--max-vms", "20", "--max-memory", "64GiB", "--max-disk", "1TiB"],
   schema: ProjectSchema,
   service: ProjectService,

@@ -14,7 +14,7 @@ import { moveReasonFrom } from "./vm-move-codec.ts";
 
 export function migrationFromRecord(message: MigrationRecord): VmMigration {
   const { fromNodeId, toNodeId, toAddress, epoch, reason, time, trace, failure, haltTime } = message;
-  const { failureTime, earlierFailures } = message;
+  const { failureTime, earlierFailures, caller } = message;
   const migration: VmMigration = {
     fromNodeId,
     toNodeId,
@@ -24,6 +24,7 @@ export function migrationFromRecord(message: MigrationRecord): VmMigration {
     timeMs: timeFromMessage(time),
     trace: traceContextFromMessage(trace),
     failure,
+    ...(caller === "" ? {} : { caller }),
     ...(failureTime === undefined ? {} : { failureTimeMs: timeFromMessage(failureTime) }),
     ...(earlierFailures === 0 ? {} : { earlierFailures }),
     ...(haltTime === undefined ? {} : { haltTimeMs: timeFromMessage(haltTime) }),
@@ -32,9 +33,10 @@ export function migrationFromRecord(message: MigrationRecord): VmMigration {
 }
 
 export function migrationToRecord(value: VmMigration): MigrationRecord {
-  const { epoch, timeMs, trace, haltTimeMs, failureTimeMs, ...migration } = value;
+  const { epoch, timeMs, trace, haltTimeMs, failureTimeMs, caller = "", ...migration } = value;
   const message = create(MigrationRecordSchema, {
     ...migration,
+    caller,
     epoch: BigInt(epoch),
     time: timeToMessage(timeMs),
     trace: traceContextToMessage(trace),

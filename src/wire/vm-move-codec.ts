@@ -11,6 +11,7 @@ export function moveFromMessage(message: VmMoveMessage): VmMove {
     reason: moveReasonFrom(message.reason),
     timeMs: timeFromMessage(message.time),
     trace: traceContextFromMessage(message.trace),
+    ...(message.caller === "" ? {} : { caller: message.caller }),
   };
   return keepUnknown(move, message);
 }
@@ -21,6 +22,7 @@ export function moveToMessage(move: VmMove): VmMoveMessage {
     reason: move.reason,
     time: timeToMessage(move.timeMs),
     trace: traceContextToMessage(move.trace),
+    caller: move.caller ?? "",
   });
   return restoreUnknown(move, message);
 }

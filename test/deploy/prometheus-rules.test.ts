@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { parse, stringify } from "yaml";
-import { commandTable } from "#cli/command-table.ts";
+import { allNouns } from "#cli/all-nouns.ts";
 import { parseCommandLine } from "#cli/parse-command-line.ts";
 import { localLinks, parseSnippets } from "#test/docs/markdown.ts";
 import { checkPromql } from "#test/support/promql.ts";
@@ -324,7 +324,7 @@ describe("the runbooks", () => {
 async function checkCommands(line: string): Promise<void> {
   for (const [, command = ""] of line.matchAll(/(?:^|[|;(]|&& |sudo )\s*blixard ([^|;&)#]+)/g)) {
     const [noun = "", ...afterNoun] = command.trim().split(/\s+/);
-    const verbs = commandTable[noun]?.verbs ?? {};
+    const verbs = allNouns[noun]?.verbs ?? {};
     // Some verbs have two words, such as `snapshot create`.
     const length = afterNoun.slice(0, 2).join(" ") in verbs ? 2 : 1;
     const [verb, rest] = [afterNoun.slice(0, length).join(" "), afterNoun.slice(length)];

@@ -14,6 +14,7 @@ import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
 
 const document = readFileSync(resolve(import.meta.dirname, "../../docs/reference/api.md"), "utf8");
 
@@ -21,6 +22,7 @@ const services = [
   VmService,
   ImageService,
   TemplateService,
+  ...allKinds.map((kind) => kind.service),
   NodeService,
   ClusterService,
   AccessService,

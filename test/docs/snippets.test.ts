@@ -20,7 +20,8 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { after, test } from "node:test";
 import { parse as parseYaml } from "yaml";
-import { commandTable, plainCommands } from "#cli/command-table.ts";
+import { allNouns } from "#cli/all-nouns.ts";
+import { plainCommands } from "#cli/command-table.ts";
 import { parseVmFile } from "#cli/vm/vm-file.ts";
 import { parseConfig } from "#config/config.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
@@ -137,7 +138,7 @@ function checkShell(text: string): void {
   for (const [, noun = "", verb = "", next = ""] of text.matchAll(
     /(?<![\w-])blixard (?!blixard)([a-z]+) (\S+)(?: (\S+))?/g,
   )) {
-    const { verbs } = commandTable[noun] ?? {};
+    const { verbs } = allNouns[noun] ?? {};
     const isKnown = Object.hasOwn(plainCommands, noun) || (verbs?.[verb] ?? verbs?.[`${verb} ${next}`]) !== undefined;
     assert.ok(isKnown, `blixard ${noun} ${verb}`);
   }

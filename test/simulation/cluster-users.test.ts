@@ -36,7 +36,7 @@ function chooseRequest({ random, members }: SimulatedCluster, operationId: strin
       case "update":
         return admission.updateVm({ vm, operationId, spec: { vcpus: 2 }, removedLabels: [] });
       case "migrate":
-        return migrations.migrate({ vm, node: "" }, { operationId });
+        return migrations.migrate({ vm, node: "", operationId });
       case "drain":
         return admission.drainNode({ node, operationId });
       case "cordon":

@@ -22,6 +22,8 @@ import { roleOfKey } from "#control/access/role-of-key.ts";
 import { createMembership, type Membership } from "#control/cluster/membership.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
+import { createObjectAdmission } from "#control/objects/object-admission.ts";
+import { createObjectRepository } from "#store/repositories/object-repository.ts";
 import { createOrphans } from "#control/vm/orphans.ts";
 import { createMigrations } from "#control/moves/migrations.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
@@ -274,6 +276,11 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     nodeAdmission: createNodeAdmission({ ...writing, nodes }),
     olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
     migrations: createMigrations({ ...writing, repository: migrations, maximumVmsPerNode: 1000 }),
+    objects: createObjectAdmission({
+      ...writing,
+      repository: createObjectRepository(store, cache, clock),
+      newObjectId: randomUUID,
+    }),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store) }),
     traceRules: createTraceRules({
       ...writing,

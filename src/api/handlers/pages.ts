@@ -15,7 +15,7 @@ export interface Page<T> {
 }
 
 const MAXIMUM_PAGE_SIZE = 1000;
-const MAXIMUM_NAME_LENGTH = 192;
+const MAXIMUM_NAME_LENGTH = 256;
 
 /** @throws BlixardError INVALID_ARGUMENT */
 export function parsePageRequest(request: { readonly pageSize: number; readonly pageToken: string }): PageRequest {

@@ -113,17 +113,17 @@ export function createVmHandler({
     resumeVm: change("resume"),
     suspendVm: change("suspend"),
     async migrateVm({ vm, node, ...request }, context) {
-      return { vm: vmToMessage(await migrations.migrate({ vm, node }, requestOf(request, context))) };
-    },
-    async restoreVmOlderDisks({ vm, node, epoch, ...request }, context) {
       return {
-        vm: vmToMessage(await olderDisks.restore({ vm, node, epoch: Number(epoch) }, requestOf(request, context))),
+        vm: vmToMessage(await migrations.migrate({ vm, node, ...requestOf(request, context) }, context.signal)),
       };
     },
-    async deleteVmOlderDisks({ vm, node, epoch, ...request }, context) {
-      return {
-        vm: vmToMessage(await olderDisks.delete({ vm, node, epoch: Number(epoch) }, requestOf(request, context))),
-      };
+    async restoreVmOlderDisks({ vm, node, epoch, ...rest }, context) {
+      const request = { vm, node, epoch: Number(epoch), ...requestOf(rest, context) };
+      return { vm: vmToMessage(await olderDisks.restore(request, context.signal)) };
+    },
+    async deleteVmOlderDisks({ vm, node, epoch, ...rest }, context) {
+      const request = { vm, node, epoch: Number(epoch), ...requestOf(rest, context) };
+      return { vm: vmToMessage(await olderDisks.delete(request, context.signal)) };
     },
     async updateVm({ vm, spec, removedLabels, expectedNetwork: expected, replaceRootDisk, ...request }, context) {
       const expectedNetwork = networkInputFromMessage(expected);

@@ -12,7 +12,8 @@ const names = {
   node: ["node-1"],
   context: ["local"],
 } as const;
-const complete = (...words: string[]): Promise<readonly string[]> => completeWords(words, async (kind) => names[kind]);
+const complete = (...words: string[]): Promise<readonly string[]> =>
+  completeWords(words, async (kind) => (typeof kind === "string" ? names[kind] : [`a-${kind.kind}`]));
 
 test("nouns, verbs and options are completed", async () => {
   assert.deepEqual(await complete("v"), ["vm"]);

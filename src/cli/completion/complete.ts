@@ -5,7 +5,8 @@
 import type { NameLookup } from "./name-lookup.ts";
 import type { CompletionKind, OptionDefinition } from "../command.ts";
 import { optionName } from "../command.ts";
-import { commandTable, type NounEntry, plainCommands } from "../command-table.ts";
+import { allNouns } from "../all-nouns.ts";
+import { type NounEntry, plainCommands } from "../command-table.ts";
 import type { CliIo } from "../io.ts";
 import { moveLeadingOptions } from "../leading-options.ts";
 import type { Command } from "../command.ts";
@@ -25,10 +26,10 @@ export async function completeWords(words: readonly string[], lookUp: NameLookup
   const before = moveLeadingOptions(words.slice(words[0] === "help" ? 1 : 0, -1));
   const [first = "", second = ""] = before;
   if (before.length === 0)
-    return matching(typed, [...Object.keys(commandTable), ...Object.keys(plainCommands), "--help", "--version"]);
+    return matching(typed, [...Object.keys(allNouns), ...Object.keys(plainCommands), "--help", "--version"]);
   const plain = Object.hasOwn(plainCommands, first) ? plainCommands[first] : undefined;
   if (plain !== undefined) return completeCommand(await plain.load(), before.slice(1), typed, lookUp);
-  const noun: NounEntry | undefined = Object.hasOwn(commandTable, first) ? commandTable[first] : undefined;
+  const noun: NounEntry | undefined = Object.hasOwn(allNouns, first) ? allNouns[first] : undefined;
   if (noun === undefined) return [];
   const verbs = Object.keys(noun.verbs);
   if (before.length === 1)

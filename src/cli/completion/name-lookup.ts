@@ -8,8 +8,10 @@ import { NodeConnection } from "../client/node-connection.ts";
 import type { CliIo } from "../io.ts";
 import { CommandTrace } from "../trace/command-trace.ts";
 import { LOCAL_CONTEXT, openContextFiles } from "../client/contexts.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import { callsOf } from "#kinds/object-calls.ts";
 
-export type NameKind = "vm" | "image" | "template" | "node" | "context";
+export type NameKind = "vm" | "image" | "template" | "node" | "context" | { readonly kind: string };
 export type NameLookup = (kind: NameKind, words: readonly string[]) => Promise<readonly string[]>;
 
 const TIMEOUT_MS = 1_000;
@@ -43,6 +45,11 @@ async function listContexts(io: CliIo): Promise<readonly string[]> {
 
 async function listNames(node: NodeConnection, kind: Exclude<NameKind, "context">): Promise<readonly string[]> {
   const call = { timeoutMs: TIMEOUT_MS };
+  if (typeof kind === "object") {
+    const declared = kindNamed(kind.kind);
+    const page = declared && (await callsOf(declared, await node.client(declared.service)).list({}, call));
+    return page?.items.map(({ metadata }) => metadata.name) ?? [];
+  }
   switch (kind) {
     case "vm":
       return (await (await node.client(VmService)).listVms({}, call)).vms.map(({ name }) => name);

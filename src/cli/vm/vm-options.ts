@@ -1,15 +1,16 @@
 /** Options of `vm create` for the VM's spec, derived from the table of its fields. */
 import { plainFieldName, type VmField, vmFieldEntries, type VmFieldName } from "#model/vm/vm-fields.ts";
-import { formatDuration, formatSize } from "#base/quantity.ts";
+import { formatSize } from "#base/quantity.ts";
 import { describeField, type LimitField, limitRange, parseLimit } from "#model/vm/vm-field-kinds.ts";
 import { diskSizeLimits } from "#model/vm/vm-disk.ts";
 import { MAXIMUM_PUBLISHED_PORTS } from "#model/vm/vm-network.ts";
 import { isChangeable } from "#model/vm/vm-update.ts";
-import { anyText, choiceOption, flag, option, type Options, repeated, repeatedByKey } from "../command.ts";
+import { anyText, flag, option, type Options, repeated, repeatedByKey } from "../command.ts";
 import { usageError } from "../usage-error.ts";
-import { durationMs, type KeyValue, keyValue, sizeBytes, wholeNumber } from "../values.ts";
+import { type KeyValue, keyValue } from "../values.ts";
 import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
 import { parseDisk, parsePublishedPorts, readSshKeys, readUserData } from "./vm-input.ts";
+import { fieldOption, requireWithin, withoutDefault } from "../field-options.ts";
 
 /** The options for one field, and how to convert them. */
 interface FieldOptions {
@@ -65,7 +66,7 @@ export const changeableSpecOptions: Options = Object.fromEntries(
   fieldOptions
     .filter(([name]) => isChangeable(name))
     .flatMap(([, { options }]) => Object.entries(options))
-    .map(([name, each]) => [name, { ...each, description: each.description.replace(/ \(default: .*\)\.$/, ".") }]),
+    .map(([name, each]) => [name, withoutDefault(each)]),
 );
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -97,24 +98,10 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
     read: (values) => values[property],
   });
   switch (field.kind) {
-    case "integer":
-      return single(option(placeholder ?? "N", description, within(field, wholeNumber, String)));
-    case "size":
-      return single(option(placeholder ?? "SIZE", description, within(field, sizeBytes, formatSize)));
+    case "text":
+      return single({ ...fieldOption(field), ...(name === "image" && { complete: "image" as const }) });
     case "limit":
       return single(option(placeholder ?? "N", description, (text) => limitOf(field, text)));
-    case "duration":
-      return single(option(placeholder ?? "DURATION", description, within(field, durationMs, formatDuration)));
-    case "text":
-      return single(
-        option(placeholder ?? "TEXT", description, anyText, name === "image" ? { complete: "image" as const } : hints),
-      );
-    case "choice":
-      return single(choiceOption(field.choices, description, placeholder === undefined ? {} : { placeholder }));
-    case "flag":
-      return field.default === undefined
-        ? { ...single(choiceOption(["yes", "no"], description)), read: (values) => yesOrNo(values[property]) }
-        : { ...single(flag(description)), read: (values) => values[property] === true || undefined };
     case "labels":
       return {
         ...single(repeatedByKey("KEY=VALUE", description, keyValue, { short: "l" })),
@@ -128,43 +115,18 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
       };
     case "document":
       return single(option(placeholder ?? "FILE", description, readUserData, { complete: "file" }));
-    case "words":
-    case "terms":
-      return {
-        ...single(
-          (name === "environment" ? repeatedByKey : repeated)(placeholder ?? "LABEL", description, anyText, hints),
-        ),
-        read: (values) => nonEmpty(values[property]),
-      };
     case "disks":
       return {
         ...single(repeated("SPEC", `${description} Write name=NAME,size=SIZE[,persistent].`, diskOf)),
         read: (values) => nonEmpty(values[property]),
       };
+    default:
+      if (name !== "environment") return single(fieldOption(field));
+      return {
+        ...single(repeatedByKey(placeholder ?? "", description, anyText, hints)),
+        read: (values) => nonEmpty(values[property]),
+      };
   }
-}
-
-interface Limits {
-  readonly minimum: number;
-  readonly maximum: number;
-  readonly multipleOf?: number;
-}
-
-function within(limits: Limits, parse: (text: string) => number, format: (value: number) => string) {
-  return (text: string): number => requireWithin(limits, parse(text), text, format);
-}
-
-/** Checked here, too, because the API takes 0 for a value that was not given. */
-function requireWithin(
-  { minimum, maximum, multipleOf = 1 }: Limits,
-  value: number,
-  text: string,
-  format: (value: number) => string,
-): number {
-  if (value < minimum || value > maximum)
-    usageError(`"${text}" is out of range`, `Use ${format(minimum)} to ${format(maximum)}.`);
-  if (value % multipleOf === 0) return value;
-  return usageError(`"${text}" is not a multiple of ${format(multipleOf)}`, "Write GiB or MiB instead of GB or MB.");
 }
 
 function limitOf(field: LimitField, text: string): number {
@@ -173,10 +135,6 @@ function limitOf(field: LimitField, text: string): number {
 
 function nonEmpty(values: unknown): unknown {
   return Array.isArray(values) && values.length > 0 ? values : undefined;
-}
-
-function yesOrNo(value: unknown): boolean | undefined {
-  return value === undefined ? undefined : value === "yes";
 }
 
 function networkOf(text: string): NetworkDraft {

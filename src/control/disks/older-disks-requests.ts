@@ -1,5 +1,5 @@
 /** Accepts users' requests to continue a VM from its older disks, or to delete them. The nodes do the rest. */
-import type { Clock } from "#base/clock.ts";
+import { vmAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
@@ -9,16 +9,14 @@ import { discardDisks, olderDisksOf, ORPHAN_EPOCH } from "#model/vm/older-disks.
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { OlderDisks, Vm } from "#model/vm/vm.ts";
 import { findVm } from "#store/cache/find.ts";
-import { readBack } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { PlacementRepository, PlacementWrite } from "#store/repositories/placement-repository.ts";
-import type { Telemetry } from "#telemetry/port.ts";
-import { beginProjectOperation, type OperationSource, type RequestOptions } from "../request.ts";
+import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
+import type { Request } from "../request.ts";
 import { type PlacedVm, planRestore, whyNotRestorable } from "./plan-older-disks.ts";
 
 /** It names the disks exactly, because they may have changed since the user confirmed. */
-export interface OlderDisksRequest {
+export interface OlderDisksRequest extends Request {
   /** Name or ID. */
   readonly vm: string;
   readonly node: string;
@@ -27,15 +25,12 @@ export interface OlderDisksRequest {
 
 /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_* */
 export interface OlderDisksRequests {
-  restore(request: OlderDisksRequest, options?: RequestOptions): Promise<Vm>;
-  delete(request: OlderDisksRequest, options?: RequestOptions): Promise<Vm>;
+  restore(request: OlderDisksRequest, signal?: AbortSignal): Promise<Vm>;
+  delete(request: OlderDisksRequest, signal?: AbortSignal): Promise<Vm>;
 }
 
-export interface OlderDisksRequestsOptions extends OperationSource {
+export interface OlderDisksRequestsOptions extends AdmissionOptions {
   readonly repository: Pick<PlacementRepository, "request">;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
 }
 
 interface Found extends PlacedVm {
@@ -45,29 +40,38 @@ interface Found extends PlacedVm {
 }
 
 export function createOlderDisksRequests(options: OlderDisksRequestsOptions): OlderDisksRequests {
-  const { repository, cache, clock, telemetry } = options;
+  const { repository, cache, clock } = options;
   const startMs = clock.monotonicMs();
 
   const accept =
-    (verb: string, plan: (found: Found) => PlacementWrite) =>
-    async ({ vm, node, epoch }: OlderDisksRequest, request?: RequestOptions): Promise<Vm> => {
-      const [reference, nodeId] = [parseVmReference(vm), parseNodeId(node)];
-      const operation = beginProjectOperation(options, request, verb, { nodeId, epoch });
-      const decide = (): PlacementWrite & { readonly answer: Vm } => {
-        const found = find(cache.snapshot(), findVm(cache.snapshot(), reference, operation.project), nodeId, epoch);
-        const write = plan(found);
-        const status = write.assignment === undefined ? found.joined.status : undefined;
-        return { ...write, answer: joinVm(write.vm.value, write.placement, status) };
-      };
-      const done = await repository.request(verb, { ...operation, vm: reference }, decide, request);
-      await readBack(cache, clock, done.revision, request?.signal);
+    (verb: string, plan: (found: Found, operation: AdmittedOperation) => PlacementWrite) =>
+    async (request: OlderDisksRequest, signal?: AbortSignal): Promise<Vm> => {
+      const [reference, nodeId, epoch] = [parseVmReference(request.vm), parseNodeId(request.node), request.epoch];
+      const done = await admit(options, request, signal, {
+        action: verb,
+        content: { nodeId, epoch },
+        span: vmAdmit,
+        attributes: ({ project }) => ({
+          "blixard.vm.id": cache.snapshot().findVm(reference, project)?.intent.id ?? "",
+          "blixard.vm.operation": "update" as const,
+        }),
+        write(operation) {
+          const decide = (): PlacementWrite & { readonly answer: Vm } => {
+            const found = find(cache.snapshot(), findVm(cache.snapshot(), reference, operation.project), nodeId, epoch);
+            const write = plan(found, operation);
+            const status = write.assignment === undefined ? found.joined.status : undefined;
+            return { ...write, answer: joinVm(write.vm.value, write.placement, status) };
+          };
+          return repository.request(verb, { ...operation, vm: reference }, decide, { signal });
+        },
+      });
       return done.vm;
     };
 
   return {
-    restore: accept("restore older disks of", (found) => {
+    restore: accept("restore older disks of", (found, { trace, caller }) => {
       checkRestore(found, startMs + PLANNED_ABSENCE_MS - clock.monotonicMs());
-      return planRestore(found.view, found, found.older, { timeMs: clock.now(), trace: telemetry.tracing.active() });
+      return planRestore(found.view, found, found.older, { timeMs: clock.now(), trace, caller });
     }),
     delete: accept("delete older disks of", ({ vm, previous, joined, older }) => {
       checkDeletion(joined, older);

@@ -1,6 +1,5 @@
 /** Applies the rules of `model/vm/older-disks.ts` to the store's view. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import type { TraceContext } from "#base/trace-context.ts";
 import { changeDiskCopy, completeDiskCopy } from "#model/vm/disk-copy.ts";
 import {
   COPY_DAMAGED,
@@ -14,7 +13,7 @@ import {
 } from "#model/vm/older-disks.ts";
 import { addCounts, addExits, exitsOf } from "#model/vm/vm-history.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
-import type { OlderDisks, Vm, VmDiskCopy, VmIntent, VmPlacement } from "#model/vm/vm.ts";
+import type { OlderDisks, Vm, VmDiskCopy, VmIntent, VmPlacement, VmMove } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import type { AssignmentWrite } from "#store/repositories/assignment-repository.ts";
@@ -74,7 +73,7 @@ export function planRestore(
   view: StoreView,
   { vm, previous }: PlacedVm,
   restored: OlderDisks,
-  { timeMs, trace }: { readonly timeMs: number; readonly trace: TraceContext | undefined },
+  { timeMs, trace, caller }: Pick<VmMove, "timeMs" | "trace" | "caller">,
 ): PlacementWrite {
   const { nodeId = "", epoch: own } = previous.value;
   const ended = { kind: "ended", epoch: own, reason: "the VM went back to older disks" } as const;
@@ -93,6 +92,7 @@ export function planRestore(
       epoch,
       timeMs,
       trace,
+      caller,
       status: isAlive ? status : undefined,
     }),
     lostNodeId: isAlive ? undefined : nodeId,

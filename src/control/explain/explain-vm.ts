@@ -2,7 +2,7 @@
  * Explains where a VM is and why, from users' requests, the scheduler's decisions, exits of its guest, and events of
  * its nodes. Pure.
  */
-import type { PlacementEvent, Vm, VmExit, VmMoveReason, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
+import type { PlacementEvent, Vm, VmExit, VmMove, VmMoveReason, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { planRestart } from "#model/vm/restart-policy.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
@@ -74,7 +74,7 @@ function placementEntry(event: PlacementEvent, { intent }: Vm): TimelineEntry {
   return {
     timeMs,
     kind: nodeId === undefined ? "waiting" : isFirst ? "placed" : "moved",
-    actor: "scheduler",
+    actor: move?.caller ?? "scheduler",
     message:
       nodeId === undefined
         ? `found no node for ${intent.name}`
@@ -90,9 +90,10 @@ function placementEntry(event: PlacementEvent, { intent }: Vm): TimelineEntry {
 function failedMigration({ intent, placement }: Vm): readonly TimelineEntry[] {
   const { migration } = placement ?? {};
   if (migration === undefined || migration.failure === "") return [];
-  const { timeMs, toNodeId, fromNodeId, failure, trace } = migration;
+  const { timeMs, toNodeId, fromNodeId, failure, trace, caller } = migration;
+  const reasons = caller === undefined ? [failure] : [failure, `${caller} had asked for the move`];
   const message = `could not move ${intent.name} to ${toNodeId}`;
-  return [{ timeMs, kind: "not_moved", actor: `node ${fromNodeId}`, message, reasons: [failure], trace }];
+  return [{ timeMs, kind: "not_moved", actor: `node ${fromNodeId}`, message, reasons, trace }];
 }
 
 /** Only the last one is kept. */
@@ -127,7 +128,7 @@ function olderDisksEntries({ intent: { name, spec }, placement }: Vm): readonly 
 
 function whyThere({ nodeId, move, choiceCount }: PlacementEvent, placement: "spread" | "pack"): readonly string[] {
   if (nodeId === undefined) return [];
-  const cause = move === undefined ? [] : [moveCauses[move.reason](move.fromNodeId)];
+  const cause = move === undefined ? [] : [moveCauses[move.reason](move)];
   if (choiceCount === 0) return cause;
   const choice =
     choiceCount === 1
@@ -136,10 +137,10 @@ function whyThere({ nodeId, move, choiceCount }: PlacementEvent, placement: "spr
   return [...cause, choice];
 }
 
-const moveCauses: Readonly<Record<VmMoveReason, (nodeId: string) => string>> = {
-  node_lost: (nodeId) => `${nodeId} was lost`,
-  drained: (nodeId) => `${nodeId} was drained`,
-  requested: () => "a user asked for the move",
+const moveCauses: Readonly<Record<VmMoveReason, (move: VmMove) => string>> = {
+  node_lost: ({ fromNodeId }) => `${fromNodeId} was lost`,
+  drained: ({ fromNodeId }) => `${fromNodeId} was drained`,
+  requested: ({ caller }) => `${actorOf(caller)} asked for the move`,
   older_disks: () => "it went back to older disks",
 };
 

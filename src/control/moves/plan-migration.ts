@@ -24,6 +24,8 @@ export interface MigrationRequest {
   readonly reason: VmMoveReason;
   readonly trace: TraceContext | undefined;
   readonly timeMs: number;
+  /** Who requested it. Absent if the cluster decided it. */
+  readonly caller?: string | undefined;
   readonly maximumVmsPerNode: number;
 }
 
@@ -42,7 +44,7 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
   const placement = view.placements.get(id);
   const sender = view.assignment(from.id, id);
   if (intent === undefined || placement === undefined || sender === undefined) throw notReady(vm);
-  const { reason, timeMs, trace } = request;
+  const { reason, timeMs, trace, caller } = request;
   const epoch = nextEpoch(placement.value);
   const left = { kind: "ended", epoch: placement.value.epoch, reason: `a migration to ${to.id} began` } as const;
   const withoutCopy = changeDiskCopy(placement.value, left, timeMs);
@@ -57,7 +59,7 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
     diskCopy: withoutCopy.diskCopy,
     // Releases without migrations only see a VM that must not run.
     receiver: { ...planAssignment(intent.value, trace, epoch), desiredState: "stopped" },
-    migration: { ...route, epoch, reason, timeMs, trace, failure: "" },
+    migration: { ...route, epoch, reason, timeMs, trace, failure: "", ...(caller && { caller }) },
   };
 }
 

@@ -153,7 +153,7 @@ describe("a store without records of the VMs on its node", () => {
     const node = await start(store);
     const [orphan] = node.orphans.list();
     assert.ok(orphan !== undefined);
-    await node.orphans.delete("web");
+    await node.orphans.delete({ vm: "web" });
     assert.deepEqual(node.orphans.list(), []);
     await clock.advance(30_000);
     assert.equal(host.keptVmIds.size, 0);

@@ -3,12 +3,12 @@
  * backup. Only users decide whether to adopt or delete them. The API calls this; reconciliation does the rest, as for
  * every VM.
  */
+import { vmAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { parseVmName, parseVmReference } from "#model/names.ts";
 import type { KeptVm, VmDescription, VmIntent, VmOperation, VmState, VmStatus } from "#model/vm/vm.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
-import type { Operation } from "#store/writes/operations.ts";
 import type { OrphanAdopted, OrphanRepository } from "#store/repositories/orphan-repository.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { projectOfOrphan } from "#store/cache/project-directory.ts";
@@ -16,56 +16,51 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { newIntent } from "#model/image/vm-from-image.ts";
 import { hasRole, type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
 import { DEFAULT_PROJECT, projectOrDefault, SHARED } from "#model/project.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
-import { beginProjectOperation, type OperationSource, type RequestOptions } from "../request.ts";
+import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
+import type { Request } from "../request.ts";
 
 /** The node's report about an orphan. */
 export type Orphan = VmStatus & { readonly nodeId: string; readonly orphan: KeptVm };
 
-export interface AdoptOrphan {
+export interface OrphanRequest extends Request {
   /** Name or ID. */
   readonly vm: string;
+}
+
+export interface AdoptOrphan extends OrphanRequest {
   /** Default: its old name. */
   readonly newName?: string | undefined;
-  /** Who requested it, as in the audit log. */
-  readonly caller?: string | undefined;
 }
 
 export interface Orphans {
   /** Default: all. */
   list(principal?: Principal, selection?: ProjectSelection): readonly Orphan[];
   /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_NAME_TAKEN, VM_STATE_CONFLICT, IMAGE_NOT_FOUND, STORE_* */
-  adopt(orphan: AdoptOrphan, options?: RequestOptions): Promise<OrphanAdopted>;
-  /** Resolves with the revision. @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_STATE_CONFLICT, STORE_* */
-  delete(vm: string, options?: RequestOptions): Promise<bigint>;
+  adopt(request: AdoptOrphan, signal?: AbortSignal): Promise<OrphanAdopted>;
+  /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_STATE_CONFLICT, STORE_* */
+  delete(request: OrphanRequest, signal?: AbortSignal): Promise<void>;
 }
 
-export interface OrphansOptions extends OperationSource {
+export interface OrphansOptions extends AdmissionOptions {
   readonly repository: OrphanRepository;
-  readonly cache: Pick<WatchCache, "snapshot">;
-  readonly telemetry: Telemetry;
 }
-
-type OrphanOperation = Operation & { readonly project: string };
 
 export function createOrphans(options: OrphansOptions): Orphans {
-  const { repository, cache, telemetry } = options;
+  const { repository, cache } = options;
 
   /** Like a new VM, but with its old ID, by which its node finds the disks and the guest. */
   function intentOf(
     vmId: string,
-    { project, operationId, timeMs }: OrphanOperation,
-    { kind, caller }: Pick<VmOperation, "kind" | "caller">,
+    { project, operationId, timeMs, trace, caller }: AdmittedOperation,
+    kind: VmOperation["kind"],
     { name, spec, image }: Pick<VmIntent, "name" | "spec"> & { readonly image?: ImageManifest },
   ): VmIntent {
-    const trace = telemetry.tracing.active();
     const request = { project, name, spec, desiredState: "stopped", operationId, timeMs, trace, caller } as const;
     return { ...newIntent(vmId, request, image), operations: [{ operationId, kind, trace, timeMs, caller }] };
   }
 
-  function planAdoption(operation: OrphanOperation, found: Orphan, caller: string, newName: string | undefined) {
+  function planAdoption(operation: AdmittedOperation, found: Orphan, newName: string | undefined) {
     const { vmId, nodeId, state, orphan } = found;
     const { description } = orphan;
     const known = cache.snapshot().vm(vmId);
@@ -91,46 +86,65 @@ export function createOrphans(options: OrphansOptions): Orphans {
     }
     const image = findImage(cache.snapshot(), description);
     const [name, spec] = [newName ?? description.vmName, { ...description.spec, image: image.name }];
-    const intent = intentOf(vmId, operation, { kind: "adopt", caller }, { name, spec, image });
+    const intent = intentOf(vmId, operation, "adopt", { name, spec, image });
     return { nodeId, vm: { ...intent, desiredState: desiredStateOf(state) } };
   }
 
-  function planDeletion(operation: OrphanOperation, { vmId, nodeId, orphan }: Orphan) {
+  function planDeletion(operation: AdmittedOperation, { vmId, nodeId, orphan }: Orphan) {
     const { vmName: name = vmId, spec = parseVmSpec({ image: "unknown" }) } = orphan.description ?? {};
-    const intent = intentOf(vmId, operation, { kind: "delete", caller: "" }, { name, spec });
+    const intent = intentOf(vmId, operation, "delete", { name, spec });
     const deletion = planAssignment({ ...intent, desiredState: "deleted", force: true }, intent.origin, 0);
     return { nodeId, deletion };
   }
 
+  function attributesOf(request: OrphanRequest, operation: "adopt" | "delete") {
+    const [orphan] = orphansNamed(cache.snapshot(), request);
+    return () => ({ "blixard.vm.id": orphan?.vmId ?? "", "blixard.vm.operation": operation });
+  }
+
   return {
     list: (principal, selection) => listOrphans(cache.snapshot(), principal, selection),
-    adopt(orphan, request) {
-      const { vm, newName } = orphan;
+    async adopt(request, signal) {
+      const { vm, newName } = request;
       const name = newName === undefined || newName === "" ? undefined : parseVmName(newName);
-      const operation = beginProjectOperation(options, request, "adopt orphan", { vm, name });
-      return repository.adopt(
-        operation,
-        () => planAdoption(operation, findOrphan(cache.snapshot(), vm, request), orphan.caller ?? "", name),
-        request,
-      );
+      return admit(options, request, signal, {
+        action: "adopt orphan",
+        content: { vm, name },
+        span: vmAdmit,
+        attributes: attributesOf(request, "adopt"),
+        write: (operation) =>
+          repository.adopt(operation, () => planAdoption(operation, findOrphan(cache.snapshot(), request), name), {
+            signal,
+          }),
+      });
     },
-    delete(vm, request) {
-      const operation = beginProjectOperation(options, request, "delete orphan", { vm });
-      return repository.delete(
-        operation,
-        () => planDeletion(operation, findOrphan(cache.snapshot(), vm, request)),
-        request,
-      );
+    async delete(request, signal) {
+      const { vm } = request;
+      await admit(options, request, signal, {
+        action: "delete orphan",
+        content: { vm },
+        span: vmAdmit,
+        attributes: attributesOf(request, "delete"),
+        write: async (operation) => ({
+          revision: await repository.delete(
+            operation,
+            () => planDeletion(operation, findOrphan(cache.snapshot(), request)),
+            { signal },
+          ),
+        }),
+      });
     },
   };
 }
 
-function findOrphan(view: StoreView, reference: string, request: RequestOptions | undefined): Orphan {
-  const wanted = parseVmReference(reference);
-  const selection = { project: projectOrDefault(request?.project), allProjects: false };
-  const found = listOrphans(view, request?.principal, selection).filter(
-    ({ vmId, orphan }) => vmId === wanted || orphan.description?.vmName === wanted,
-  );
+function orphansNamed(view: StoreView, { vm, project, principal }: OrphanRequest): readonly Orphan[] {
+  const visible = listOrphans(view, principal, { project: projectOrDefault(project), allProjects: false });
+  return visible.filter(({ vmId, orphan }) => vmId === vm || orphan.description?.vmName === vm);
+}
+
+function findOrphan(view: StoreView, request: OrphanRequest): Orphan {
+  const wanted = parseVmReference(request.vm);
+  const found = orphansNamed(view, request);
   const [first, second] = found;
   if (first === undefined) {
     throw new BlixardError("VM_NOT_FOUND", `there is no orphan ${wanted}`, {

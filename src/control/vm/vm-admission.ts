@@ -1,14 +1,12 @@
 /**
- * Accepts all requests that change VMs: validates the request, stores the desired state in one transaction with the trace
- * context of the call, and returns the current VM. Reconciliation does the rest. Each operation ID stands for one
- * request: a repeated request gets the first response and has no further effect. Admission never waits for a node.
+ * Accepts requests that change VMs: validates the request, stores the desired state, and returns the current VM.
+ * Reconciliation does the rest.
  *
  *   request ─► parse ─► legal in this state? ─► one transaction ─► the VM, read back from the cache
  */
 import { vmAdmit } from "#gen/telemetry/spans.ts";
-import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { parseImageName, parseOperationId, parseVmName, parseVmReference } from "#model/names.ts";
+import { parseImageName, parseVmName, parseVmReference } from "#model/names.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
@@ -19,9 +17,7 @@ import { requireHostAccess } from "#model/access/host-access.ts";
 import { imageCandidates, type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import { type ProjectObject, projectOrDefault, qualifiedName } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
-import { digestRequest } from "#store/writes/operations.ts";
 import { lookUpImage } from "#store/cache/find.ts";
-import { readBack } from "#store/cache/read-back.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import {
   type ChangeIntentOptions,
@@ -29,9 +25,9 @@ import {
   vmIdOf,
   type VmWritten,
 } from "#store/repositories/vm-repository.ts";
-import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
-import type { OperationSource, Request } from "../request.ts";
+import type { ActiveSpan } from "#telemetry/port.ts";
+import { type AdmissionOptions, admit } from "../admission.ts";
+import type { Request } from "../request.ts";
 import { type ChangeKind, checkOperation, stateConflict } from "./operation-legality.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
@@ -69,16 +65,13 @@ export interface VmAdmission {
   updateVm(input: UpdateVmInput, signal?: AbortSignal): Promise<Vm>;
 }
 
-export interface VmAdmissionOptions extends OperationSource {
+export interface VmAdmissionOptions extends AdmissionOptions {
   readonly vms: VmRepository;
   readonly images: Pick<ImageRepository, "get">;
-  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
 }
 
 export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
-  const { vms, images, cache, clock, telemetry } = options;
+  const { vms, images, cache, clock } = options;
 
   /** The cache may not contain an image that was registered just now. */
   async function findImage(image: ProjectObject, signal?: AbortSignal): Promise<Versioned<ImageManifest> | undefined> {
@@ -96,46 +89,46 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     checkUserData(spec.userData);
     if (input.principal !== undefined) requireHostAccess(input.principal, spec.network);
     const desiredState = input.stopped === true ? "stopped" : "running";
-    const operationId = parseOperationId(input.operationId) ?? options.newOperationId();
-    // The span of the call, because all later work belongs to it.
-    const trace = telemetry.tracing.active();
-    return telemetry.tracing.span(
-      vmAdmit,
-      {
-        attributes: {
-          "blixard.vm.id": vmIdOf(operationId, project),
-          "blixard.vm.name": name,
-          "blixard.vm.operation": "create",
-          "blixard.operation.id": operationId,
-          "blixard.vm.vcpu_count": spec.vcpus,
-          "blixard.vm.memory_size": spec.memoryBytes,
-          "blixard.image.name": spec.image,
-        },
-      },
-      async (span) => {
-        const requestDigest = digestCreate(input);
-        const timeMs = clock.now();
-        const request = { project, name, spec, desiredState, operationId, requestDigest, timeMs, trace } as const;
+    const { answer } = await admit(options, input, signal, {
+      action: "create VM",
+      content: contentOfCreate(input),
+      span: vmAdmit,
+      attributes: ({ operationId }) => ({
+        "blixard.vm.id": vmIdOf(operationId, project),
+        "blixard.vm.name": name,
+        "blixard.vm.operation": "create" as const,
+        "blixard.vm.vcpu_count": spec.vcpus,
+        "blixard.vm.memory_size": spec.memoryBytes,
+        "blixard.image.name": spec.image,
+      }),
+      async write(operation, span) {
         try {
-          const written = await vms.create({ ...request, caller: input.caller ?? "" }, { signal, knownImage: image });
-          return await answer(written, span, signal);
+          return describe(
+            span,
+            await vms.create({ ...operation, name, spec, desiredState }, { signal, knownImage: image }),
+          );
         } catch (error) {
           const isMissing = error instanceof BlixardError && error.code === "IMAGE_NOT_FOUND";
           throw isMissing && spec.image === input.template ? templateNotFound(spec.image, "template") : error;
         }
       },
-    );
+    });
+    return answer;
   }
 
   async function changeVm(kind: ChangeKind, input: ChangeVmInput, signal?: AbortSignal): Promise<Vm> {
-    const admit = (current: VmIntent, next: VmIntent): VmIntent => {
+    const accept = (current: VmIntent, next: VmIntent): VmIntent => {
       const vm = viewOf(current);
       checkOperation(kind, vm, input.fromDisk);
       return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
     };
-    return operate(kind, input, signal, async (reference, operation, found) => {
+    return operate(kind, input, {}, signal, async (reference, operation, found) => {
       try {
-        return await vms.changeIntent(reference, { ...operation, force: input.force === true }, { ...found, admit });
+        return await vms.changeIntent(
+          reference,
+          { ...operation, force: input.force === true },
+          { ...found, admit: accept },
+        );
       } catch (error) {
         throw explainConflict(kind, cache.snapshot().findVm(reference, found.project), error);
       }
@@ -164,8 +157,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     };
     const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
     // The expected network is left out, because a repeated command reads the result of its first attempt.
-    const requestDigest = digestRequest("update VM", { spec, removedLabels });
-    return operate("update", input, signal, (reference, operation, known) =>
+    return operate("update", input, { spec, removedLabels }, signal, (reference, operation, known, requestDigest) =>
       vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),
     );
   }
@@ -174,28 +166,33 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
   async function operate<Kind extends VmOperationKind>(
     kind: Kind,
     input: Request & { readonly vm: string },
+    content: object,
     signal: AbortSignal | undefined,
     write: (
       reference: string,
       operation: VmOperation & { readonly kind: Kind },
       found: ChangeIntentOptions,
+      requestDigest: string,
     ) => Promise<VmWritten>,
   ): Promise<Vm> {
     const reference = parseVmReference(input.vm);
-    const operationId = parseOperationId(input.operationId) ?? options.newOperationId();
-    const trace = telemetry.tracing.active();
     // The cache may not contain a VM that was just created. The repository then reads the store.
     const project = projectOrDefault(input.project);
     const knownId = (): string | undefined => cache.snapshot().findVm(reference, project)?.intent.id;
-    const attributes = {
-      "blixard.vm.id": knownId() ?? "",
-      "blixard.vm.operation": kind,
-      "blixard.operation.id": operationId,
-    };
-    return telemetry.tracing.span(vmAdmit, { attributes }, async (span) => {
-      const operation = { operationId, kind, trace, timeMs: clock.now(), caller: input.caller ?? "" };
-      return answer(await write(reference, operation, { signal, project, knownId, view: viewOf }), span, signal);
+    const { answer } = await admit(options, input, signal, {
+      action: `${kind} VM`,
+      content,
+      span: vmAdmit,
+      attributes: () => ({ "blixard.vm.id": knownId() ?? "", "blixard.vm.operation": kind }),
+      async write({ requestDigest, operationId, trace, timeMs, caller }, span) {
+        const found = { signal, project, knownId, view: viewOf };
+        return describe(
+          span,
+          await write(reference, { operationId, kind, trace, timeMs, caller }, found, requestDigest),
+        );
+      },
     });
+    return answer;
   }
 
   function viewOf(intent: VmIntent): Vm {
@@ -210,24 +207,23 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     return vm === undefined ? error : stateConflict(kind, vm, error);
   }
 
-  async function answer(written: VmWritten, span: ActiveSpan, signal: AbortSignal | undefined): Promise<Vm> {
-    const intent = written.vm.value;
-    span.setAttributes({
-      "blixard.vm.id": intent.id,
-      "blixard.vm.name": intent.name,
-      "blixard.vm.generation": intent.generation,
-      "blixard.image.digest": intent.imageDigest,
-      "blixard.store.revision": Number(written.revision),
-    });
-    await readBack(cache, clock, written.revision, signal);
-    return written.answer;
-  }
-
   return { createVm, changeVm, updateVm };
 }
 
-function digestCreate({ name, spec, stopped, template }: CreateVmInput): string {
+/** Adds the VM to the span. */
+function describe(span: ActiveSpan, written: VmWritten): VmWritten {
+  const intent = written.vm.value;
+  span.setAttributes({
+    "blixard.vm.id": intent.id,
+    "blixard.vm.name": intent.name,
+    "blixard.vm.generation": intent.generation,
+    "blixard.image.digest": intent.imageDigest,
+  });
+  return written;
+}
+
+function contentOfCreate({ name, spec, stopped, template }: CreateVmInput): object {
   // Only this request distinguishes an absent value from "no".
   const guestAgent = spec.guestAgent === undefined ? undefined : String(spec.guestAgent);
-  return digestRequest("create VM", { name, stopped, template, spec: { ...spec, guestAgent } });
+  return { name, stopped, template, spec: { ...spec, guestAgent } };
 }

@@ -10,6 +10,8 @@ import { createControlLoop } from "#control/loop/control-loop.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway } from "#control/cluster/node-gateway.ts";
 import { createMigrations } from "#control/moves/migrations.ts";
+import { createObjectAdmission } from "#control/objects/object-admission.ts";
+import { createObjectRepository } from "#store/repositories/object-repository.ts";
 import { createOrphans } from "#control/vm/orphans.ts";
 import { createPortRoutes, type PortRoutes } from "#control/cluster/port-routes.ts";
 import { restoreImages } from "#control/restore-images.ts";
@@ -185,6 +187,11 @@ function createServices(
       maximumVmsPerNode: config.node.maxVms,
     }),
     olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
+    objects: createObjectAdmission({
+      ...writing,
+      repository: createObjectRepository(store, cache, clock),
+      newObjectId: randomUUID,
+    }),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store) }),
     traceRules: createTraceRules({
       ...writing,

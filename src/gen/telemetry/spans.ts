@@ -163,6 +163,22 @@ export const nodeStartRecover = {
   },
 } as const;
 
+/** The API validates a request for an object and stores it. */
+export const objectAdmit = {
+  name: "object.admit",
+  kind: "internal",
+  brief: "The API validates a request for an object and stores it.",
+  attributes: {
+    "blixard.object.kind": { type: "string", requirement: "required" },
+    "blixard.object.name": { type: "string", requirement: "required" },
+    "blixard.object.verb": { type: "string", requirement: "required", values: attributes["blixard.object.verb"].values },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.store.revision": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** The node finds its guardian or starts one. */
 export const guardianSpawn = {
   name: "guardian.spawn",

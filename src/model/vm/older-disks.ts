@@ -194,11 +194,18 @@ export function restoreDisks(
     epoch,
     timeMs,
     trace,
+    caller,
     status,
-  }: Pick<VmMove, "timeMs" | "trace"> & { readonly epoch: number; readonly status?: VmStatus | undefined },
+  }: Pick<VmMove, "timeMs" | "trace" | "caller"> & { readonly epoch: number; readonly status?: VmStatus | undefined },
 ): VmPlacement {
   const { nodeId } = restored;
-  const move = { fromNodeId: placement.nodeId ?? "", reason: "older_disks", timeMs, trace } as const;
+  const move = {
+    fromNodeId: placement.nodeId ?? "",
+    reason: "older_disks",
+    timeMs,
+    trace,
+    ...(caller && { caller }),
+  } as const;
   // They stay in the list, because the node uses them only when the VM starts.
   const others = (placement.olderDisks ?? []).filter((older) => !isSame(older, restored));
   const left = leaveDisks({ ...placement, olderDisks: [] }, spec, move, nodeId);

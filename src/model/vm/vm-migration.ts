@@ -56,8 +56,8 @@ export function endMigration(
     const failure = end.failure.slice(0, MAXIMUM_FAILURE_LENGTH) || "it was called off";
     return { ...placement, migration: { ...migration, failure, failureTimeMs: timeMs } };
   }
-  const { fromNodeId, toNodeId: nodeId, reason, trace } = migration;
-  const move = { fromNodeId, reason, timeMs, trace };
+  const { fromNodeId, toNodeId: nodeId, reason, trace, caller } = migration;
+  const move = { fromNodeId, reason, timeMs, trace, ...(caller && { caller }) };
   const event = { timeMs, nodeId, epoch, choiceCount: 1, refusals: [], move };
   return {
     ...placement,

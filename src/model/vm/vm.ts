@@ -179,6 +179,8 @@ export interface VmMigration {
   readonly timeMs: number;
   /** Trace of the move. */
   readonly trace: TraceContext | undefined;
+  /** Who requested it. Absent if the cluster decided it. */
+  readonly caller?: string | undefined;
   /** Why it was called off. Empty: it is under way. */
   readonly failure: string;
   /** When it was called off. */
@@ -214,6 +216,8 @@ export interface VmMove {
   readonly timeMs: number;
   /** Trace of the move. */
   readonly trace: TraceContext | undefined;
+  /** Who requested it. Absent if the cluster decided it. */
+  readonly caller?: string | undefined;
 }
 
 export interface PlacementRefusal {

@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { ExplainNodeRequestSchema, ExplainNodeResponseSchema, ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
-import { timelineLines } from "./timeline-view.ts";
+import { timelineLines } from "../../output/timeline.ts";
 import { nodeArgument } from "../node/node-argument.ts";
 import { switchOffLines } from "../node/node-view.ts";
 

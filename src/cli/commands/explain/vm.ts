@@ -4,7 +4,7 @@ import { ExplainService, ExplainVmRequestSchema, ExplainVmResponseSchema } from 
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { vmArgument } from "../vm/vm-operation.ts";
-import { timelineLines } from "./timeline-view.ts";
+import { timelineLines } from "../../output/timeline.ts";
 
 export const explainVm = defineCommand({
   description:

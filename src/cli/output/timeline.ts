@@ -1,8 +1,8 @@
 /** Formats a timeline: a sentence with the answer, then who did what, when and why. */
 import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
-import type { TableLayout } from "../../output/table.ts";
-import { plainStyle } from "../../output/style.ts";
-import { displayWidth, fit, printable } from "../../output/text.ts";
+import type { TableLayout } from "./table.ts";
+import { plainStyle } from "./style.ts";
+import { displayWidth, fit, printable } from "./text.ts";
 import { secondText } from "#view/time.ts";
 
 interface Explained {

@@ -1,0 +1,113 @@
+/** The service of any kind: passes changes to admission, and reads from the cache. */
+import { type DescService, equals, toBinary } from "@bufbuild/protobuf";
+import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
+import type { ObjectAdmission } from "#control/objects/object-admission.ts";
+import type { Clock } from "#base/clock.ts";
+import { pause } from "#base/waiting.ts";
+import { maySee } from "#model/access/principal.ts";
+import { parseLabels } from "#model/names.ts";
+import { type Kind, nameOf, type ObjectOf, pathOf, type Verb } from "#kinds/kind.ts";
+import type { ObjectCalls, ObjectEvent, ObjectFilter } from "#kinds/object-calls.ts";
+import { objectNotFound } from "#kinds/object-errors.ts";
+import { findObject, projectOf, withStatus } from "#kinds/plan-object.ts";
+import { withoutSecrets } from "#kinds/spec.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { callerOf, principalOf } from "../call/call.ts";
+import { parsePageRequest, readPage } from "./pages.ts";
+
+export interface ObjectHandlerOptions {
+  readonly objects: ObjectAdmission;
+  readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
+  readonly clock: Clock;
+}
+
+/** A status may depend on anything, so a watch computes all of them again, at most this often. */
+const STATUS_INTERVAL_MS = 250;
+
+export function createObjectHandler(
+  kind: Kind,
+  { objects, cache, clock }: ObjectHandlerOptions,
+): ServiceImpl<DescService> {
+  const present = (object: ObjectOf): ObjectOf => withoutSecrets(kind, withStatus(cache.snapshot(), kind, object));
+
+  const change =
+    (verb: keyof ObjectAdmission): ObjectCalls<HandlerContext>["update"] =>
+    async (request, { values, signal }) => {
+      const object = await objects[verb](
+        kind,
+        { ...request, caller: callerOf(values), principal: principalOf(values) },
+        signal,
+      );
+      // A status may need what the object uses, which may be gone after a deletion or before a repeated request.
+      const exists = cache.snapshot().objectById(kind, object.metadata.id) !== undefined;
+      return exists ? present(object) : object;
+    };
+
+  /** `project`: undefined for all projects. */
+  function select(
+    filter: ObjectFilter,
+    { values }: HandlerContext,
+  ): { project: string | undefined; matches(object: ObjectOf): boolean } {
+    const labels = Object.entries(parseLabels(filter.labels));
+    const project = kind.isProject || filter.allProjects ? undefined : projectOf(kind, { ...filter, name: "" });
+    return {
+      project,
+      matches: ({ metadata }) =>
+        (project === undefined ? maySee(principalOf(values), metadata.project) : metadata.project === project) &&
+        labels.every(([key, value]) => metadata.labels[key] === value),
+    };
+  }
+
+  /** A slow reader gets the latest state of each object, and misses only intermediate ones. */
+  async function* watch(filter: ObjectFilter, context: HandlerContext): AsyncGenerator<{ event: ObjectEvent }> {
+    const { signal } = context;
+    const { project, matches } = select(filter, context);
+    const sent = new Map<string, ObjectOf>();
+    const allIds = (): ReadonlySet<string> => {
+      const existing = cache.snapshot().objects(kind, { project });
+      return new Set([...sent.keys(), ...existing.map(({ metadata }) => metadata.id)]);
+    };
+    let isSynced = false;
+    for await (const { everything, objectIds } of cache.subscribe(signal)) {
+      for (const id of everything || kind.status ? allIds() : (objectIds.get(kind.name) ?? [])) {
+        const stored = cache.snapshot().objectById(kind, id);
+        if (stored !== undefined && matches(stored)) {
+          const [value, earlier] = [present(stored), sent.get(id)];
+          sent.set(id, value);
+          if (earlier === undefined || !equals(kind.schema, earlier, value))
+            yield { event: { case: "changed", value } };
+        } else if (sent.delete(id)) {
+          yield { event: { case: "deleted", value: id } };
+        }
+      }
+      if (!isSynced) yield { event: { case: "synced", value: true } };
+      isSynced = true;
+      if (kind.status) await pause(clock, STATUS_INTERVAL_MS, signal);
+    }
+  }
+
+  const calls: ObjectCalls<HandlerContext> = {
+    create: change("create"),
+    update: change("update"),
+    delete: change("delete"),
+    async get(target, { values }) {
+      const object = findObject(cache.snapshot(), kind, target);
+      // Only a project can be outside the request's project, in which the caller's role was checked.
+      if (maySee(principalOf(values), object.metadata.project)) return present(object);
+      throw objectNotFound({ kind: kind.name, project: object.metadata.project, name: target.name });
+    },
+    async list({ pageSize = 0, pageToken = "", ...filter }, context) {
+      const { project, matches } = select(filter, context);
+      const request = parsePageRequest({ pageSize, pageToken });
+      const stored = cache.snapshot().objects(kind, { project, after: request.after });
+      const page = readPage(stored.filter(matches).map(present), request, {
+        nameOf: (object) => pathOf(nameOf(kind, object)),
+        bytesOf: (object) => toBinary(kind.schema, object).length,
+      });
+      return { items: [...page.items], nextPageToken: page.nextToken };
+    },
+    watch,
+  };
+  const methods = Object.entries(kind.methods).map(([verb, { localName }]) => [localName, calls[verb as Verb]]);
+  return Object.fromEntries(methods) as ServiceImpl<DescService>;
+}

@@ -1,0 +1,239 @@
+/** `blixard KIND create`, `list`, `get`, `update` and `delete`, and `blixard explain KIND`, for every kind. */
+import { create, type Message } from "@bufbuild/protobuf";
+import { ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
+import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
+import { kindNamed } from "#kinds/all-kinds.ts";
+import { type Kind, nameOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
+import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
+import { describeObject } from "#kinds/object-errors.ts";
+import { buildSpec, type FieldValue } from "#kinds/spec.ts";
+import { labelsText, objectProperties } from "#view/object-texts.ts";
+import { ageText } from "#view/time.ts";
+import { pagesOf } from "../client/node-connection.ts";
+import {
+  anyText,
+  type Command,
+  defineCommand,
+  flag,
+  optionName,
+  type Options,
+  repeated,
+  repeatedByKey,
+} from "../command.ts";
+import type { CommandContext } from "../context.ts";
+import { fieldOption, withoutDefault } from "../field-options.ts";
+import { nodeOptions, operationIdOption } from "../node-options.ts";
+import { type Column, renderProperties, renderTable } from "../output/table.ts";
+import { printable } from "../output/text.ts";
+import { timelineLines } from "../output/timeline.ts";
+import { usageError } from "../usage-error.ts";
+import { type KeyValue, keyValue } from "../values.ts";
+
+export const objectCommands = {
+  create: createCommand,
+  list: listCommand,
+  get: getCommand,
+  update: updateCommand,
+  delete: deleteCommand,
+  explain: explainCommand,
+};
+
+const changeOptions = { operationId: operationIdOption, ...nodeOptions };
+
+function createCommand(kind: Kind): Command {
+  return defineCommand({
+    arguments: { name: { description: "Name: 1 to 63 lower-case letters, digits and '-'." } },
+    options: { ...specOptions(kind.fields), label: labelOption("Label to add."), ...changeOptions },
+    examples: [
+      { command: `blixard ${kind.name} create ${kind.example.join(" ")}`, explanation: `Create a ${kind.name}` },
+    ],
+    async run(context, { name }, options) {
+      const given: Readonly<Record<string, unknown>> = options;
+      const missing = kind.fields.find((field) => field.isRequired && given[propertyOf(field)] === undefined);
+      if (missing !== undefined)
+        usageError(`--${optionName(propertyOf(missing))} is required`, `${missing.field.summary}.`);
+      const { label, operationId = "" } = options;
+      const request = { name, labels: labelsOf(label), spec: specOf(kind, options), operationId };
+      await report(context, kind, "is created", (calls) => calls.create(request, { signal: context.signal }));
+    },
+  });
+}
+
+function updateCommand(kind: Kind): Command {
+  const changeable = kind.fields.filter(({ isChangeable }) => isChangeable);
+  const resettable = new Map(
+    changeable.filter(({ isRequired }) => !isRequired).map((field) => [optionName(propertyOf(field)), field.name]),
+  );
+  const values = [...resettable.keys()];
+  const fieldOf = (text: string): string =>
+    resettable.get(text) ?? usageError(`--reset: "${text}" is not one of ${values.join(", ")}`);
+  const reset = repeated("SETTING", `Return a setting to its default. One of ${values.join(", ")}.`, anyText, {
+    values,
+  });
+  return defineCommand({
+    description: "Settings that are not given stay as they are.",
+    arguments: { name: nameArgument(kind) },
+    options: {
+      ...Object.fromEntries(
+        Object.entries(specOptions(changeable)).map(([name, each]) => [name, withoutDefault(each)]),
+      ),
+      ...(values.length > 0 && { reset }),
+      label: labelOption("Label to add or replace."),
+      removeLabel: repeated("KEY", "Label to remove.", anyText),
+      ...changeOptions,
+    },
+    examples: [
+      { command: `blixard ${kind.name} update ${kind.example[0]} --label team=web`, explanation: "Add a label" },
+    ],
+    async run(context, { name }, options) {
+      const given: Readonly<Record<string, unknown>> = options;
+      const { label, removeLabel: removedLabels, operationId = "" } = options;
+      const resetFields = ((given["reset"] ?? []) as readonly string[]).map(fieldOf);
+      const hasSetting = changeable.some((field) => given[propertyOf(field)] !== undefined);
+      if (!hasSetting && label.length + removedLabels.length + resetFields.length === 0)
+        usageError("there is nothing to change", `\`blixard ${kind.name} update --help\` shows the settings.`);
+      const changes = { labels: labelsOf(label), spec: specOf(kind, options), resetFields, removedLabels };
+      const request = { name, ...changes, operationId };
+      await report(context, kind, "is updated", (calls) => calls.update(request, { signal: context.signal }));
+    },
+  });
+}
+
+function deleteCommand(kind: Kind): Command {
+  return defineCommand({
+    arguments: { name: nameArgument(kind) },
+    options: changeOptions,
+    examples: [{ command: `blixard ${kind.name} delete ${kind.example[0]}`, explanation: `Delete a ${kind.name}` }],
+    run: (context, { name }, { operationId = "" }) =>
+      report(context, kind, "is deleted", (calls) => calls.delete({ name, operationId }, { signal: context.signal })),
+  });
+}
+
+function getCommand(kind: Kind): Command {
+  return defineCommand({
+    arguments: { name: nameArgument(kind) },
+    options: nodeOptions,
+    examples: [{ command: `blixard ${kind.name} get ${kind.example[0]}`, explanation: `Show a ${kind.name}` }],
+    readOnly: true,
+    async run(context, { name }) {
+      const object = await (await connect(context, kind)).get({ name }, { signal: context.signal });
+      await context.printer.message(kind.schema, object, (layout) =>
+        renderProperties(objectProperties(kind, object), layout),
+      );
+    },
+  });
+}
+
+function listCommand(kind: Kind): Command {
+  return defineCommand({
+    arguments: {},
+    options: {
+      label: labelOption(
+        `Show only ${kind.plural} with this label. With several labels, a ${kind.name} must have all.`,
+      ),
+      ...(!kind.isProject && {
+        allProjects: flag("Show the objects of all projects that you may see.", { short: "A" }),
+      }),
+      quiet: flag("Print only the names, one per line.", { short: "q" }),
+      ...nodeOptions,
+    },
+    examples: [{ command: `blixard ${kind.name} list`, explanation: `List all ${kind.plural}` }],
+    readOnly: true,
+    async run(context, _arguments, options) {
+      const { io, printer, signal } = context;
+      const calls = await connect(context, kind);
+      const filter = { labels: labelsOf(options.label), allProjects: options.allProjects === true };
+      const pages = await Array.fromAsync(pagesOf((pageToken) => calls.list({ ...filter, pageToken }, { signal })));
+      const items = pages.flatMap((page) => page.items);
+      if (options.quiet) return printer.lines(items.map(({ metadata }) => printable(metadata.name)));
+      const columns: readonly Column<ObjectOf>[] = [
+        { title: "NAME", value: ({ metadata }) => metadata.name },
+        { title: "PROJECT", value: ({ metadata }) => (filter.allProjects ? metadata.project : "") },
+        ...kind.columns.map(({ title, text }) => ({ title: title.toUpperCase(), value: text })),
+        { title: "LABELS", value: ({ metadata }) => labelsText(metadata.labels) },
+        { title: "AGE", align: "right", value: ({ metadata }) => ageText(metadata.created?.time, io.now()) },
+      ];
+      const { output } = kind.methods.list;
+      const none = options.label.length > 0 ? `No ${kind.name} matches.` : `There are no ${kind.plural}.`;
+      await printer.message(output, create(output, { items }), (layout) =>
+        items.length > 0 ? renderTable(columns, items, layout) : [none],
+      );
+    },
+  });
+}
+
+function explainCommand(kind: Kind): Command {
+  return defineCommand({
+    arguments: { name: nameArgument(kind) },
+    options: nodeOptions,
+    examples: [
+      { command: `blixard explain ${kind.name} ${kind.example[0]}`, explanation: "Who changed it, and when?" },
+    ],
+    readOnly: true,
+    async run(context, { name }) {
+      const object = await (await connect(context, kind)).get({ name }, { signal: context.signal });
+      const { generation, created, updated, appliedFrom } = object.metadata;
+      const entryOf = (change: Change | undefined, message: string) =>
+        change?.time === undefined
+          ? []
+          : [{ time: change.time, actor: change.caller, message, traceId: change.trace?.traceId ?? "" }];
+      const file = appliedFrom === "" ? "" : `, and was applied from ${appliedFrom}`;
+      const timeline = create(ExplainVmResponseSchema, {
+        summary: `The ${describeObject(nameOf(kind, object))} has generation ${generation}${file}.`,
+        entries: [
+          ...entryOf(created, "created it"),
+          ...(generation > 1 ? entryOf(updated, "made the last change") : []),
+        ],
+      });
+      await context.printer.message(ExplainVmResponseSchema, timeline, (layout) => timelineLines(timeline, layout));
+    },
+  });
+}
+
+async function connect({ node }: CommandContext, kind: Kind): Promise<ObjectCalls> {
+  return callsOf(kind, await node.client(kind.service));
+}
+
+async function report(
+  context: CommandContext,
+  kind: Kind,
+  outcome: string,
+  call: (calls: ObjectCalls) => Promise<ObjectOf>,
+): Promise<void> {
+  const object = await call(await connect(context, kind));
+  const line = printable(`${describeObject(nameOf(kind, object))} ${outcome}`);
+  await context.printer.message(kind.schema, object, () => [line]);
+  const warnings = outcome === "is deleted" ? [] : (kind.warnings?.(object) ?? []);
+  for (const warning of warnings) await context.io.stderr.write(`warning: ${printable(warning)}\n`);
+}
+
+function nameArgument(kind: Kind) {
+  return { description: `Name or ID of the ${kind.name}.`, complete: { kind: kind.name } } as const;
+}
+
+function labelOption(description: string) {
+  return repeatedByKey("KEY=VALUE", description, keyValue, { short: "l" });
+}
+
+function labelsOf(pairs: readonly KeyValue[]): Record<string, string> {
+  return Object.fromEntries(pairs.map(({ key, value }) => [key, value]));
+}
+
+/** Name of the field's option in camelCase. */
+function propertyOf({ name, field }: SpecField): string {
+  return field.option ?? name.replace(/Bytes$/, "");
+}
+
+/** A field that is named like a kind is completed with the names of its objects. */
+function specOptions(fields: readonly SpecField[]): Options {
+  return Object.fromEntries(
+    fields.map((each) => [
+      propertyOf(each),
+      { ...fieldOption(each.field), ...(kindNamed(each.name) && { complete: { kind: each.name } }) },
+    ]),
+  );
+}
+
+function specOf(kind: Kind, options: Readonly<Record<string, unknown>>): Message {
+  return buildSpec(kind, (field) => options[propertyOf(field)] as FieldValue);
+}

@@ -1,0 +1,68 @@
+/** The option for a field of a VM or of another kind, derived from its declaration. */
+import { formatDuration, formatSize } from "#base/quantity.ts";
+import { describeField } from "#model/vm/vm-field-kinds.ts";
+import type { Field } from "#kinds/kind.ts";
+import type { FieldValue } from "#kinds/spec.ts";
+import { anyText, choiceOption, flag, option, type OptionDefinition, repeated } from "./command.ts";
+import { usageError } from "./usage-error.ts";
+import { durationMs, sizeBytes, wholeNumber } from "./values.ts";
+
+/** Its value is undefined if the option is not given. */
+export function fieldOption(field: Field): OptionDefinition<FieldValue> {
+  const description = describeField(field);
+  const { placeholder } = field;
+  const hints = field.short === undefined ? {} : { short: field.short };
+  switch (field.kind) {
+    case "integer":
+      return option(placeholder ?? "N", description, within(field, wholeNumber, String), hints);
+    case "size":
+      return option(placeholder ?? "SIZE", description, within(field, sizeBytes, formatSize), hints);
+    case "duration":
+      return option(placeholder ?? "DURATION", description, within(field, durationMs, formatDuration), hints);
+    case "text":
+      return option(placeholder ?? "TEXT", description, anyText, hints);
+    case "choice":
+      return choiceOption(field.choices, description, placeholder === undefined ? {} : { placeholder });
+    case "flag":
+      return field.default === undefined
+        ? converted(choiceOption(["yes", "no"], description), (word) => word && word === "yes")
+        : converted(flag(description), (isGiven) => isGiven || undefined);
+    case "words":
+    case "terms":
+      return converted(repeated(placeholder ?? "LABEL", description, anyText, hints), (words) =>
+        words.length > 0 ? words : undefined,
+      );
+  }
+}
+
+/** For commands that change something, where an absent option keeps the value. */
+export function withoutDefault<T>(definition: OptionDefinition<T>): OptionDefinition<T> {
+  return { ...definition, description: definition.description.replace(/ \(default: .*\)\.$/, ".") };
+}
+
+function converted<T, R>(definition: OptionDefinition<T>, convert: (value: T) => R): OptionDefinition<R> {
+  return { ...definition, parse: (texts) => convert(definition.parse(texts)) };
+}
+
+interface Limits {
+  readonly minimum: number;
+  readonly maximum: number;
+  readonly multipleOf?: number;
+}
+
+function within(limits: Limits, parse: (text: string) => number, format: (value: number) => string) {
+  return (text: string): number => requireWithin(limits, parse(text), text, format);
+}
+
+/** Checked here, too, because the API takes 0 for a value that was not given. */
+export function requireWithin(
+  { minimum, maximum, multipleOf = 1 }: Limits,
+  value: number,
+  text: string,
+  format: (value: number) => string,
+): number {
+  if (value < minimum || value > maximum)
+    usageError(`"${text}" is out of range`, `Use ${format(minimum)} to ${format(maximum)}.`);
+  if (value % multipleOf === 0) return value;
+  return usageError(`"${text}" is not a multiple of ${format(multipleOf)}`, "Write GiB or MiB instead of GB or MB.");
+}

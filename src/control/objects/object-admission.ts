@@ -1,0 +1,119 @@
+/** Accepts requests that create, change or delete objects of any kind. */
+import { create } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { objectAdmit } from "#gen/telemetry/spans.ts";
+import { requireRight } from "#model/access/principal.ts";
+import { isObjectId, parseObjectName } from "#model/names.ts";
+import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
+import { describeObject } from "#kinds/object-errors.ts";
+import {
+  type ObjectChanges,
+  type ObjectInput,
+  type ObjectPlan,
+  type ObjectTarget,
+  planCreate,
+  planDelete,
+  planUpdate,
+  projectOf,
+} from "#kinds/plan-object.ts";
+import { changedFields, isSet, readField } from "#kinds/spec.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { ObjectRepository } from "#store/repositories/object-repository.ts";
+import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
+import type { Request } from "../request.ts";
+
+/**
+ * Resolves with the object, without its secrets and its status.
+ * @throws BlixardError INVALID_ARGUMENT, OBJECT_*, VALUE_TAKEN, OPERATION_ID_REUSED, STORE_*
+ */
+type Accept<Input> = <T extends KindMessage>(
+  kind: Kind<T>,
+  input: Input & Request,
+  signal?: AbortSignal,
+) => Promise<ObjectOf<T>>;
+
+export interface ObjectAdmission {
+  readonly create: Accept<ObjectInput>;
+  readonly update: Accept<ObjectChanges>;
+  readonly delete: Accept<ObjectTarget>;
+}
+
+export interface ObjectAdmissionOptions extends AdmissionOptions {
+  readonly repository: ObjectRepository;
+  /** Creates a random UUID. */
+  readonly newObjectId: () => string;
+}
+
+export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAdmission {
+  async function accept<T extends KindMessage>(
+    verb: keyof ObjectAdmission,
+    kind: Kind<T>,
+    input: ObjectChanges & Request,
+    signal: AbortSignal | undefined,
+    plan: (view: StoreView, change: Change) => ObjectPlan<T>,
+  ): Promise<ObjectOf<T>> {
+    const name = isObjectId(input.name) ? input.name : parseObjectName(kind.name, input.name);
+    const project = projectOf(kind, input);
+    const { labels, resetFields, removedLabels, replace, generation } = input;
+    // As text, because a digest does not tell 0 from an absent value.
+    const spec = kind.fields
+      .filter((field) => isSet(input.spec, field))
+      .map((field) => JSON.stringify([field.name, readField(input.spec, field)]));
+    const { object } = await admit(options, { ...input, project: kind.isProject ? undefined : project }, signal, {
+      action: `${verb} ${kind.name}`,
+      content: {
+        project,
+        name,
+        labels: Object.entries(labels ?? {})
+          .map(String)
+          .toSorted(),
+        spec,
+        resetFields,
+        removedLabels,
+        replace,
+        generation,
+      },
+      span: objectAdmit,
+      attributes: () => ({
+        "blixard.object.kind": kind.name,
+        "blixard.object.name": name,
+        "blixard.object.verb": verb,
+      }),
+      write(operation) {
+        const what = `${verb} ${describeObject({ kind: kind.name, project, name })}`;
+        return options.repository.write(
+          kind,
+          { what, operation, plan: (view) => checkRights(kind, input, plan(view, changeOf(operation))) },
+          signal,
+        );
+      },
+    });
+    return object;
+  }
+
+  return {
+    create(kind, input, signal) {
+      const id = options.newObjectId();
+      return accept("create", kind, input, signal, (view, change) => planCreate(view, kind, input, { id, change }));
+    },
+    update: (kind, input, signal) =>
+      accept("update", kind, input, signal, (view, change) => planUpdate(view, kind, input, change)),
+    delete: (kind, input, signal) => accept("delete", kind, input, signal, (view) => planDelete(view, kind, input)),
+  };
+}
+
+/** Labels may change without them. @throws BlixardError PERMISSION_DENIED */
+function checkRights<T extends KindMessage>(kind: Kind<T>, { principal }: Request, plan: ObjectPlan<T>): ObjectPlan<T> {
+  const { before, after } = plan;
+  if (principal === undefined || after === undefined) return plan;
+  if (before !== undefined && changedFields(kind, before.spec, after.spec).length === 0) return plan;
+  for (const { right, field } of kind.rights?.(after.spec) ?? []) requireRight(principal, right, field);
+  return plan;
+}
+
+/** Without baggage, which belongs to its caller and is not shown to others. */
+function changeOf({ operationId, timeMs, caller, trace }: AdmittedOperation): Change {
+  const ids = trace && { trace: { traceId: trace.traceId, spanId: trace.spanId, sampled: trace.sampled } };
+  return create(ChangeSchema, { operationId, caller, time: timestampFromMs(Math.round(timeMs)), ...ids });
+}

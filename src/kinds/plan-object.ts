@@ -1,0 +1,170 @@
+/** What a request makes of an object of any kind. Pure. */
+import { create, type Message } from "@bufbuild/protobuf";
+import { type Change, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { describe, invalid, isObjectId, parseLabels, parseObjectName } from "#model/names.ts";
+import { kindNamed } from "./all-kinds.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
+import { type Kind, type KindMessage, type KindView, nameOf, type ObjectOf } from "./kind.ts";
+import { usesOf } from "./links.ts";
+import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./object-errors.ts";
+import { buildSpec, changedFields, isSet, parseSpec, readField } from "./spec.ts";
+
+export interface ObjectTarget {
+  /** For an object that exists, also its ID. */
+  readonly name: string;
+  /** Absent or empty: the default project. */
+  readonly project?: string | undefined;
+  /** If set and not 0, the object must have this generation. */
+  readonly generation?: number | undefined;
+}
+
+export interface ObjectInput extends ObjectTarget {
+  readonly labels?: Readonly<Record<string, string>> | undefined;
+  readonly spec?: Message | undefined;
+  /** See `Metadata.applied_from`. Absent in an update: it stays. */
+  readonly appliedFrom?: string | undefined;
+}
+
+/** Fields that are set in `spec` change, and `labels` are added. Everything else stays. */
+export interface ObjectChanges extends ObjectInput {
+  readonly resetFields?: readonly string[] | undefined;
+  readonly removedLabels?: readonly string[] | undefined;
+  /** Nothing stays: `spec` and `labels` are complete, as for a creation. */
+  readonly replace?: boolean | undefined;
+}
+
+/** Without `before`, the object is created. Without `after`, it is deleted. If both are the same, nothing changes. */
+export type ObjectPlan<T extends KindMessage> =
+  | { readonly before: undefined; readonly after: ObjectOf<T> }
+  | { readonly before: ObjectOf<T>; readonly after: ObjectOf<T> | undefined };
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function projectOf(kind: Kind, { name, project = "" }: ObjectTarget): string {
+  if (kind.isProject) return name;
+  return project === "" ? DEFAULT_PROJECT : parseObjectName("project", project, "project");
+}
+
+/** An ID finds only objects of the target's project. @throws BlixardError OBJECT_NOT_FOUND, INVALID_ARGUMENT */
+export function findObject<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectOf<T> {
+  const [name, project] = [target.name, projectOf(kind, target)];
+  const found = isObjectId(name)
+    ? view.objectById(kind, name)
+    : view.object(kind, project, parseObjectName(kind.name, name));
+  if (found !== undefined && (kind.isProject || found.metadata.project === project)) return found;
+  throw objectNotFound({ kind: kind.name, project, name });
+}
+
+/** @throws BlixardError INVALID_ARGUMENT, OBJECT_NAME_TAKEN, OBJECT_NOT_FOUND; errors of `assign` */
+export function planCreate<T extends KindMessage>(
+  view: KindView,
+  kind: Kind<T>,
+  input: ObjectInput,
+  { id, change }: { readonly id: string; readonly change: Change },
+): ObjectPlan<T> {
+  const name = parseObjectName(kind.name, input.name);
+  const project = projectOf(kind, input);
+  const [labels, spec] = [parseLabels(input.labels), parseSpec(kind, input.spec)];
+  if (view.object(kind, project, name) !== undefined) throw objectNameTaken({ kind: kind.name, project, name });
+  const { appliedFrom = "" } = input;
+  const history = { generation: 1, created: change, updated: change, appliedFrom };
+  const metadata = create(MetadataSchema, { id, name, project, labels, ...history });
+  return { before: undefined, after: complete(view, kind, { ...create(kind.schema), metadata, spec }) };
+}
+
+/** @throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, OBJECT_CHANGED; errors of `assign` */
+export function planUpdate<T extends KindMessage>(
+  view: KindView,
+  kind: Kind<T>,
+  changes: ObjectChanges,
+  change: Change,
+): ObjectPlan<T> {
+  const before = findGeneration(view, kind, changes);
+  const { metadata } = before;
+  const spec = parseSpec(kind, changes.replace ? changes.spec : mergeSpec(kind, before.spec, changes));
+  const labels = parseLabels(changes.replace ? changes.labels : mergeLabels(metadata.labels, changes));
+  const { appliedFrom = metadata.appliedFrom } = changes;
+  const changed = changedFields(kind, before.spec, spec);
+  const fixed = changed.find(({ isChangeable }) => !isChangeable);
+  if (fixed !== undefined) {
+    throw invalid(
+      `spec.${fixed.name}`,
+      `"${fixed.field.title}" is decided when a ${kind.name} is created`,
+      `Create another ${kind.name} with this setting.`,
+    );
+  }
+  const isSame = changed.length === 0 && haveSameLabels(metadata.labels, labels);
+  if (isSame && appliedFrom === metadata.appliedFrom) return { before, after: before };
+  const next = { ...metadata, labels, appliedFrom, generation: metadata.generation + 1, updated: change };
+  // The fields of a newer release stay.
+  const unknown = before.spec.$unknown === undefined ? {} : { $unknown: before.spec.$unknown };
+  return { before, after: complete(view, kind, { ...before, metadata: next, spec: { ...spec, ...unknown } }) };
+}
+
+/** @throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, OBJECT_CHANGED, OBJECT_IN_USE */
+export function planDelete<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectPlan<T> {
+  const before = findGeneration(view, kind, target);
+  const name = nameOf(kind, before);
+  if (name.name === kind.builtIn) {
+    throw invalid("name", `the ${kind.name} ${name.name} always exists`, "Delete the objects in it instead.");
+  }
+  const users = view.usersOf(name);
+  if (users.size > 0) throw objectInUse(name, users);
+  return { before, after: undefined };
+}
+
+function findGeneration<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectOf<T> {
+  const object = findObject(view, kind, target);
+  const [actual, expected] = [object.metadata.generation, target.generation ?? 0];
+  if (expected !== 0 && expected !== actual) throw objectChanged(nameOf(kind, object), actual, expected);
+  return object;
+}
+
+/** Adds what the server chooses. */
+function complete<T extends KindMessage>(view: KindView, kind: Kind<T>, object: ObjectOf<T>): ObjectOf<T> {
+  for (const used of usesOf(kind, object.metadata.project, object.spec)) {
+    const usedKind = kindNamed(used.kind);
+    if (!usedKind || !view.object(usedKind, used.project, used.name)) throw objectNotFound(used, used.field);
+  }
+  return kind.assign === undefined ? object : withPart(kind, object, "assigned", kind.assign(object, view));
+}
+
+/** The object with its live status, if its kind has one. */
+export function withStatus<T extends KindMessage>(view: KindView, kind: Kind<T>, object: ObjectOf<T>): ObjectOf<T> {
+  return kind.status === undefined ? object : withPart(kind, object, "status", kind.status(object, view));
+}
+
+function withPart<T extends KindMessage>(
+  { schema }: Kind,
+  object: ObjectOf<T>,
+  part: "assigned" | "status",
+  value: object,
+): ObjectOf<T> {
+  return { ...object, [part]: create(schema, { [part]: value })[part] };
+}
+
+function mergeSpec(kind: Kind, current: Message, { spec, resetFields = [] }: ObjectChanges): Message {
+  const unknown = resetFields.find((name) => !kind.fields.some((field) => field.name === name));
+  if (unknown !== undefined) {
+    const names = kind.fields.map(({ name }) => name).join(", ");
+    throw invalid("resetFields", `a ${kind.name} has no field ${describe(unknown)}`, `Its fields are ${names}.`);
+  }
+  return buildSpec(kind, (field) => {
+    if (isSet(spec, field)) return readField(spec, field);
+    return resetFields.includes(field.name) ? undefined : readField(current, field);
+  });
+}
+
+type Labels = Readonly<Record<string, string>>;
+
+function mergeLabels(current: Labels, { labels, removedLabels = [] }: ObjectChanges): Labels {
+  const unknown = removedLabels.find((key) => !Object.hasOwn(current, key));
+  if (unknown !== undefined) {
+    throw invalid("removedLabels", `there is no label ${describe(unknown)}`, "Give the key of a label that exists.");
+  }
+  return { ...Object.fromEntries(Object.entries(current).filter(([key]) => !removedLabels.includes(key))), ...labels };
+}
+
+function haveSameLabels(one: Labels, other: Labels): boolean {
+  const entries = Object.entries(one);
+  return entries.length === Object.keys(other).length && entries.every(([key, value]) => other[key] === value);
+}

@@ -1,0 +1,115 @@
+/**
+ * Creates, changes and deletes objects of any kind, once for each operation ID.
+ *
+ *   plan from the cache ─► transaction: everything that the plan relied on is unchanged ─► answer
+ *        ▲                      │ it has changed, or the plan refuses
+ *        └─ the cache catches up ◄┘
+ */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { createSlots } from "#base/slots.ts";
+import { type Kind, type KindMessage, nameOf, type ObjectOf } from "#kinds/kind.ts";
+import { linksOf } from "#kinds/links.ts";
+import type { ObjectPlan } from "#kinds/plan-object.ts";
+import { withoutSecrets } from "#kinds/spec.ts";
+import { readBack } from "../cache/read-back.ts";
+import type { StoreView } from "../cache/store-view.ts";
+import type { WatchCache } from "../cache/watch-cache.ts";
+import { clusterKey, objectKey, usePrefix } from "../kv/keys.ts";
+import type { KeyValueStore, Transaction } from "../kv/key-value-store.ts";
+import { objectCodec } from "../records/object-codec.ts";
+import { planLinks } from "../writes/link-writes.ts";
+import { type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
+import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
+
+export interface ObjectWrite<T extends KindMessage> {
+  /** For messages: "create project shop". */
+  readonly what: string;
+  readonly operation: Operation;
+  /** May throw to refuse. Called again if the view was out of date. */
+  plan(view: StoreView): ObjectPlan<T>;
+}
+
+export interface ObjectWritten<T extends KindMessage> {
+  /** Without its secrets. After a deletion, its last state. A repeated request gets the first answer. */
+  readonly object: ObjectOf<T>;
+  readonly revision: bigint;
+}
+
+export interface ObjectRepository {
+  /** @throws BlixardError OBJECT_NOT_FOUND, VALUE_TAKEN, OPERATION_ID_REUSED, STORE_*; errors of `plan` */
+  write<T extends KindMessage>(kind: Kind<T>, write: ObjectWrite<T>, signal?: AbortSignal): Promise<ObjectWritten<T>>;
+}
+
+export function createObjectRepository(
+  store: KeyValueStore,
+  cache: Pick<WatchCache, "snapshot" | "waitForRevision">,
+  clock: Clock,
+): ObjectRepository {
+  /** Requests that have chosen the same free value try again one after the other, or they would collide again. */
+  const retries = createSlots(1);
+
+  async function write<T extends KindMessage>(
+    kind: Kind<T>,
+    { what, operation, plan }: ObjectWrite<T>,
+    signal = new AbortController().signal,
+  ): Promise<ObjectWritten<T>> {
+    const transact = async (transaction: Transaction) => {
+      const result = await store.transact(transaction, { signal });
+      await readBack(cache, clock, result.revision, signal);
+      return result;
+    };
+
+    async function attempt(once: OncePart<ObjectOf<T>>): Promise<{ value: ObjectWritten<T> } | undefined> {
+      const decide = () => toTransaction(cache.snapshot(), kind, plan(cache.snapshot()), once);
+      let decided;
+      try {
+        decided = decide();
+      } catch (error) {
+        if (!(error instanceof BlixardError)) throw error;
+        // The cache may lack what another server has just written, so only a current view may refuse.
+        await transact({ compare: [], success: [{ kind: "get", key: clusterKey }] });
+        decided = decide();
+      }
+      const { succeeded, revision } = await transact(decided.transaction);
+      return succeeded ? { value: { object: decided.answer, revision } } : undefined;
+    }
+
+    let attempts = 0;
+    return settleOnce<ObjectOf<T>, ObjectWritten<T>>(
+      store,
+      {
+        what,
+        operation,
+        codec: objectCodec(kind),
+        attempt: (once) => (attempts++ === 0 ? attempt(once) : retries.run(signal, () => attempt(once))),
+        repeat: (object, revision) => ({ object, revision }),
+      },
+      { signal },
+    );
+  }
+
+  return { write };
+}
+
+function toTransaction<T extends KindMessage>(
+  view: StoreView,
+  kind: Kind<T>,
+  { before, after }: ObjectPlan<T>,
+  once: OncePart<ObjectOf<T>>,
+): { readonly transaction: Transaction; readonly answer: ObjectOf<T> } {
+  const object = (after ?? before) as ObjectOf<T>;
+  const name = nameOf(kind, object);
+  const key = objectKey(name);
+  const links = planLinks(view, { ...name, id: object.metadata.id }, linksOf(kind, before), linksOf(kind, after));
+  const answer = withoutSecrets(kind, object);
+  const compare = [once.compare, unchanged(key, { modRevision: view.objectRevision(name) ?? 0n }), ...links.compare];
+  const success = [once.record(answer), ...links.operations];
+  if (after === undefined) {
+    compare.push({ kind: "prefixEmpty", prefix: usePrefix(name) });
+    success.push(deleteKey(key));
+  } else if (after !== before) {
+    success.push(putRecord(key, objectCodec(kind), after));
+  }
+  return { transaction: { compare, success }, answer };
+}

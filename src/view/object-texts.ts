@@ -1,0 +1,49 @@
+/** What people read about an object of any kind, in the terminal and in the browser. Pure. */
+import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
+import { formatDuration, formatSize } from "#base/quantity.ts";
+import type { Kind, ObjectOf, SpecField } from "#kinds/kind.ts";
+import { isSet, readField } from "#kinds/spec.ts";
+import { secondText } from "./time.ts";
+
+/** Titles with values, some of which are empty: the metadata, every field, and the kind's other columns. */
+export function objectProperties(kind: Kind, object: ObjectOf): readonly (readonly [string, string])[] {
+  const { id, name, project, labels, generation, created, updated, appliedFrom } = object.metadata;
+  // A column replaces the field with the same title, because it may add what the server chose.
+  const values = new Map(kind.fields.map((field) => [field.field.title, fieldText(object, field)]));
+  for (const { title, text } of kind.columns) values.set(title, text(object) || (values.get(title) ?? ""));
+  return [
+    ["Name", name],
+    ["ID", id],
+    ["Project", kind.isProject ? "" : project],
+    ...values,
+    ...(kind.details?.(object) ?? []),
+    ...(kind.warnings?.(object) ?? []).map((text) => ["Warning", text] as const),
+    ["Labels", labelsText(labels)],
+    ["Generation", String(generation)],
+    ["Created", changeText(created)],
+    ["Changed", generation > 1 ? changeText(updated) : ""],
+    ["Applied from", appliedFrom],
+  ];
+}
+
+export function labelsText(labels: Readonly<Record<string, string>>): string {
+  const pairs = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+  return pairs.toSorted().join(" ");
+}
+
+/** When, and by whom. */
+export function changeText(change: Change | undefined): string {
+  if (change === undefined) return "";
+  return change.caller === "" ? secondText(change.time) : `${secondText(change.time)} by ${change.caller}`;
+}
+
+function fieldText({ spec }: ObjectOf, specField: SpecField): string {
+  const { field, isSecret } = specField;
+  const value = readField(spec, specField);
+  if (isSecret) return "not shown";
+  if (typeof value === "boolean") return value ? "yes" : "no";
+  if (value === undefined || !isSet(spec, specField)) return field.otherwise ?? "";
+  if (typeof value !== "number") return typeof value === "string" ? value : value.join(" ");
+  if (field.kind === "size") return formatSize(value);
+  return field.kind === "duration" ? formatDuration(value) : String(value);
+}
