@@ -48,7 +48,7 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [
  * Writes the bundle into `outDir`, completely or not at all:
  *
  *   main.js        the program, with its parts in chunks/
- *   guardian.js    a separate program
+ *   guardian.js, network-program.js    separate programs
  *   web/           pages of the web console
  */
 export async function buildBundle(outDir: string): Promise<BundleFile[]> {
@@ -56,7 +56,11 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
   const partialDir = `${outDir}.partial`;
   await rm(partialDir, { recursive: true, force: true });
   await mkdir(partialDir, { recursive: true });
-  const files = [...(await bundleProgram(partialDir)), ...(await bundleGuardian(partialDir))];
+  const files = [
+    ...(await bundleProgram(partialDir)),
+    ...(await bundleAlone("src/guardian/main.ts", join(partialDir, "guardian.js"))),
+    ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
+  ];
   await mkdir(join(partialDir, "web"));
   for (const [name, content] of await bundlePages()) await writeFile(join(partialDir, "web", name), content);
   // The launcher compares this time with the sources. If a file changes during the build, the bundle is outdated.
@@ -85,9 +89,9 @@ async function bundleProgram(dir: string): Promise<BundleFile[]> {
   return toFiles(output);
 }
 
-async function bundleGuardian(dir: string): Promise<BundleFile[]> {
-  await using bundle = await rolldown({ ...OPTIONS, input: "src/guardian/main.ts" });
-  return toFiles(await bundle.write({ file: join(dir, "guardian.js"), codeSplitting: false }));
+async function bundleAlone(input: string, file: string): Promise<BundleFile[]> {
+  await using bundle = await rolldown({ ...OPTIONS, input });
+  return toFiles(await bundle.write({ file, codeSplitting: false }));
 }
 
 async function sourcesLoadedAtOnce(...input: string[]): Promise<Set<string>> {

@@ -30,7 +30,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   view: ["model", "kinds", "wire", "gen/api"],
   store: ["model", "kinds", "process", "wire", ...SIGNALS, "gen/api", "gen/etcd", "gen/store"],
   guardian: ["model", "process", ...SIGNALS],
-  network: ["model", "process", ...SIGNALS],
+  network: ["model", "process", "telemetry/system-clock.ts", ...SIGNALS],
   runtime: ["model", "trace", "process", "guardian", "network", ...SIGNALS],
   image: ["model", "process", ...SIGNALS],
   trust: ["model", "process"],

@@ -2,6 +2,7 @@
  * A Unix socket on which a child process listens, and to which only we can connect: its name is removed at once, and we
  * keep a reference to it. It accepts connections from the start, even if the child does so later.
  */
+import type { Socket as UdpSocket } from "node:dgram";
 import { closeSync, openSync, unlinkSync } from "node:fs";
 import { createServer, type Server, Socket } from "node:net";
 import { join } from "node:path";
@@ -44,9 +45,12 @@ export function listenInChild<T>(
   }
 }
 
-/** Node.js has no public way to read it. */
-function descriptorOf(server: Server): number {
-  const { fd } = (server as { _handle?: { fd?: unknown } | null })._handle ?? {};
+/** Of a socket that listens. Node.js has no public way to read it. @throws BlixardError INTERNAL */
+export function descriptorOf(socket: Server | UdpSocket): number {
+  type Handle = { fd?: unknown } | null | undefined;
+  const state = Object.getOwnPropertySymbols(socket).find(({ description }) => description === "state symbol");
+  const fields = socket as unknown as { _handle?: Handle } & Record<symbol, { handle?: Handle } | undefined>;
+  const { fd } = (state === undefined ? fields._handle : fields[state]?.handle) ?? {};
   if (typeof fd === "number" && fd >= 0) return fd;
   throw new BlixardError("INTERNAL", "cannot create a socket on which a child process can listen");
 }

@@ -19,11 +19,19 @@ export interface DropRightsOptions {
   /** The only additional groups of that user. */
   readonly groups?: readonly number[];
   readonly hasNetwork: boolean;
+  /** Default: it is killed when its parent ends. */
+  readonly outlivesParent?: boolean;
   readonly tools: FindToolOptions;
 }
 
 /** @throws BlixardError TOOL_MISSING */
-export function dropRights({ user, groups = [], hasNetwork, tools }: DropRightsOptions): readonly string[] {
+export function dropRights({
+  user,
+  groups = [],
+  hasNetwork,
+  outlivesParent = false,
+  tools,
+}: DropRightsOptions): readonly string[] {
   const setpriv = findTool("setpriv", tools);
   if (user === undefined) return [setpriv, "--no-new-privs", "--"];
   return [
@@ -40,7 +48,7 @@ export function dropRights({ user, groups = [], hasNetwork, tools }: DropRightsO
     "--bounding-set=-all",
     "--inh-caps=-all",
     // Changing the user clears the parent-death signal, so it must be set afterwards.
-    "--pdeathsig=KILL",
+    ...(outlivesParent ? [] : ["--pdeathsig=KILL"]),
     "--",
   ];
 }

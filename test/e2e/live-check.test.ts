@@ -28,6 +28,7 @@ const diskCopy = { why: "needs another node; test/simulation/disk-copy.test.ts" 
 const nodeLoss = { why: "needs a node that is lost with its VMs; test/simulation/cluster.test.ts" };
 const diskFault = { why: "needs a host's disk that is full; test/e2e/guest-states.test.ts has one" };
 const programEnd = { why: "needs the program of a container image; test/e2e/container-image.test.ts" };
+const inNetwork = { why: "needs a private network; test/integration/network-edge.test.ts" };
 const place = { why: "only in a container, or where the firmware says it; src/telemetry/resource", varies: true };
 const mistake = { why: "only when a program measures what is no number; src/telemetry/metrics has the tests" };
 
@@ -47,6 +48,21 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "metric blixard.peer.port.io": noPorts,
   "attribute blixard.peer.port.state": noPorts,
   "metric blixard.image.fetch.failures": { why: "needs other nodes; src/peer/chunk-fetcher.test.ts" },
+  "metric blixard.network.program.up": inNetwork,
+  "metric blixard.network.dns.queries": inNetwork,
+  "metric blixard.network.dhcp.requests": inNetwork,
+  "metric blixard.network.check.runs": inNetwork,
+  "metric blixard.network.published.connections": inNetwork,
+  "metric blixard.network.floating_address.held": inNetwork,
+  "metric blixard.network.program.restarts": inNetwork,
+  "attribute blixard.network.name": inNetwork,
+  "attribute blixard.service.name": inNetwork,
+  "attribute blixard.network.program": inNetwork,
+  "attribute blixard.network.dns.result": inNetwork,
+  "attribute blixard.network.dhcp.result": inNetwork,
+  "attribute blixard.network.check.result": inNetwork,
+  "attribute blixard.network.published.address": inNetwork,
+  "attribute blixard.network.published.result": inNetwork,
   "span node.lost": nodeLoss,
   "span vm.migrate": migration,
   "span vm.receive": migration,

@@ -9,7 +9,7 @@ import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
-import { createEgressGuard } from "#runtime/qemu/network/egress-guard.ts";
+import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";

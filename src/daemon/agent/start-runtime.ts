@@ -1,4 +1,5 @@
 /** Starts the configured runtime: connects to the guardian or starts it, and tests the host. */
+import { tunnelPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
 import { currentUserId, packagePath } from "#config/paths.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
@@ -44,6 +45,7 @@ function createRuntime({ config, clock, telemetry, tools, runDirectory }: Runtim
     machine,
     user,
     egressToHost,
+    tunnelPorts: Object.values(tunnelPortsOf(config)),
     isRoot: currentUserId() === 0,
     clock,
     telemetry,

@@ -177,6 +177,111 @@ export const imageStorageUsage = {
   },
 } as const;
 
+/** 1 if all programs of this kind run for the network, otherwise 0. */
+export const networkProgramUp = {
+  name: "blixard.network.program.up",
+  prometheusName: "blixard_network_program_up",
+  instrument: "gauge",
+  unit: "{program}",
+  valueType: "int",
+  brief: "1 if all programs of this kind run for the network, otherwise 0.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+    "blixard.network.program": { type: "string", requirement: "required", values: attributes["blixard.network.program"].values },
+  },
+} as const;
+
+/** Programs of networks that ended unexpectedly and were started again. */
+export const networkProgramRestarts = {
+  name: "blixard.network.program.restarts",
+  prometheusName: "blixard_network_program_restarts_total",
+  instrument: "counter",
+  unit: "{restart}",
+  valueType: "int",
+  brief: "Programs of networks that ended unexpectedly and were started again.",
+  attributes: {
+    "blixard.network.program": { type: "string", requirement: "required", values: attributes["blixard.network.program"].values },
+  },
+} as const;
+
+/** DNS queries of guests. */
+export const networkDnsQueries = {
+  name: "blixard.network.dns.queries",
+  prometheusName: "blixard_network_dns_queries_total",
+  instrument: "counter",
+  unit: "{query}",
+  valueType: "int",
+  brief: "DNS queries of guests.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+    "blixard.network.dns.result": { type: "string", requirement: "required", values: attributes["blixard.network.dns.result"].values },
+  },
+} as const;
+
+/** DHCP requests of guests. */
+export const networkDhcpRequests = {
+  name: "blixard.network.dhcp.requests",
+  prometheusName: "blixard_network_dhcp_requests_total",
+  instrument: "counter",
+  unit: "{request}",
+  valueType: "int",
+  brief: "DHCP requests of guests.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+    "blixard.network.dhcp.result": { type: "string", requirement: "required", values: attributes["blixard.network.dhcp.result"].values },
+  },
+} as const;
+
+/** Runs of health checks against guests on this node. */
+export const networkCheckRuns = {
+  name: "blixard.network.check.runs",
+  prometheusName: "blixard_network_check_runs_total",
+  instrument: "counter",
+  unit: "{run}",
+  valueType: "int",
+  brief: "Runs of health checks against guests on this node.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+    "blixard.network.check.result": { type: "string", requirement: "required", values: attributes["blixard.network.check.result"].values },
+  },
+} as const;
+
+/** TCP connections and UDP clients at a published or floating address. */
+export const networkPublishedConnections = {
+  name: "blixard.network.published.connections",
+  prometheusName: "blixard_network_published_connections_total",
+  instrument: "counter",
+  unit: "{connection}",
+  valueType: "int",
+  brief: "TCP connections and UDP clients at a published or floating address.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "blixard.network.published.address": { type: "string", requirement: "required" },
+    "blixard.network.published.result": { type: "string", requirement: "required", values: attributes["blixard.network.published.result"].values },
+  },
+} as const;
+
+/** 1 if this node has the floating address of the service, otherwise 0. */
+export const networkFloatingAddressHeld = {
+  name: "blixard.network.floating_address.held",
+  prometheusName: "blixard_network_floating_address_held",
+  instrument: "gauge",
+  unit: "{address}",
+  valueType: "int",
+  brief: "1 if this node has the floating address of the service, otherwise 0.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** Virtual CPUs available to VMs in total. */
 export const nodeCpuLimit = {
   name: "blixard.node.cpu.limit",

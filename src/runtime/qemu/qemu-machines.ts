@@ -11,7 +11,7 @@ import type { Clock } from "#base/clock.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { GuestUser } from "./host/confinement.ts";
-import type { EgressGuard } from "./network/egress-guard.ts";
+import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { planVmExit } from "./machine/exit-cause.ts";
 import { type InstanceNote, parseInstanceNote } from "./plan/instance-note.ts";

@@ -24,7 +24,7 @@ import type { LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
 import { createVmQueues, takeTurn, type VmQueues } from "../vm-queues.ts";
 import { watchBridges } from "./network/bridge-watch.ts";
 import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
-import { createEgressGuard } from "./network/egress-guard.ts";
+import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.ts";
 import { type CopyServer, createCopyServer } from "./transfer/copy-server.ts";
 import { listKeptVmIds, readKeptVm } from "./disks/vm-description.ts";
@@ -55,6 +55,8 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly guestAgentPath: string;
   /** Allows guests with egress to connect to this host. Default: the kernel blocks this. */
   readonly egressToHost?: boolean;
+  /** UDP ports that guests with egress may not reach on any machine. */
+  readonly tunnelPorts?: readonly number[];
   readonly telemetry: Telemetry;
 }
 
@@ -154,7 +156,10 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   const { logger } = telemetry;
   const prepared = await prepareHost(options);
   const ended = createEndedGuests(tools, telemetry);
-  const egressGuard = options.egressToHost === true ? undefined : createEgressGuard({ tools, isRoot, clock, logger });
+  const egressGuard =
+    options.egressToHost === true
+      ? undefined
+      : createEgressGuard({ tools, tunnelPorts: () => options.tunnelPorts ?? [], isRoot, clock, logger });
   const { userOf } = prepared.confinement;
   // The machines call the guardian, and follow its reports.
   const client = (): Promise<GuardianClient> => link.client();

@@ -8,6 +8,7 @@
  */
 import { readFileSync, statSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
+import { egressUserOf } from "#network/egress/egress-users.ts";
 import { dropRights, NOBODY, type UnprivilegedUser } from "#process/drop-rights.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { vmDigest } from "#process/vm-digest.ts";
@@ -41,17 +42,8 @@ export interface ConfinementOptions {
 // systemd's table of user ids (UIDS-GIDS) leaves 0x70000000 to 0x7ffdffff to nobody.
 const FIRST_UID = 0x70000000;
 const UID_BITS = 24;
-// A second range, for egress helpers. The kernel recognizes their connections by their users.
-const FIRST_EGRESS_UID = FIRST_UID + 2 ** UID_BITS;
-// For user namespaces with only 65,536 IDs. It is unused in systemd's table. The user nobody may run other programs.
-const SHARED_EGRESS_UID = 65533;
-// A third range, for groups of templates.
-const FIRST_TEMPLATE_GID = FIRST_EGRESS_UID + 2 ** UID_BITS;
-/** Users whose connections to this host the egress guard blocks. */
-export const egressUsers = [
-  { first: SHARED_EGRESS_UID, last: SHARED_EGRESS_UID },
-  { first: FIRST_EGRESS_UID, last: FIRST_EGRESS_UID + 2 ** UID_BITS - 1 },
-] as const;
+// The second range is that of `egressUsers`. The third is for groups of templates.
+const FIRST_TEMPLATE_GID = FIRST_UID + 2 * 2 ** UID_BITS;
 // The control plane has priority, so that it answers while guests are busy.
 const NICENESS = 5;
 
@@ -81,8 +73,7 @@ export function createConfinement(options: ConfinementOptions): Confinement {
 
   return {
     userOf,
-    egressUserOf: (vmId) =>
-      hasOwnUsers ? ownUser(FIRST_EGRESS_UID, vmId) : { uid: SHARED_EGRESS_UID, gid: SHARED_EGRESS_UID },
+    egressUserOf,
     templateGroupOf: (digest) =>
       hasOwnUsers && shared === undefined ? ownUser(FIRST_TEMPLATE_GID, digest).gid : userOf("").gid,
     wrapperFor(vmId, { needsHostNetwork, templateGroup }) {

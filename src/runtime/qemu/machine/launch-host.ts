@@ -7,7 +7,7 @@ import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
 import { type Confinement, createConfinement } from "../host/confinement.ts";
-import type { EgressGuard } from "../network/egress-guard.ts";
+import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import type { QemuMachine } from "./qemu-machine.ts";
 import type { RenewalQueue } from "../guest/renewal-queue.ts";

@@ -1,10 +1,10 @@
 /**
  * Blocks connections of guests with egress to this machine and to the metadata service of its cloud.
  *
- * Guests connect through passt, which is an ordinary process of this host and could reach all its services, even on the
- * loopback interface. So passt has a dedicated user, and nftables rejects forbidden connections of this user:
+ * Guests connect through a helper, which is an ordinary process of this host and could reach all its services, even on
+ * the loopback interface. So it has a dedicated user, and nftables rejects forbidden connections of this user:
  *
- *   guest → passt (user of `egressUsers`) → connect() → hook "output" → rejected or allowed
+ *   guest → helper (user of `egressUsers`) → connect() → hook "output" → rejected or allowed
  *
  * Replies to incoming connections are allowed, because published ports need them. The rules are the same for all nodes
  * of this host, so any node can install them. Other programs may remove them (many firewall configurations contain
@@ -19,7 +19,7 @@ import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-t
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import type { Logger } from "#telemetry/port.ts";
-import { egressUsers } from "../host/confinement.ts";
+import { egressUsers } from "./egress-users.ts";
 
 export interface EgressGuard {
   /**
@@ -35,6 +35,8 @@ export interface EgressGuard {
 export interface EgressGuardOptions {
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
+  /** UDP ports of the tunnels of private networks. Other nodes would accept packets with this node's address. */
+  readonly tunnelPorts?: () => readonly number[];
   readonly clock: Clock;
   readonly logger: Logger;
   /** For tests. */
@@ -48,7 +50,7 @@ const NFT_TIMEOUT_MS = 10_000;
 const DEFAULT_INTERVAL_MS = 10_000;
 
 export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
-  const { tools, isRoot, clock, logger } = options;
+  const { tools, isRoot, tunnelPorts = () => [], clock, logger } = options;
   const resolverPath = options.resolverPath ?? "/etc/resolv.conf";
   const stopped = new AbortController();
   let isWatching = false;
@@ -61,14 +63,16 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
 
   async function apply(): Promise<void> {
     const resolvers = parseNameServers(await readFile(resolverPath, "utf8").catch(() => ""));
-    const { code, stderr } = await runNft(["-f", "-"], planEgressRules(resolvers));
+    const { code, stderr } = await runNft(["-f", "-"], planEgressRules(resolvers, tunnelPorts()));
     if (code !== 0) throw unprotected(`nftables refused the rules: ${stderr.trim().split("\n")[0] ?? ""}`);
   }
 
   /** Somebody may have removed the table or only its rules. */
   async function isInForce(): Promise<boolean> {
     const { stdout } = await runNft(["list", "table", "inet", TABLE]);
-    return stdout.includes("jump guests") && stdout.includes("reject");
+    const numbers = new Set(stdout.match(/\d+/g));
+    const hasPorts = tunnelPorts().every((port) => numbers.has(`${port}`));
+    return stdout.includes("jump guests") && stdout.includes("reject") && hasPorts;
   }
 
   function startWatching(): void {
@@ -116,23 +120,26 @@ const METADATA_ADDRESSES = ["169.254.0.0/16", "168.63.129.16", "100.100.100.200"
 const METADATA_ADDRESSES_V6 = ["fe80::/10", "fd00:ec2::/32", "fd20:ce::254"];
 
 /**
- * Input for `nft -f`. Replaces the table in one transaction.
+ * Input for `nft -f`. Replaces the rules in one transaction. Ports are only added, because several guards share the table.
  * @param nameServers resolvers of the host, which guests may use too
  */
-export function planEgressRules(nameServers: readonly string[]): string {
+export function planEgressRules(nameServers: readonly string[], tunnelPorts: readonly number[]): string {
   const users = egressUsers.map(({ first, last }) => (first === last ? `${first}` : `${first}-${last}`)).join(", ");
   const names = nameServers.length === 0 ? [] : [`ip daddr { ${nameServers.join(", ")} } th dport 53 accept`];
   const rules = [
     "ct direction reply accept",
     ...names,
+    "udp dport @tunnel_ports reject",
     "fib daddr type { local, broadcast, anycast, multicast } reject",
     `ip daddr { ${METADATA_ADDRESSES.join(", ")} } reject`,
     `ip6 daddr { ${METADATA_ADDRESSES_V6.join(", ")} } reject`,
   ];
+  const ports = tunnelPorts.length === 0 ? "" : `elements = { ${[...new Set(tunnelPorts)].join(", ")} };`;
   // Before address translation, so that published ports of containers count as ports of the host.
   return `table inet ${TABLE} {}
-delete table inet ${TABLE}
+flush table inet ${TABLE}
 table inet ${TABLE} {
+  set tunnel_ports { type inet_service; ${ports} }
   chain output {
     type filter hook output priority mangle; policy accept;
     meta skuid { ${users} } jump guests

@@ -1,0 +1,119 @@
+/** Metrics of the programs of networks. The programs count, so nothing is lost while the daemon restarts. */
+import {
+  networkCheckRuns,
+  networkDhcpRequests,
+  networkDnsQueries,
+  networkFloatingAddressHeld,
+  networkProgramRestarts,
+  networkProgramUp,
+  networkPublishedConnections,
+} from "#gen/telemetry/metrics.ts";
+import type { PrivateNetwork } from "#model/network/network.ts";
+import type { Metrics, Observer } from "#telemetry/port.ts";
+import { dhcpResults, dnsResults } from "../names/name-server.ts";
+import type { ProgramStatus } from "../programs/control-socket.ts";
+import { proxyResults } from "../publish/proxy.ts";
+import type { Program, ProgramSpec } from "./network-programs.ts";
+
+export interface EdgeMetrics extends Disposable {
+  countRestart(role: ProgramSpec["role"]): void;
+}
+
+interface Reading {
+  readonly program: Program;
+  readonly status: ProgramStatus | undefined;
+}
+
+export function observeEdge(
+  metrics: Metrics,
+  list: () => readonly { readonly network: PrivateNetwork; readonly programs: readonly Program[] }[],
+): EdgeMetrics {
+  const restarts = (role: ProgramSpec["role"]) =>
+    metrics.bind(networkProgramRestarts, { "blixard.network.program": role });
+  const group = metrics.observeGroup({
+    name: "network_programs",
+    metrics: [
+      networkProgramUp,
+      networkDnsQueries,
+      networkDhcpRequests,
+      networkCheckRuns,
+      networkPublishedConnections,
+      networkFloatingAddressHeld,
+    ],
+    intervalMs: 5_000,
+    timeoutMs: 10_000,
+    async collect(observer) {
+      // Counters begin at 0 when the node has such a program.
+      for (const { spec } of list().flatMap(({ programs }) => programs)) restarts(spec.role);
+      const read = async (program: Program): Promise<Reading> => ({
+        program,
+        status: await program.kept?.readStatus(),
+      });
+      await Promise.all(
+        list().map(async ({ network, programs }) =>
+          observeNetwork(observer, network, await Promise.all(programs.map(read))),
+        ),
+      );
+    },
+  });
+  return { countRestart: (role) => restarts(role).add(1), [Symbol.dispose]: () => group[Symbol.dispose]() };
+}
+
+function observeNetwork(observer: Observer, network: PrivateNetwork, readings: readonly Reading[]): void {
+  const ofNetwork = { "blixard.project.name": network.project, "blixard.network.name": network.name };
+  for (const [role, same] of Map.groupBy(readings, ({ program }) => program.spec.role)) {
+    const isUp = same.every(({ program }) => program.kept?.problem() === undefined);
+    observer.observe(networkProgramUp, Number(isUp), { ...ofNetwork, "blixard.network.program": role });
+  }
+  for (const {
+    program: { spec },
+    status,
+  } of readings) {
+    if (status === undefined || spec.role === "egress") continue;
+    const { counts, startTimeMs } = status;
+    if (spec.role === "responder") {
+      for (const result of dnsResults) {
+        observer.observe(
+          networkDnsQueries,
+          counts[`dns.${result}`] ?? 0,
+          { ...ofNetwork, "blixard.network.dns.result": result },
+          startTimeMs,
+        );
+      }
+      for (const result of dhcpResults) {
+        observer.observe(
+          networkDhcpRequests,
+          counts[`dhcp.${result}`] ?? 0,
+          { ...ofNetwork, "blixard.network.dhcp.result": result },
+          startTimeMs,
+        );
+      }
+      for (const result of ["passed", "failed"] as const) {
+        observer.observe(
+          networkCheckRuns,
+          counts[`check.${result}`] ?? 0,
+          { ...ofNetwork, "blixard.network.check.result": result },
+          startTimeMs,
+        );
+      }
+      continue;
+    }
+    const ofService = { ...ofNetwork, "blixard.service.name": spec.serviceName };
+    if (spec.role === "floating") {
+      observer.observe(networkFloatingAddressHeld, counts["held"] ?? 0, ofService);
+      continue;
+    }
+    const ofListener = {
+      ...ofService,
+      "blixard.network.published.address": `${spec.listener.address}:${spec.listener.port}`,
+    };
+    for (const result of proxyResults) {
+      observer.observe(
+        networkPublishedConnections,
+        counts[result] ?? 0,
+        { ...ofListener, "blixard.network.published.result": result },
+        startTimeMs,
+      );
+    }
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * What the private networks of a node need besides the kernel: DNS, DHCP, health checks, egress, published services and
+ * floating addresses. Each is a program that outlives the daemon. The daemon only tells them what the cluster wants, and
+ * starts them again.
+ *
+ *   update ─► journals in RUN_DIR/edge/NETWORK/PROGRAM/ ─► programs ─► control sockets ─► checks, problems, metrics
+ */
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { NetworkMember, NetworkPeer, NetworkService, PrivateNetwork } from "#model/network/network.ts";
+import type { FindToolOptions } from "#process/find-tool.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import { createEgressGuard } from "../egress/egress-guard.ts";
+import type { Changed, NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
+import { observeEdge } from "./edge-metrics.ts";
+import { type NetworkEdge, type NetworkState, openNetworkEdge } from "./network-edge.ts";
+import { readCodeVersion, removeNetworkPrograms, shortDigest } from "./network-programs.ts";
+
+export interface Edge extends Pick<NetworkPlane, "update" | "onChecks" | "probePort" | "stop"> {
+  /** The network's namespace is ready. Takes over the programs of an earlier daemon. Idempotent. */
+  attach(namespace: EdgeNamespace): void;
+  /** Ends the programs, which would keep the namespace alive. Idempotent. @throws errors of the file system */
+  detach(networkId: string): Promise<void>;
+  /** Whether the guest runs on this node. Only then is it checked. */
+  setRunning(vmId: string, isRunning: boolean): void;
+  report(networkId: string): Promise<Pick<NetworkReport, "problems" | "floatingServiceIds">>;
+}
+
+export interface EdgeNamespace {
+  readonly networkId: string;
+  readonly namespacePath: string;
+  /** Of this node in the namespace. It is outside the network's range, and other nodes route it back. */
+  readonly nodeAddress: string;
+}
+
+export interface EdgeOptions {
+  readonly runDir: string;
+  readonly nodeId: string;
+  readonly tools: FindToolOptions;
+  /** Default "qemu-system-x86_64". */
+  readonly qemuBinary?: string;
+  /** Allows networks with egress to connect to this host. Default: the kernel blocks this. */
+  readonly egressToHost?: boolean;
+  /** For tests. Default: a digest of the programs' code. */
+  readonly codeVersion?: string;
+  readonly clock: Clock;
+  readonly telemetry: Pick<Telemetry, "logger" | "metrics">;
+}
+
+export function createEdge(options: EdgeOptions): Edge {
+  const { nodeId, tools, clock } = options;
+  const { logger, metrics } = options.telemetry;
+  const edgeDir = join(options.runDir, "edge");
+  const dirOf = (networkId: string): string => join(edgeDir, shortDigest(networkId));
+  const networks = new Map<string, PrivateNetwork>();
+  const members = new ByNetwork<NetworkMember>();
+  const services = new ByNetwork<NetworkService>();
+  const peers = new Map<string, NetworkPeer>();
+  const running = new Set<string>();
+  const attached = new Map<string, { readonly namespace: EdgeNamespace; readonly edge: NetworkEdge }>();
+  const listeners = new Set<Parameters<Edge["onChecks"]>[0]>();
+  // By directory. A network is opened only when its earlier programs were released or removed.
+  const closing = new Map<string, Promise<unknown>>();
+  const waiting = new Map<string, EdgeNamespace>();
+
+  const tunnelPorts = (): number[] =>
+    [...peers.values()].flatMap(({ port, wireGuard }) => [port, wireGuard?.port ?? port]);
+  const egressGuard =
+    options.egressToHost === true ? undefined : createEgressGuard({ tools, isRoot: true, tunnelPorts, clock, logger });
+  const signals = observeEdge(metrics, () =>
+    [...networks.values()].map((network) => ({ network, programs: attached.get(network.id)?.edge.list() ?? [] })),
+  );
+  const qemuBinary = options.qemuBinary ?? "qemu-system-x86_64";
+  const codeVersion = options.codeVersion ?? readCodeVersion();
+  const host = { tools, qemuBinary, egressGuard, codeVersion, clock, logger, onRestart: signals.countRestart };
+
+  function withNetwork(networkId: string, use: (edge: NetworkEdge, state: NetworkState) => void): void {
+    const [edge, network] = [attached.get(networkId)?.edge, networks.get(networkId)];
+    if (edge === undefined || network === undefined) return;
+    use(edge, { network, members: members.of(networkId), services: services.of(networkId), peers });
+  }
+
+  function attach(namespace: EdgeNamespace): void {
+    const { networkId, namespacePath, nodeAddress } = namespace;
+    const dir = dirOf(networkId);
+    const old = attached.get(networkId);
+    if (old?.namespace.namespacePath === namespacePath && old.namespace.nodeAddress === nodeAddress) return;
+    if (old !== undefined) close(networkId, async () => {}).catch(logFailure);
+    if (closing.has(dir)) return void waiting.set(dir, namespace);
+    const edge = openNetworkEdge({
+      dir,
+      namespacePath,
+      nodeId,
+      nodeAddress,
+      host,
+      isRunning: (vmId) => running.has(vmId),
+      onChecks: (vmId, results) => listeners.forEach((listener) => listener(vmId, results)),
+    });
+    attached.set(networkId, { namespace, edge });
+    withNetwork(networkId, (_, state) => edge.applyAll(state));
+  }
+
+  function close(networkId: string, then: () => Promise<void>): Promise<void> {
+    const edge = attached.get(networkId)?.edge;
+    attached.delete(networkId);
+    return whileClosing(dirOf(networkId), async () => {
+      await edge?.release();
+      await then();
+    });
+  }
+
+  async function whileClosing(dir: string, work: () => Promise<void>): Promise<void> {
+    waiting.delete(dir);
+    const done = Promise.allSettled([closing.get(dir)]).then(work);
+    closing.set(dir, done);
+    try {
+      await done;
+    } finally {
+      const next = waiting.get(dir);
+      if (closing.get(dir) === done && closing.delete(dir) && next !== undefined) attach(next);
+    }
+  }
+
+  function logFailure(error: unknown): void {
+    logger.error("cannot end the programs of a network", {}, error);
+  }
+
+  /** Their networks were deleted while no daemon ran. */
+  function removeUnknown(): void {
+    const known = new Set([...networks.keys(), ...attached.keys()].map(dirOf));
+    const dirs = existsSync(edgeDir) ? readdirSync(edgeDir).map((name) => join(edgeDir, name)) : [];
+    for (const dir of dirs) if (!known.has(dir)) whileClosing(dir, () => removeNetworkPrograms(dir)).catch(logFailure);
+  }
+
+  return {
+    update(change: NetworkChange) {
+      const { isComplete } = change;
+      const isEverything = isComplete || change.peers.size > 0;
+      apply(networks, change.networks, isComplete);
+      apply(peers, change.peers, isComplete);
+      const changedMembers = members.apply(change.members, isComplete);
+      const changedServices = services.apply(change.services, isComplete);
+      for (const [vmId, member] of change.members) if (member === undefined) running.delete(vmId);
+      const whole = new Set(
+        isEverything
+          ? networks.keys()
+          : [...change.networks.keys(), ...changedServices.map(({ networkId }) => networkId)],
+      );
+      for (const networkId of whole) withNetwork(networkId, (edge, state) => edge.applyAll(state));
+      for (const { id, networkId } of changedMembers) {
+        if (!whole.has(networkId)) withNetwork(networkId, (edge, state) => edge.applyMember(state, id));
+      }
+      if (isComplete) removeUnknown();
+    },
+    attach,
+    detach: (networkId) => close(networkId, () => removeNetworkPrograms(dirOf(networkId))),
+    setRunning(vmId, isRunning) {
+      const member = members.get(vmId);
+      if (isRunning) running.add(vmId);
+      else running.delete(vmId);
+      if (!isRunning) for (const { edge } of attached.values()) edge.endChecks(vmId);
+      else if (member !== undefined) withNetwork(member.networkId, (edge, state) => edge.applyMember(state, vmId));
+    },
+    async report(networkId) {
+      const edge = attached.get(networkId)?.edge;
+      const statuses = await Promise.all(
+        (edge?.list() ?? []).map(async ({ spec, kept }) => ({ spec, status: await kept?.readStatus() })),
+      );
+      return {
+        problems: [...(edge?.problems() ?? []), ...statuses.flatMap(({ status }) => status?.problems ?? [])],
+        floatingServiceIds: statuses.flatMap(({ spec, status }) =>
+          spec.role === "floating" && status?.counts["held"] === 1 ? [spec.serviceId] : [],
+        ),
+      };
+    },
+    onChecks(listener) {
+      listeners.add(listener);
+      return { [Symbol.dispose]: () => void listeners.delete(listener) };
+    },
+    async probePort(vmId, port, signal) {
+      const member = members.get(vmId);
+      const edge = attached.get(member?.networkId ?? "")?.edge;
+      if (member === undefined || edge === undefined) return "silent";
+      return edge.probePort(member.address, port, signal).catch((cause: unknown) => {
+        signal.throwIfAborted();
+        throw new BlixardError("TOOL_FAILED", `cannot test port ${port} of VM ${member.name}`, {
+          cause,
+          hint: "`blixard network get` shows the problems of the network.",
+        });
+      });
+    },
+    async stop() {
+      signals[Symbol.dispose]();
+      egressGuard?.stop();
+      waiting.clear();
+      await Promise.allSettled([...[...attached.keys()].map((id) => close(id, async () => {})), ...closing.values()]);
+    },
+  };
+}
+
+function apply<Value>(values: Map<string, Value>, changed: Changed<Value>, isComplete: boolean): void {
+  if (isComplete) values.clear();
+  for (const [id, value] of changed) {
+    if (value === undefined) values.delete(id);
+    else values.set(id, value);
+  }
+}
+
+/** Objects by their ID, and by their network. */
+class ByNetwork<Value extends { readonly id: string; readonly networkId: string }> {
+  readonly #all = new Map<string, Value>();
+  readonly #byNetwork = new Map<string, Map<string, Value>>();
+
+  get(id: string): Value | undefined {
+    return this.#all.get(id);
+  }
+
+  of(networkId: string): ReadonlyMap<string, Value> {
+    return this.#byNetwork.get(networkId) ?? new Map<string, Value>();
+  }
+
+  /** Returns the old and the new values of what has changed. */
+  apply(changed: Changed<Value>, isComplete: boolean): readonly Value[] {
+    if (isComplete) this.#byNetwork.clear();
+    const before = [...changed.keys()].flatMap((id) => this.#all.get(id) ?? []);
+    const after = [...changed.values()].filter((value) => value !== undefined);
+    apply(this.#all, changed, isComplete);
+    for (const { id, networkId } of before) {
+      const values = this.#byNetwork.get(networkId);
+      if (values?.delete(id) === true && values.size === 0) this.#byNetwork.delete(networkId);
+    }
+    for (const value of after) {
+      const values = this.#byNetwork.get(value.networkId) ?? new Map<string, Value>();
+      this.#byNetwork.set(value.networkId, values.set(value.id, value));
+    }
+    return [...before, ...after];
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Entry point of the programs of a network: `main.ts ROLE [UID]`, in the program's directory. Prints one line when it is
+ * ready. It ends on SIGTERM, and when its journal is deleted.
+ *
+ * It starts as root, because other users may not be allowed to read its code, and changes its user when its ports are
+ * open. That happens before the event loop first reads from them.
+ */
+import { causeChain } from "#base/errors.ts";
+import { atMost } from "#base/waiting.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { serveQuestions } from "../programs/control-socket.ts";
+import { followJournal } from "../programs/journal.ts";
+import { JOURNAL_NAME, type Role } from "../programs/role.ts";
+import { createFloatingAddress } from "../publish/floating-address.ts";
+import { createProxy } from "../publish/proxy.ts";
+import { createResponder } from "./responder.ts";
+
+/** The daemon announces its changes, but may end before it does. */
+const READ_INTERVAL_MS = 1_000;
+/** For the connections of a proxy that was replaced. */
+const HAND_OVER_MS = 3_600_000;
+
+const clock = createSystemClock({ keepsAlive: true });
+
+async function run<Value>(role: Role<Value>, uid: number | undefined): Promise<void> {
+  const startTimeMs = Date.now();
+  const journal = followJournal<Value>(JOURNAL_NAME, (key, value) => role.set(key, value));
+  if (!journal.read()) throw new Error("its journal is missing");
+
+  async function follow(): Promise<void> {
+    if (journal.read()) return;
+    await role.remove?.();
+    process.exit(0);
+  }
+
+  const control = await serveQuestions(async (question, signal) => {
+    await follow();
+    return question.kind === "status" ? { startTimeMs, ...role.status() } : role.answer?.(question, signal);
+  });
+  await role.start();
+  if (uid !== undefined) {
+    process.setgroups?.([]);
+    process.setgid?.(uid);
+    process.setuid?.(uid);
+  }
+
+  async function stop(): Promise<void> {
+    await follow();
+    const handedOver = role.handOver?.();
+    control.close();
+    await atMost(clock, HAND_OVER_MS, handedOver ?? Promise.resolve());
+    process.exit(0);
+  }
+
+  process.once("SIGTERM", () => void stop());
+  setInterval(() => void follow(), READ_INTERVAL_MS);
+  process.stdout.on("error", () => {}).write("ready\n");
+}
+
+process.on("uncaughtException", (error) => {
+  // The daemon reports the last line.
+  process.stderr.write(`${error.stack}\n${causeChain(error).join(": ")}\n`);
+  process.exit(1);
+});
+
+const [roleName, user] = process.argv.slice(2);
+const uid = user === undefined ? undefined : Number(user);
+if (roleName === "responder") await run(createResponder(clock), uid);
+else if (roleName === "proxy") await run(createProxy(clock), uid);
+else await run(createFloatingAddress(clock), uid);

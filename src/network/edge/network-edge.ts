@@ -1,0 +1,233 @@
+/** Turns what the cluster wants of one network into its programs and their journals, and follows its health checks. */
+import { randomUUID } from "node:crypto";
+import * as z from "zod/mini";
+import { causeChain } from "#base/errors.ts";
+import { pause } from "#base/waiting.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
+import type {
+  CheckResult,
+  NetworkMember,
+  NetworkPeer,
+  NetworkService,
+  PrivateNetwork,
+} from "#model/network/network.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import { type Verdict, verdictsSchema } from "../checks/health-checks.ts";
+import { portStates } from "../checks/probes.ts";
+import { egressAddresses } from "../egress/egress-link.ts";
+import { guestMacAddress } from "../guest-interface.ts";
+import { askProgram } from "../programs/control-socket.ts";
+import { planListeners } from "../publish/host-listener.ts";
+import { type NetworkPrograms, openNetworkPrograms, type Program, type ProgramHost } from "./network-programs.ts";
+import type { CheckEntry } from "./responder.ts";
+
+export interface NetworkState {
+  readonly network: PrivateNetwork;
+  readonly members: ReadonlyMap<string, NetworkMember>;
+  readonly services: ReadonlyMap<string, NetworkService>;
+  readonly peers: ReadonlyMap<string, NetworkPeer>;
+}
+
+export interface NetworkEdge extends Pick<NetworkPrograms, "list"> {
+  /** Until the first call, the programs keep what an earlier daemon has told them. */
+  applyAll(state: NetworkState): void;
+  /** Its cost does not depend on the number of members. */
+  applyMember(state: NetworkState, vmId: string): void;
+  /** The guest has ended, so the results of its checks no longer count. */
+  endChecks(vmId: string): void;
+  problems(): readonly string[];
+  /** @throws errors of the socket; the signal's reason */
+  probePort(address: string, port: number, signal: AbortSignal): Promise<(typeof portStates)[number]>;
+  /** The programs go on. */
+  release(): Promise<void>;
+}
+
+export interface NetworkEdgeOptions {
+  readonly dir: string;
+  readonly namespacePath: string;
+  readonly nodeId: string;
+  readonly nodeAddress: string;
+  readonly host: ProgramHost;
+  isRunning(vmId: string): boolean;
+  onChecks(vmId: string, results: readonly CheckResult[]): void;
+}
+
+const RETRY_MS = 1_000;
+const RECONNECT_MS = 100;
+
+export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
+  const { nodeId, host } = options;
+  const { clock, logger, tools } = host;
+  const programs = openNetworkPrograms(options.dir, options.namespacePath, host);
+  const isAdopted = programs.list().length > 0;
+  const responder = programs.want({ role: "responder" });
+  const released = new AbortController();
+  const changed = createWakeSignal(clock);
+  let commitProblem: string | undefined;
+  let isApplied = false;
+
+  const checkKey = ({ vmId, serviceId }: Pick<CheckEntry, "vmId" | "serviceId">): string =>
+    `check ${vmId} ${serviceId}`;
+  const leftChecks = responder.journal
+    .keys()
+    .map((key) => responder.journal.get(key))
+    .filter((entry) => entry?.kind === "check");
+  const checks = new Map<string, readonly CheckEntry[]>(Map.groupBy(leftChecks, ({ vmId }) => vmId));
+  let verdicts: Readonly<Record<string, Verdict>> = {};
+  const reported = new Map<string, string>();
+
+  /** Waits until every check has a verdict, because a missing result would take the VM out of its service. */
+  function report(vmId: string): void {
+    const wanted = checks.get(vmId) ?? [];
+    const results = wanted.flatMap(({ serviceId, runId }) =>
+      verdicts[runId] ? [{ serviceId, ...verdicts[runId] }] : [],
+    );
+    const text = JSON.stringify(results);
+    if (results.length < wanted.length || reported.get(vmId) === text) return;
+    if (wanted.length === 0) reported.delete(vmId);
+    else reported.set(vmId, text);
+    options.onChecks(vmId, results);
+  }
+
+  function setChecks(vmId: string, wanted: readonly CheckEntry[]): void {
+    const before = checks.get(vmId) ?? [];
+    if (before.length === 0 && wanted.length === 0) return;
+    const keys = wanted.map(checkKey);
+    for (const key of before.map(checkKey)) if (!keys.includes(key)) responder.journal.set(key, undefined);
+    for (const entry of wanted) responder.journal.set(checkKey(entry), entry);
+    if (wanted.length === 0) checks.delete(vmId);
+    else checks.set(vmId, wanted);
+    report(vmId);
+  }
+
+  function planChecks({ id: vmId, address, labels }: NetworkMember, services: Iterable<NetworkService>): CheckEntry[] {
+    return [...services].flatMap(({ id: serviceId, selector, targetPort: port, check }) => {
+      if (check === undefined || !selects(selector, labels)) return [];
+      const entry = { kind: "check", vmId, serviceId, address, port, check, runId: "" } as const;
+      const isSame = (old: CheckEntry): boolean => JSON.stringify({ ...old, runId: "" }) === JSON.stringify(entry);
+      return [checks.get(vmId)?.find(isSame) ?? { ...entry, runId: randomUUID() }];
+    });
+  }
+
+  function applyMember({ members, services }: NetworkState, vmId: string): void {
+    const member = members.get(vmId);
+    const key = `vm ${vmId}`;
+    responder.journal.set(
+      key,
+      member && { kind: "vm", name: member.name, address: member.address, macAddress: guestMacAddress(vmId) },
+    );
+    // Checks of an earlier daemon go on until `endChecks`, because this one learns only later which guests run.
+    const runsHere = member?.nodeId === nodeId && (options.isRunning(vmId) || checks.has(vmId));
+    setChecks(vmId, runsHere ? planChecks(member, services.values()) : []);
+    for (const { spec, journal } of programs.list()) {
+      if (spec.role !== "proxy") continue;
+      journal.set(
+        key,
+        member?.serviceIds.includes(spec.serviceId) ? { kind: "member", address: member.address } : undefined,
+      );
+    }
+    changed.wake();
+  }
+
+  function publish(service: NetworkService, peers: NetworkState["peers"]): Program[] {
+    const { id: serviceId, name: serviceName, protocol, targetPort, floatingAddress: address } = service;
+    const proxies = planListeners(service).map((listener) =>
+      programs.want({ role: "proxy", serviceId, serviceName, listener }),
+    );
+    for (const { journal } of proxies)
+      journal.set("settings", { kind: "settings", protocol, targetPort, source: options.nodeAddress });
+    if (address === undefined) return proxies;
+    const floating = programs.want({ role: "floating", serviceId, serviceName, address });
+    const { journal } = floating;
+    journal.set("settings", { kind: "settings", address, nodeId, proxyDir: proxies.at(-1)?.dir ?? "", tools });
+    for (const id of new Set([...idsOf("peer", floating), ...peers.keys()])) {
+      const peer = peers.get(id);
+      journal.set(`peer ${id}`, peer && { kind: "peer", id, address: peer.address, isHealthy: peer.isHealthy });
+    }
+    return [...proxies, floating];
+  }
+
+  function applyAll(state: NetworkState): void {
+    const { network, members, services, peers } = state;
+    const upstream = network.egress ? { upstream: egressAddresses.nameServer } : {};
+    responder.journal.set("settings", {
+      kind: "settings",
+      domain: `${network.name}.internal`,
+      range: network.range,
+      ...upstream,
+    });
+    for (const id of new Set([...idsOf("service", responder), ...services.keys()])) {
+      const service = services.get(id);
+      responder.journal.set(
+        `service ${id}`,
+        service && { kind: "service", name: service.name, address: service.address },
+      );
+    }
+    const wanted = [
+      responder,
+      ...(network.egress ? [programs.want({ role: "egress" })] : []),
+      ...[...services.values()].flatMap((service) => publish(service, peers)),
+    ];
+    programs.keepOnly(wanted);
+    const known = wanted.flatMap((program) => idsOf("vm", program));
+    for (const vmId of new Set([...known, ...members.keys()])) applyMember(state, vmId);
+    isApplied = true;
+    changed.wake();
+  }
+
+  async function commitChanges(): Promise<void> {
+    while (!released.signal.aborted) {
+      try {
+        if (isApplied || isAdopted) await programs.commit();
+        commitProblem = undefined;
+      } catch (error) {
+        if (commitProblem === undefined) logger.error("cannot update the programs of a network", {}, error);
+        commitProblem = `names and published services are not up to date: ${causeChain(error).join(": ")}`;
+      }
+      await changed.wait(released.signal, commitProblem === undefined ? undefined : clock.monotonicMs() + RETRY_MS);
+    }
+  }
+
+  async function followChecks(): Promise<void> {
+    let revision = "";
+    while (!released.signal.aborted) {
+      try {
+        const answer = await askProgram(responder.dir, { kind: "checks", revision }, verdictsSchema, released.signal);
+        // A responder that has just started has no verdicts yet. Until it has, the last ones count.
+        const kept = [...checks.values()]
+          .flat()
+          .flatMap(({ runId }) => (verdicts[runId] ? [[runId, verdicts[runId]] as const] : []));
+        verdicts = { ...Object.fromEntries(kept), ...answer.verdicts };
+        revision = answer.revision;
+        for (const vmId of checks.keys()) report(vmId);
+      } catch {
+        // The responder is being started. If it cannot be, that is one of the problems.
+        await pause(clock, RECONNECT_MS, released.signal);
+      }
+    }
+  }
+
+  const loops = Promise.all([commitChanges(), followChecks()]);
+  return {
+    list: () => programs.list(),
+    applyAll,
+    applyMember: (state, vmId) => (isApplied ? applyMember(state, vmId) : applyAll(state)),
+    endChecks(vmId) {
+      setChecks(vmId, []);
+      changed.wake();
+    },
+    problems: () =>
+      [commitProblem, ...programs.list().map(({ kept }) => kept?.problem())].filter((text) => text !== undefined),
+    probePort: (address, port, signal) =>
+      askProgram(responder.dir, { kind: "probe", address, port }, z.enum(portStates), signal),
+    async release() {
+      released.abort();
+      await loops;
+      await programs.release();
+    },
+  };
+}
+
+function idsOf(kind: "vm" | "service" | "peer", { journal }: Program): string[] {
+  return journal.keys().flatMap((key) => (key.startsWith(`${kind} `) ? [key.slice(kind.length + 1)] : []));
+}

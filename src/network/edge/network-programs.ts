@@ -1,0 +1,212 @@
+/** The programs of one network on this node: starts, updates and ends them so that they match a list. */
+import { createHash } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync, renameSync } from "node:fs";
+import { join } from "node:path";
+import type { Clock } from "#base/clock.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { readNetworkNamespace } from "#process/identity.ts";
+import { COMPILER_GUARD } from "#process/node-flags.ts";
+import type { Logger } from "#telemetry/port.ts";
+import type { EgressGuard } from "../egress/egress-guard.ts";
+import { removeEgressLink, startEgressLink } from "../egress/egress-link.ts";
+import { egressUserOf } from "../egress/egress-users.ts";
+import { type Journal, openJournal } from "../programs/journal.ts";
+import {
+  type KeptProgram,
+  keepProgram,
+  makeProgramDirectory,
+  removeProgram,
+  type StartProcess,
+} from "../programs/kept-program.ts";
+import { JOURNAL_NAME } from "../programs/role.ts";
+import type { FloatingEntry } from "../publish/floating-address.ts";
+import { type HostListener, listenOnHost } from "../publish/host-listener.ts";
+import type { ProxyEntry } from "../publish/proxy.ts";
+import type { ResponderEntry } from "./responder.ts";
+
+export type ProgramSpec =
+  | { readonly role: "responder" }
+  | { readonly role: "egress" }
+  | {
+      readonly role: "proxy";
+      readonly serviceId: string;
+      readonly serviceName: string;
+      readonly listener: HostListener;
+    }
+  | { readonly role: "floating"; readonly serviceId: string; readonly serviceName: string; readonly address: string };
+
+export interface Program {
+  readonly spec: ProgramSpec;
+  readonly dir: string;
+  readonly journal: Journal<ResponderEntry | ProxyEntry | FloatingEntry>;
+  /** Undefined until its journal is written. */
+  kept: KeptProgram | undefined;
+}
+
+export interface NetworkPrograms {
+  /** Includes those that an earlier daemon has left. */
+  list(): readonly Program[];
+  /** Returns the program, which starts with the next `commit`. */
+  want(spec: ProgramSpec): Program;
+  /** The others end with the next `commit`. */
+  keepOnly(wanted: readonly Program[]): void;
+  /** Calls must not overlap. @throws errors of the file system; call it again */
+  commit(): Promise<void>;
+  /** The programs go on. */
+  release(): Promise<void>;
+}
+
+export interface ProgramHost {
+  readonly tools: FindToolOptions;
+  readonly qemuBinary: string;
+  /** Undefined: guests may reach this host. */
+  readonly egressGuard: EgressGuard | undefined;
+  /** Changes with every upgrade. */
+  readonly codeVersion: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  onRestart(role: ProgramSpec["role"]): void;
+}
+
+const SPEC_NAME = "spec";
+
+/** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
+const ENTRY_PATH = join(
+  import.meta.dirname,
+  import.meta.filename.endsWith(".ts") ? "main.ts" : "../network-program.js",
+);
+
+export function readCodeVersion(): string {
+  return shortDigest(`${process.version} ${readFileSync(ENTRY_PATH, "utf8")}`);
+}
+
+export function shortDigest(text: string): string {
+  return createHash("sha256").update(text).digest("hex").slice(0, 12);
+}
+
+/** Ends all programs in the directory of a network, and deletes it. Idempotent. */
+export async function removeNetworkPrograms(networkDir: string): Promise<void> {
+  await Promise.all(programDirsOf(networkDir).map(removeProgram));
+  rmSync(networkDir, { recursive: true, force: true });
+}
+
+function programDirsOf(networkDir: string): string[] {
+  return existsSync(networkDir) ? readdirSync(networkDir).map((name) => join(networkDir, name)) : [];
+}
+
+export function openNetworkPrograms(networkDir: string, namespacePath: string, host: ProgramHost): NetworkPrograms {
+  const { tools, clock, logger } = host;
+  const programs = new Map<string, Program>();
+  const unwanted = new Set<Program>();
+  const egressLink = { namespacePath, temporaryName: `out${shortDigest(networkDir)}`, tools };
+  const namespaceInode = statSync(namespacePath).ino;
+
+  function want(spec: ProgramSpec): Program {
+    const dir = join(networkDir, `${spec.role}-${shortDigest(JSON.stringify(spec))}`);
+    const program = programs.get(dir) ?? { spec, dir, journal: openJournal(join(dir, JOURNAL_NAME)), kept: undefined };
+    programs.set(dir, program);
+    unwanted.delete(program);
+    return program;
+  }
+
+  async function launch({ spec, dir }: Program, start: StartProcess): Promise<void> {
+    const user = egressUserOf(dir);
+    const node = (capabilities: readonly string[]): string[] => [
+      findTool("setpriv", tools),
+      "--no-new-privs",
+      `--bounding-set=-all${capabilities.map((name) => `,+${name}`).join("")}`,
+      "--inh-caps=-all",
+      "--",
+      process.execPath,
+      COMPILER_GUARD,
+      "--max-semi-space-size=2",
+      ENTRY_PATH,
+      spec.role,
+    ];
+    const inNetwork = (): string[] => [
+      findTool("nsenter", tools),
+      `--net=${namespacePath}`,
+      "--",
+      ...node(["dac_override", "net_bind_service", "setuid", "setgid"]),
+      `${user.uid}`,
+    ];
+    switch (spec.role) {
+      case "responder":
+        return start(inNetwork());
+      case "proxy":
+        return listenOnHost(spec.listener, tools, (descriptor) => start(inNetwork(), { extra: [descriptor] }));
+      case "floating":
+        return start(node(["dac_override", "net_admin", "net_raw"]));
+      case "egress":
+        await host.egressGuard?.close(readNetworkNamespace());
+        return startEgressLink({ ...egressLink, user, qemuBinary: host.qemuBinary }, start);
+    }
+  }
+
+  function keep(program: Program): KeptProgram {
+    const { spec, dir } = program;
+    const isEgress = spec.role === "egress";
+    // It may run already, and the rules may have been removed since.
+    if (isEgress && existsSync(join(dir, "record"))) {
+      host.egressGuard?.close(readNetworkNamespace(), true).catch((error: unknown) => {
+        logger.error("guests with egress may reach this host's own services", {}, error);
+      });
+    }
+    return keepProgram({
+      dir,
+      title: titleOf(spec),
+      // An upgrade does not end the connections of egress, which runs none of our code.
+      version: `${namespaceInode} ${isEgress ? "" : host.codeVersion}`,
+      answers: !isEgress,
+      launch: (start) => launch(program, start),
+      onRestart: () => host.onRestart(spec.role),
+      clock,
+      logger,
+    });
+  }
+
+  async function remove(program: Program): Promise<void> {
+    unwanted.delete(program);
+    programs.delete(program.dir);
+    await program.kept?.release();
+    await removeProgram(program.dir);
+    if (program.spec.role === "egress") await removeEgressLink(egressLink);
+  }
+
+  const strayDirs = programDirsOf(networkDir).filter((dir) => {
+    const path = join(dir, SPEC_NAME);
+    const isComplete = existsSync(path) && existsSync(join(dir, JOURNAL_NAME));
+    return !isComplete || want(JSON.parse(readFileSync(path, "utf8")) as ProgramSpec).dir !== dir;
+  });
+
+  return {
+    list: () => [...programs.values()],
+    want,
+    keepOnly(wanted) {
+      for (const program of programs.values()) if (!wanted.includes(program)) unwanted.add(program);
+    },
+    async commit() {
+      // First, because a new program may need the port of an old one.
+      await Promise.all([...[...unwanted].map(remove), ...strayDirs.splice(0).map(removeProgram)]);
+      for (const program of programs.values()) {
+        const { spec, dir, journal, kept } = program;
+        if (kept === undefined) {
+          makeProgramDirectory(dir, egressUserOf(dir).gid);
+          writeFileSync(join(dir, `${SPEC_NAME}.new`), JSON.stringify(spec));
+          renameSync(join(dir, `${SPEC_NAME}.new`), join(dir, SPEC_NAME));
+        }
+        if (journal.flush()) void kept?.readStatus();
+        program.kept ??= keep(program);
+      }
+    },
+    async release() {
+      await Promise.all([...programs.values()].map(async ({ kept }) => kept?.release()));
+    },
+  };
+}
+
+function titleOf(spec: ProgramSpec): string {
+  if (spec.role === "responder") return "the server for DNS, DHCP and health checks";
+  if (spec.role === "egress") return "the program for egress";
+  return `the ${spec.role === "proxy" ? "proxy" : "holder of the floating address"} of service ${spec.serviceName}`;
+}

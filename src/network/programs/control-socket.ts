@@ -1,0 +1,83 @@
+/** Questions to a program: one line of JSON in each direction, on a Unix socket in its directory. */
+import { once } from "node:events";
+import { closeSync, openSync, rmSync } from "node:fs";
+import { connect, createServer, type Server } from "node:net";
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { matchJson, parseJson } from "#base/json.ts";
+import { unlessAborted } from "#base/waiting.ts";
+import { createLineSplitter } from "#process/line-splitter.ts";
+
+const questionSchema = z.union([
+  /** Read the journal, and answer with the status. */
+  z.object({ kind: z.literal("status") }),
+  /** Wait until the results of the health checks are not those of `revision`. */
+  z.object({ kind: z.literal("checks"), revision: z.string() }),
+  z.object({ kind: z.literal("probe"), address: z.string(), port: z.int() }),
+  /** Does the proxy reach one of its VMs? */
+  z.object({ kind: z.literal("reach") }),
+]);
+export type Question = z.output<typeof questionSchema>;
+
+export const statusSchema = z.object({
+  /** Since when it counts. */
+  startTimeMs: z.number(),
+  counts: z.record(z.string(), z.number()),
+  problems: z.array(z.string().check(z.maxLength(1000))).check(z.maxLength(10)),
+});
+export type ProgramStatus = z.output<typeof statusSchema>;
+
+const SOCKET_NAME = "socket";
+const MAXIMUM_LINE_BYTES = 4 << 20;
+
+/** Listens in the current directory. `answer` gets a signal that is aborted when the caller has left. */
+export async function serveQuestions(
+  answer: (question: Question, signal: AbortSignal) => Promise<unknown>,
+): Promise<Server> {
+  const server = createServer((socket) => {
+    const left = new AbortController();
+    const splitter = createLineSplitter({
+      maximumBytes: MAXIMUM_LINE_BYTES,
+      onLine(line) {
+        const question = matchJson(questionSchema, line);
+        if (question === undefined) return void socket.destroy();
+        answer(question, left.signal).then(
+          (value) => socket.end(`${JSON.stringify(value ?? null)}\n`),
+          () => socket.destroy(),
+        );
+      },
+    });
+    socket.on("data", (chunk: Buffer) => splitter.push(chunk));
+    socket.on("error", () => {}).on("close", () => left.abort());
+  });
+  rmSync(SOCKET_NAME, { force: true });
+  await once(server.listen(SOCKET_NAME), "listening");
+  return server;
+}
+
+/**
+ * The answer is checked, because programs read what guests send.
+ * @throws BlixardError TOOL_FAILED; errors of the socket; the reason of `signal`
+ */
+export async function askProgram<Schema extends z.ZodMiniType>(
+  dir: string,
+  question: Question,
+  schema: Schema,
+  signal: AbortSignal,
+): Promise<z.output<Schema>> {
+  const refuse = (problem: string) => new BlixardError("TOOL_FAILED", `the program's answer is not usable: ${problem}`);
+  const directory = openSync(dir, "r");
+  // A short path: that of a socket may have at most 107 bytes.
+  const socket = connect(`/proc/self/fd/${directory}/${SOCKET_NAME}`);
+  try {
+    const { promise, resolve, reject } = Promise.withResolvers<string>();
+    const splitter = createLineSplitter({ maximumBytes: MAXIMUM_LINE_BYTES, onLine: resolve });
+    socket.on("data", (chunk: Buffer) => splitter.push(chunk));
+    socket.on("error", reject).on("close", () => reject(refuse("it is empty")));
+    socket.write(`${JSON.stringify(question)}\n`);
+    return parseJson(schema, await unlessAborted(promise, signal), refuse);
+  } finally {
+    socket.destroy();
+    closeSync(directory);
+  }
+}

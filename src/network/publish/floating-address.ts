@@ -1,0 +1,218 @@
+/**
+ * Holds a floating address while `planFloatingAddress` says so. It adds the address to the host's interface on that LAN
+ * with a lifetime of seconds, and renews it. If this process is killed or frozen, the kernel removes the address.
+ */
+import { createHash } from "node:crypto";
+import * as z from "zod/mini";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { matchJson, omittable } from "#base/json.ts";
+import { pause, repeatUntilStopped } from "#base/waiting.ts";
+import { rangeContains, readRange } from "#model/network/address-range.ts";
+import type { NetworkPeer } from "#model/network/network.ts";
+import type { FindToolOptions } from "#process/find-tool.ts";
+import { askProgram } from "../programs/control-socket.ts";
+import type { Role } from "../programs/role.ts";
+import { runTool, tryTool } from "../programs/run-tool.ts";
+import { planFloatingAddress } from "./plan-floating-address.ts";
+
+export type FloatingEntry = FloatingSettings | FloatingPeer;
+type FloatingPeer = { readonly kind: "peer" } & Pick<NetworkPeer, "id" | "address" | "isHealthy">;
+
+interface FloatingSettings {
+  readonly kind: "settings";
+  readonly address: string;
+  readonly nodeId: string;
+  /** Directory of the proxy that listens at the address. */
+  readonly proxyDir: string;
+  readonly tools: FindToolOptions;
+}
+
+interface Lan {
+  readonly interfaceName: string;
+  readonly macAddress: string;
+  readonly hasAddress: boolean;
+}
+
+const LIFETIME_SECONDS = 4;
+const RENEWAL_MS = 1_000;
+/** Nodes ask at different intervals, so that they seldom take the address at the same time. */
+const INTERVAL_PER_RANK_MS = 500;
+const MAXIMUM_INTERVAL_MS = 30_000;
+/** An announcement can be lost. */
+const ANNOUNCEMENTS = 3;
+const MAXIMUM_PROXY_FAILURES = 2;
+const PROXY_TIMEOUT_MS = 6_000;
+const MAXIMUM_UNHEALTHY_PEERS = 16;
+
+export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
+  const peers = new Map<string, FloatingPeer>();
+  let settings: FloatingSettings = { kind: "settings", address: "", nodeId: "", proxyDir: "", tools: { path: "" } };
+  /** The interface that has the address. */
+  let held: string | undefined;
+  let problem: string | undefined;
+  let isRemoved = false;
+  let lastOwner: string | undefined;
+  let [conflicts, proxyFailures, announcementsLeft] = [0, 0, 0];
+  // A renewal that ended after a release would add the address again.
+  let lastChange = Promise.resolve();
+
+  function change(wanted: () => string | undefined): Promise<void> {
+    const changed = (async () => {
+      await lastChange;
+      const [before, { address, tools }] = [held, settings];
+      held = isRemoved ? undefined : wanted();
+      if (before !== undefined && before !== held) {
+        await tryTool("ip", ["address", "delete", `${address}/32`, "dev", before], { tools });
+      }
+      if (held === undefined) return;
+      const lifetime = ["valid_lft", "preferred_lft"].flatMap((name) => [name, `${LIFETIME_SECONDS}`]);
+      // With this scope, the host does not choose it as the source of its own connections.
+      await runTool("ip", ["address", "replace", `${address}/32`, "dev", held, "scope", "link", ...lifetime], {
+        tools,
+      });
+    })();
+    lastChange = changed.catch(() => {});
+    return changed;
+  }
+
+  async function proxyServes(): Promise<boolean> {
+    const signal = AbortSignal.timeout(PROXY_TIMEOUT_MS);
+    return askProgram(settings.proxyDir, { kind: "reach" }, z.boolean(), signal).catch(() => false);
+  }
+
+  async function isUnhealthyNode(macAddress: string, lan: Lan): Promise<boolean> {
+    const unhealthy = peers.values().filter(({ id, isHealthy }) => !isHealthy && id !== settings.nodeId);
+    const owners = unhealthy
+      .take(MAXIMUM_UNHEALTHY_PEERS)
+      .map(({ address }) => findOwner(address, lan, 1, settings.tools));
+    return (await Promise.all(owners)).includes(macAddress);
+  }
+
+  async function runRound(): Promise<void> {
+    const { address, nodeId, tools } = settings;
+    const lan = await findLan(address, tools);
+    // The address may be left from the process that this one replaces.
+    const isHolding = held !== undefined || (lan.hasAddress && (await proxyServes()));
+    if (isHolding) await change(() => lan.interfaceName);
+    const owner = await findOwner(address, lan, isHolding ? 1 : 2, tools);
+    const rival =
+      owner === undefined
+        ? undefined
+        : { isUnhealthyNode: await isUnhealthyNode(owner, lan), hasLowerMacAddress: owner < lan.macAddress };
+    if (owner !== lastOwner) conflicts = 0;
+    lastOwner = owner;
+    const observation = {
+      isHolding,
+      isHealthy: peers.get(nodeId)?.isHealthy ?? false,
+      rival,
+      earlierConflicts: conflicts,
+    };
+    conflicts = isHolding && rival !== undefined ? conflicts + 1 : 0;
+    // Only a node that would have the address tests its VMs. Otherwise, every node would connect to them every second.
+    const isWanted = planFloatingAddress({ ...observation, canServe: true }) !== "release";
+    proxyFailures = !isWanted || (await proxyServes()) ? 0 : proxyFailures + 1;
+    const canServe = proxyFailures < (isHolding ? MAXIMUM_PROXY_FAILURES : 1);
+    const step = planFloatingAddress({ ...observation, canServe });
+    problem = canServe
+      ? undefined
+      : `this node does not take ${address}, because its proxy reaches no VM of the service`;
+    if (step === "release") return change(() => undefined);
+    if (step === "claim") {
+      await change(() => lan.interfaceName);
+      announcementsLeft = ANNOUNCEMENTS;
+    }
+    if (announcementsLeft-- <= 0) return;
+    await tryTool("arping", ["-U", "-c", "1", "-w", "1", "-I", lan.interfaceName, address], { tools });
+  }
+
+  function intervalMs(): number {
+    if (held !== undefined) return 0;
+    const { address, nodeId } = settings;
+    const orderOf = ({ id, isHealthy }: FloatingPeer): string =>
+      `${isHealthy ? 0 : 1}${createHash("sha256").update(`${address} ${id}`).digest("hex")}`;
+    const own = peers.get(nodeId);
+    const rank = own === undefined ? peers.size : [...peers.values()].map(orderOf).toSorted().indexOf(orderOf(own));
+    return Math.min(MAXIMUM_INTERVAL_MS, (rank + 1) * INTERVAL_PER_RANK_MS);
+  }
+
+  const rounds = repeatUntilStopped(clock, async () => {
+    try {
+      await runRound();
+    } catch (error) {
+      problem = `${causeChain(error).join(": ")}. ${toBlixardError(error).hint ?? ""}`.trim();
+      await change(() => undefined).catch(() => {});
+    }
+    return intervalMs();
+  });
+
+  async function renew(): Promise<void> {
+    while (await pause(clock, RENEWAL_MS)) await change(() => held).catch(() => {});
+  }
+
+  return {
+    set(key, entry) {
+      if (entry?.kind === "settings") settings = entry;
+      else if (entry === undefined) peers.delete(key);
+      else peers.set(key, entry);
+    },
+    async start() {
+      const { hasAddress } = await findLan(settings.address, settings.tools).catch(() => ({ hasAddress: false }));
+      // All nodes learn of a new service at the same time.
+      void pause(clock, hasAddress ? 0 : intervalMs()).then(() => rounds.start());
+      void renew();
+    },
+    status: () => ({ counts: { held: held === undefined ? 0 : 1 }, problems: problem === undefined ? [] : [problem] }),
+    remove() {
+      isRemoved = true;
+      return change(() => undefined);
+    },
+  };
+}
+
+const interfacesSchema = z.array(
+  z.object({
+    ifname: z.string(),
+    link_type: z.string(),
+    address: omittable(z.string()),
+    flags: z.array(z.string()),
+    addr_info: z.array(z.object({ local: z.string(), prefixlen: z.int(), dynamic: omittable(z.boolean()) })),
+  }),
+);
+
+/** @throws BlixardError if this node cannot have the address */
+async function findLan(address: string, tools: FindToolOptions): Promise<Lan> {
+  const listed = matchJson(interfacesSchema, await runTool("ip", ["-json", "address", "show"], { tools })) ?? [];
+  const interfaces = listed.filter(({ link_type }) => link_type === "ether");
+  const same = interfaces.flatMap(({ addr_info }) => addr_info).filter(({ local }) => local === address);
+  if (same.some(({ prefixlen, dynamic }) => prefixlen !== 32 || dynamic !== true)) {
+    throw new BlixardError("PORT_TAKEN", `${address} cannot float, because it is an address of this host`, {
+      hint: "Give the service an address that no machine uses.",
+    });
+  }
+  const isOnLan = ({ local, prefixlen }: { local: string; prefixlen: number }): boolean => {
+    const range = readRange(`${local}/${prefixlen}`);
+    return prefixlen < 32 && range !== undefined && rangeContains(range, address);
+  };
+  const lan = interfaces.find(({ flags, addr_info }) => flags.includes("LOWER_UP") && addr_info.some(isOnLan));
+  if (lan?.address === undefined) {
+    throw new BlixardError("TOOL_FAILED", `this node does not take ${address}, because it has no link to that LAN`);
+  }
+  return { interfaceName: lan.ifname, macAddress: lan.address, hasAddress: same.length > 0 };
+}
+
+/** The MAC address of another machine that answers for `address`. Asks once in each second. */
+async function findOwner(
+  address: string,
+  lan: Lan,
+  seconds: number,
+  tools: FindToolOptions,
+): Promise<string | undefined> {
+  const args = ["-D", "-c", `${seconds}`, "-w", `${seconds}`, "-I", lan.interfaceName, address];
+  const { code, stdout, stderr } = await tryTool("arping", args, { tools });
+  const owner = /\[((?:[\da-f]{2}:){5}[\da-f]{2})\]/.exec(stdout.toLowerCase())?.[1];
+  if (owner !== undefined || (code !== undefined && stdout.includes("Received 0"))) return owner;
+  throw new BlixardError("TOOL_FAILED", `cannot ask who has ${address}: ${stderr.trim()}`, {
+    hint: "Install arping from iputils, and give the node the capability CAP_NET_RAW.",
+  });
+}
