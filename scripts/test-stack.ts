@@ -143,7 +143,7 @@ async function findDebianPrometheus(): Promise<Backend> {
   return { path, version: /version ([^ +(]+)/.exec(stdout)?.[1] ?? "unknown" };
 }
 
-/** What a machine with a systemd of its own takes: see test/stack/support/systemd-machine.ts. */
+/** What a machine with a systemd of its own takes: see test/support/systemd-machine.ts. */
 async function findSystemd(): Promise<Backend> {
   const path = "/lib/systemd/systemd";
   if (!existsSync(path)) return { missing: `there is no ${path}` };

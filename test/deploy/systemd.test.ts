@@ -11,7 +11,7 @@ import { runCli } from "#test/support/test-node.ts";
 const repositoryDir = join(import.meta.dirname, "../..");
 const unitsDir = join(repositoryDir, "deploy/systemd");
 const units = { "blixard.service": "node", "blixard-guardian.service": "guardian" } as const;
-/** In tenths. `systemd-analyze security` of systemd 252 reports 4.4 and 4.2; other versions differ a little. */
+/** In tenths. `systemd-analyze security` of systemd 252 reports 4.2 and 4.0; other versions differ a little. */
 const HIGHEST_EXPOSURE = 45;
 
 describe("the systemd units", () => {
@@ -58,6 +58,18 @@ describe("the systemd units", () => {
     }
   });
 
+  test("allow devices whose modules load after they have started", async () => {
+    for (const unit of Object.keys(units)) {
+      const devices = (await readUnit(unit)).get("DeviceAllow") ?? [];
+      assert.ok(devices.includes("/dev/char/10:232 rw"), "KVM");
+      // /dev/kmsg is part of the kernel.
+      assert.deepEqual(
+        devices.filter((device) => /^\/dev\/(?!char\/\d+:\d+ |kmsg )/.test(device)),
+        [],
+      );
+    }
+  });
+
   test("run existing commands with the same configuration and directories", async () => {
     const [node, guardian] = await Promise.all(Object.keys(units).map(readUnit));
     assert.ok(node !== undefined && guardian !== undefined);
@@ -72,7 +84,7 @@ describe("the systemd units", () => {
     assert.ok(node.get("Environment")?.includes("BLIXARD_RUNTIME__GUARDIAN=service"));
     for (const [unit, noun] of Object.entries(units)) {
       const [program, ...words] = (await readUnit(unit)).get("ExecStart")?.[0]?.split(" ") ?? [];
-      assert.equal(program, "/usr/local/bin/blixard");
+      assert.equal(program, "/usr/bin/blixard");
       assert.deepEqual(words, [noun, "run", "--config", "/etc/blixard/blixard.toml"]);
       const help = await runCli([noun, "run", "--help"]);
       assert.match(help.stdout, /--config/);

@@ -12,7 +12,7 @@ import { aRawDisk } from "#test/support/image-files.ts";
 import { loopbackCertificate } from "#test/support/loopback-certificate.ts";
 import { fillIn, readRunbooks } from "#test/support/runbooks.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { describeUnits, SystemdMachine } from "#test/stack/support/systemd-machine.ts";
+import { describeUnits, SystemdMachine } from "#test/support/systemd-machine.ts";
 
 const repositoryDir = join(import.meta.dirname, "../..");
 const NODE = "blixard.service";
@@ -273,7 +273,7 @@ async function followRunbooks(
   return problems;
 }
 
-/** Installs as in docs/how-to/install.md, with this machine's QEMU, etcd and passt. */
+/** Installs the npm package and the units, with this machine's QEMU, etcd and passt. */
 async function install(machine: SystemdMachine): Promise<void> {
   const modules = machine.path("/usr/local/lib/node_modules");
   await mkdir(join(modules, "blixard"), { recursive: true });
@@ -281,7 +281,7 @@ async function install(machine: SystemdMachine): Promise<void> {
     await cp(join(repositoryDir, name), join(modules, "blixard", name), { recursive: true });
   const nodePackage = dirname(dirname(await realpath(join(repositoryDir, "node_modules/.bin/node"))));
   await cp(nodePackage, join(modules, `node-linux-${process.arch}`), { recursive: true });
-  await symlink("../lib/node_modules/blixard/bin/blixard", machine.path("/usr/local/bin/blixard"));
+  await symlink("../local/lib/node_modules/blixard/bin/blixard", machine.path("/usr/bin/blixard"));
   const debian = join(findCacheDir(process.env), "root/usr");
   for (const tool of ["bin/etcd", "bin/passt", "bin/umoci", "sbin/nft"])
     await copyFile(join(debian, tool), machine.path(`/usr/local/${tool}`));

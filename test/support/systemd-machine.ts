@@ -1,8 +1,8 @@
 /**
  * A machine for tests: a real systemd as process 1, with its own namespaces and control group, on a temporary copy of
- * this machine's file system. Nothing that is installed or started in it affects this machine.
+ * this machine's file system or of another system. Nothing that is installed or started in it affects this machine.
  *
- * It starts almost none of this machine's services: no generators, and only the units that `boot` needs.
+ * It starts almost none of the system's services: no generators, and only the units that `boot` needs.
  */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +23,7 @@ const HOLD = `set -e
 top=$1
 mount -t tmpfs -o mode=755 machine "$top"
 mkdir "$top/upper" "$top/work" "$top/root"
-mount -t overlay -o "lowerdir=/,upperdir=$top/upper,workdir=$top/work" overlay "$top/root"
+mount -t overlay -o "lowerdir=$2,upperdir=$top/upper,workdir=$top/work" overlay "$top/root"
 cd "$top/root"
 rm -rf usr/lib/systemd/system-generators etc/systemd/system
 find usr/lib/systemd/system -name '*.wants' -exec rm -r {} +
@@ -87,15 +87,19 @@ export class SystemdMachine implements AsyncDisposable {
     this.#cgroup = cgroup;
   }
 
-  /** @throws if the machine lacks root or a mounted cgroup2 */
-  static async create(systemd: string): Promise<SystemdMachine> {
+  /**
+   * @param systemd path of the program in the system
+   * @throws if the machine lacks root or a mounted cgroup2
+   */
+  static async create(systemd: string, systemDirectory = "/"): Promise<SystemdMachine> {
     const groups = findControlGroups();
     if (groups === undefined) throw new Error("a machine with systemd takes a mounted cgroup2");
     const top = await mkdtemp(join(tmpdir(), "blixard-machine-"));
     // During a run of the stack, the root consists of mounts, which an overlay does not include. Process 1 has the
     // machine's root.
-    const onMachine = ["--target=1", "--root", "--wd", "--", "unshare", "--mount", "--propagation=private"];
-    const holder = spawn("nsenter", [...onMachine, "sh", "-c", HOLD, "sh", top], {
+    const onMachine = systemDirectory === "/" ? ["nsenter", "--target=1", "--root", "--wd", "--"] : [];
+    const hold = ["unshare", "--mount", "--propagation=private", "sh", "-c", HOLD, "sh", top, systemDirectory];
+    const holder = spawn("env", [...onMachine, ...hold], {
       stdio: ["pipe", "pipe", "inherit"],
     });
     const cgroup = join(groups, basename(top));
@@ -187,7 +191,7 @@ export class SystemdMachine implements AsyncDisposable {
     const text = await this.run(
       "sh",
       "-c",
-      `for pid in $(cat /sys/fs/cgroup/system.slice/${unit}/cgroup.procs); do printf '%s ' $pid; tr '\\0' ' ' < /proc/$pid/cmdline; echo; done`,
+      `for pid in $(find /sys/fs/cgroup$(systemctl show --value -p ControlGroup ${unit}) -name cgroup.procs -exec cat {} +); do printf '%s ' $pid; tr '\\0' ' ' < /proc/$pid/cmdline; echo; done`,
     );
     return new Map(
       text
