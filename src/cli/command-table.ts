@@ -180,6 +180,10 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         summary: "Runs a node in the foreground.",
         load: async () => (await import("./commands/node/run.ts")).nodeRun,
       },
+      join: {
+        summary: "Makes the stopped node of this machine a node of another cluster.",
+        load: async () => (await import("./commands/node/join.ts")).nodeJoin,
+      },
       list: { summary: "Lists nodes.", load: async () => (await import("./commands/node/list.ts")).nodeList },
       cordon: {
         summary: "Stops placing new VMs on a node.",

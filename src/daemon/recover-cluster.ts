@@ -6,8 +6,6 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
-import { readIdentity } from "#process/identity.ts";
-import { acquireLock } from "#process/lock-file.ts";
 import { createClusterRepository } from "#store/repositories/cluster-repository.ts";
 import { recoverMember } from "#store/etcd/member/recover-member.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
@@ -19,7 +17,7 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { parseServerAddress } from "#trust/invitation.ts";
 import { readIntactTrustMaterial, trustFilesIn } from "#trust/trust-material.ts";
 import { readServers } from "./files/cluster-place.ts";
-import { ensureDataDirectory, ensureNodeIdentity } from "./files/data-directory.ts";
+import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
 import { isNodeAt } from "./cluster/refuse-copy.ts";
 
@@ -63,9 +61,7 @@ export async function recoverCluster(options: RecoverClusterOptions): Promise<Re
   }
   const snapshot = snapshotFile === undefined ? undefined : await inspectSnapshot(snapshotFile);
   await ensureDataDirectory(dataDir);
-  const own = readIdentity(process.pid);
-  if (own === undefined) throw new BlixardError("INTERNAL", "this process has no entry in /proc");
-  const lock = await acquireLock({ lockDir: join(dataDir, "lock"), identity: own, description: "cluster recover" });
+  const lock = await lockDataDirectory(dataDir, "cluster recover");
   try {
     if (snapshot !== undefined) await checkIdentity(dataDir, id, snapshot);
     let recovered = { name: "", vmCount: 0 };

@@ -13,21 +13,18 @@
  * because they belong to the guardian.
  */
 import { randomUUID } from "node:crypto";
-import { join } from "node:path";
 import { listenOnTcp } from "#api/transport/listen.ts";
 import type { Config } from "#config/config.ts";
 import { nodeReady } from "#gen/telemetry/events.ts";
 import { nodeState } from "#gen/telemetry/metrics.ts";
 import { nodeStart, nodeStartListen, nodeStartProbe, nodeStartStore } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { findCacheDir } from "#config/paths.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { readIdentity } from "#process/identity.ts";
-import { acquireLock } from "#process/lock-file.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { readMachineAddresses } from "./addresses/advertised-address.ts";
-import { ensureDataDirectory, ensureNodeIdentity } from "./files/data-directory.ts";
+import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
 import { learnServer } from "./files/cluster-place.ts";
 import { type EndpointsFile, writeEndpointsFile } from "./files/endpoints-file.ts";
 import { ensureRunDirectory } from "./guardian-program.ts";
@@ -126,13 +123,7 @@ async function prepareHost(
 ): Promise<NodeEnvironment> {
   const { dataDir } = config.node;
   await ensureDataDirectory(dataDir);
-  const own = readIdentity(process.pid);
-  if (own === undefined) throw new BlixardError("INTERNAL", "this process has no entry in /proc");
-  const lock = await acquireLock({
-    lockDir: join(dataDir, "lock"),
-    identity: own,
-    description: config.node.id === undefined ? "a node" : `node ${config.node.id}`,
-  });
+  const lock = await lockDataDirectory(dataDir, config.node.id === undefined ? "a node" : `node ${config.node.id}`);
   lifecycle.started({ name: "data directory", stop: () => lock.release(), stopTimeoutMs: 1_000 });
   // The API listens last. If the node noticed only then that its port is taken, the cluster would already count on it.
   await (await listenOnTcp(config.node.bind, (socket) => socket.destroy())).close();

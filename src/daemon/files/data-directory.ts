@@ -8,6 +8,8 @@ import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
+import { readIdentity } from "#process/identity.ts";
+import { acquireLock, type DirectoryLock } from "#process/lock-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { readSpiffeId } from "#trust/spiffe-id.ts";
 import { readTrustMaterial, trustFilesIn } from "#trust/trust-material.ts";
@@ -43,6 +45,13 @@ export async function ensureDataDirectory(directory: string): Promise<void> {
       { hint: "Free some space, or set node.data_dir to a directory on another file system." },
     );
   }
+}
+
+/** @param description of this process, for others that want the directory. @throws BlixardError DATA_DIRECTORY_LOCKED */
+export function lockDataDirectory(directory: string, description: string): Promise<DirectoryLock> {
+  const identity = readIdentity(process.pid);
+  if (identity === undefined) throw new BlixardError("INTERNAL", "this process has no entry in /proc");
+  return acquireLock({ lockDir: join(directory, "lock"), identity, description });
 }
 
 /**

@@ -1,0 +1,46 @@
+/** `blixard node join`, for nodes that a package has started before anybody could give them a token. */
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
+import { freePort } from "#test/support/free-port.ts";
+import { type CliResult, TestNode } from "#test/support/test-node.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+async function startNode(id: string): Promise<TestNode> {
+  return TestNode.start({ toml: clusterNodeToml(id, `127.0.0.1:${await freePort()}`) });
+}
+
+function joinWith(node: TestNode, token: string): Promise<CliResult> {
+  return node.cli(["node", "join", token, "--config", node.configFile]);
+}
+
+test("a node that has run alone joins a cluster, but only while it is stopped and has no VMs", async () => {
+  await using first = await startNode("node-1");
+  await using second = await startNode("node-2");
+  const token = await first.invite();
+  assert.match((await joinWith(second, token)).stderr, /is in use by/);
+
+  await second.endDaemon();
+  // Simulated guests have no files.
+  const vmDirectory = join(second.dataDirectory, "vms", "a-vm");
+  mkdirSync(vmDirectory, { recursive: true });
+  assert.match((await joinWith(second, token)).stderr, /has VMs/);
+  rmSync(vmDirectory, { recursive: true });
+
+  const refused = await joinWith(second, token.replace(/@.*/, "@127.0.0.1:1"));
+  assert.notEqual(refused.exitCode, 0);
+  assert.ok(existsSync(join(second.dataDirectory, "etcd")), "a failed attempt changes nothing");
+
+  const joined = await joinWith(second, token);
+  assert.match(joined.stdout, /Node node-2 has joined.*\n.*before-join/, joined.stderr);
+  await second.startDaemon();
+  await waitFor("both nodes", async () => (await second.json<{ nodes: [] }>(["node", "list"])).nodes.length > 1);
+
+  await second.endDaemon();
+  await using other = await startNode("node-3");
+  assert.match((await joinWith(second, await other.invite())).stderr, /another cluster/);
+  await second.startDaemon();
+  assert.match((await second.cli(["node", "list"])).stdout, /node-1/, "a node of a real cluster stays in it");
+});
