@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { join } from "node:path";
 import { test } from "node:test";
-import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
+import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
+import { findExecutable } from "../../scripts/setup/host.mjs";
 import { createCpioArchive, type CpioEntry } from "./cpio.ts";
 
 const ENTRIES: CpioEntry[] = [
@@ -46,7 +46,7 @@ test("two entries with the same path are refused", () => {
 });
 
 function runCpio(archive: Buffer, args: string[]): string {
-  const busybox = join(findCacheDir(process.env), "root", "bin", "busybox");
+  const busybox = findExecutable("busybox", toolFolders(findCacheDir(process.env))) ?? "busybox";
   const result = spawnSync(busybox, ["cpio", ...args], { input: archive, env: { TZ: "UTC" } });
   assert.equal(result.status, 0, String(result.stderr));
   return String(result.stdout);

@@ -3,7 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
+import { zstdCompressSync } from "node:zlib";
+import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
+import { findExecutable } from "../../scripts/setup/host.mjs";
 import { collectModules, formatModulesDep, parseDependencies } from "./kernel-modules.ts";
 
 /** An ELF file whose .modinfo holds `depends=virtio-ring,virtio`, compressed by xz. */
@@ -13,21 +15,29 @@ const TINY_MODULE_XZ =
   "DYsCAAAAAAFZWg==";
 
 const cacheDir = findCacheDir(process.env);
-const busybox = join(cacheDir, "root", "bin", "busybox");
+const busybox = findExecutable("busybox", toolFolders(cacheDir)) ?? "busybox";
 const modulesDir = join(cacheDir, "kernel", "modules");
 
 test("the dependencies of a module are included", () => {
-  const names = collectModules(modulesDir, ["virtio_net"], busybox).map((module) => module.name);
-  for (const needed of ["virtio_net", "net_failover", "failover", "virtio", "virtio_ring"]) {
-    assert.ok(names.includes(needed), `${needed} in ${names.join()}`);
-  }
+  const names = collectModules(modulesDir, ["pvpanic_pci"], busybox).map((module) => module.name);
+  assert.deepEqual(names, ["pvpanic", "pvpanic_pci"]);
+});
+
+test("a kernel like Ubuntu's works: some drivers are built in, and modules are compressed with zstd", (t) => {
+  const dir = mkdtempSync(join(tmpdir(), "blixard-modules-"));
+  t.after(() => rmSync(dir, { recursive: true, force: true }));
+  mkdirSync(join(dir, "kernel"));
+  const [module = assert.fail("there is a module")] = collectModules(modulesDir, ["pvpanic"], busybox);
+  writeFileSync(join(dir, "kernel", "pvpanic.ko.zst"), zstdCompressSync(module.content));
+  writeFileSync(join(dir, "modules.builtin"), "kernel/drivers/char/hw_random/virtio-rng.ko\n");
+  assert.deepEqual(collectModules(dir, ["virtio_rng", "pvpanic"], busybox), [module]);
 });
 
 test("modules have no signature, which the guest would check at each start", (t) => {
   const dir = mkdtempSync(join(tmpdir(), "blixard-modules-"));
   t.after(() => rmSync(dir, { recursive: true, force: true }));
   mkdirSync(join(dir, "kernel"));
-  const [{ content } = assert.fail("there is a module")] = collectModules(modulesDir, ["virtio_ring"], busybox);
+  const [{ content } = assert.fail("there is a module")] = collectModules(modulesDir, ["pvpanic"], busybox);
   assert.ok(!content.includes("Module signature"));
   // The signature, its fields with its length, and the mark.
   const signed = [content, "signature", Buffer.alloc(8), Buffer.of(0, 0, 0, 9), "~Module signature appended~\n"];
@@ -56,8 +66,8 @@ test("compressed modules are unpacked, and both spellings of a name are equal", 
   writeFileSync(join(dir, "kernel", "drivers", "virtio-tiny.ko.xz"), Buffer.from(TINY_MODULE_XZ, "base64"));
   assert.throws(() => collectModules(dir, ["virtio_tiny"], busybox), /no module virtio/);
   for (const needed of ["virtio", "virtio-ring"]) {
-    const [ring] = collectModules(modulesDir, ["virtio_ring"], busybox);
-    writeFileSync(join(dir, "kernel", "drivers", `${needed}.ko`), ring?.content ?? "");
+    const [any] = collectModules(modulesDir, ["pvpanic"], busybox);
+    writeFileSync(join(dir, "kernel", "drivers", `${needed}.ko`), any?.content ?? "");
   }
   const modules = collectModules(dir, ["virtio_tiny"], busybox);
   assert.deepEqual(

@@ -2,10 +2,11 @@
 // not exist here, and the dependencies are read from the modules.
 
 import { spawnSync } from "node:child_process";
-import { readFileSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
+import { zstdDecompressSync } from "node:zlib";
 
-const MODULE_FILE = /^(.+)\.ko(\.xz)?$/;
+const MODULE_FILE = /^(.+)\.ko(\.xz|\.zst)?$/;
 const SECTION_HEADERS_OFFSET = 0x28;
 const SECTION_HEADER_BYTES = 0x3a;
 const SECTION_COUNT = 0x3c;
@@ -22,13 +23,14 @@ export interface KernelModule {
 }
 
 /**
- * Reads the named modules and all they need, sorted by name.
+ * Reads the named modules and all they need, sorted by name. Those that are built into the kernel are left out.
  * @param busybox decompresses modules of kernels that ship them compressed
  */
 export function collectModules(modulesDir: string, names: readonly string[], busybox: string): KernelModule[] {
   const files = indexModules(modulesDir);
   const collected = new Map<string, KernelModule>();
-  const pending = [...names];
+  const builtIn = listBuiltIn(modulesDir);
+  const pending = names.filter((name) => !builtIn.includes(name));
   for (let name = pending.pop(); name !== undefined; name = pending.pop()) {
     if (collected.has(name)) continue;
     const file = files.get(name);
@@ -81,8 +83,15 @@ function indexModules(modulesDir: string): Map<string, string> {
   return files;
 }
 
+function listBuiltIn(modulesDir: string): string[] {
+  const list = join(modulesDir, "modules.builtin");
+  const paths = existsSync(list) ? readFileSync(list, "utf8").split("\n") : [];
+  return paths.map((path) => normaliseName(basename(path, ".ko")));
+}
+
 function readModule(file: string, busybox: string): Buffer {
   const content = readFileSync(file);
+  if (file.endsWith(".zst")) return zstdDecompressSync(content);
   if (!file.endsWith(".xz")) return content;
   const result = spawnSync(busybox, ["xz", "-dc"], { input: content, maxBuffer: 64 * 1024 * 1024 });
   if (result.status !== 0) throw new Error(`could not decompress ${file}`);

@@ -15,7 +15,7 @@ const SECTOR_BYTES = 512;
 const MAX_KERNEL_BYTES = 512 * 1024 * 1024;
 
 /**
- * Programs that decompress what Node 20 cannot.
+ * Programs that decompress what Node 18 cannot.
  * @typedef {object} Decompressors
  * @property {string} busybox
  * @property {string} pinnedNode

@@ -26,8 +26,8 @@ export function splitPath(path) {
   return path.split(delimiter).filter((folder) => folder !== "");
 }
 
-/** Throws unless this is a Debian whose apt can give us what we need; the error says what to install instead. */
-export function requireDebian() {
+/** Throws unless apt can give us what we need; the error says what to install instead. */
+export function requireApt() {
   const problem = explainForeignHost(readOsRelease(), process.arch);
   if (problem !== undefined) throw new SetupError(problem, 2);
 }
@@ -41,17 +41,38 @@ export function readOsRelease() {
   }
 }
 
+/** @typedef {"debian-12" | "debian" | "ubuntu"} Distribution */
+
 /**
  * @param {string} osRelease the text of /etc/os-release
  * @param {string} architecture as Node names it
- * @returns {string | undefined} nothing on a Debian for x86-64
+ * @returns {Distribution | undefined} nothing if apt lacks what we need, or if there is no apt
+ */
+export function findDistribution(osRelease, architecture) {
+  // Debian's unreleased suites have no version.
+  const version = Number(readValue(osRelease, "VERSION_ID") ?? Infinity);
+  const id = architecture === "x64" ? readValue(osRelease, "ID") : undefined;
+  if (id === "debian" && version >= 12) return version === 12 ? "debian-12" : "debian";
+  return id === "ubuntu" && version >= 24.04 ? "ubuntu" : undefined;
+}
+
+/**
+ * @param {string} osRelease
+ * @param {string} key
+ */
+function readValue(osRelease, key) {
+  return new RegExp(`^${key}="?([^"\n]*)"?$`, "m").exec(osRelease)?.[1];
+}
+
+/**
+ * @param {string} osRelease the text of /etc/os-release
+ * @param {string} architecture as Node names it
+ * @returns {string | undefined} nothing where the setup installs by itself
  */
 export function explainForeignHost(osRelease, architecture) {
-  /** @param {string} key */
-  const read = (key) => new RegExp(`^${key}="?([^"\n]*)"?$`, "m").exec(osRelease)?.[1];
-  if (read("ID") === "debian" && architecture === "x64") return undefined;
+  if (findDistribution(osRelease, architecture) !== undefined) return undefined;
   return [
-    `set-up installs by itself only on Debian 12 or newer for x86-64; this is ${read("PRETTY_NAME") ?? "another system"} (${architecture}).`,
+    `set-up installs by itself only on Debian 12, Ubuntu 24.04 or newer, for x86-64; this is ${readValue(osRelease, "PRETTY_NAME") ?? "another system"} (${architecture}).`,
     "Install these with your own package manager, so that the commands are on PATH, and run set-up again:",
     "  QEMU 7.2 or newer           qemu-system-x86_64, qemu-img",
     "  etcd 3.4 or newer           etcd, etcdctl",

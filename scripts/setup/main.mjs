@@ -1,6 +1,6 @@
 // `npm run setup`: installs everything that the project needs on this machine.
 //
-// It runs before anything is installed, so it is JavaScript for Node 20 without dependencies. Each step checks quickly
+// It runs before anything is installed, so it is JavaScript for Node 18 without dependencies. Each step checks quickly
 // whether it is done, describes what it would do, and does it:
 //
 //   node_modules   the locked packages, with the pinned Node.js      (npm ci, no install scripts)
@@ -21,7 +21,7 @@ import { createNodeModulesStep } from "./node-modules-step.mjs";
 import { createBundleStep } from "./bundle-step.mjs";
 import { findCacheDir } from "./cache-dir.mjs";
 import { createDemoImageStep } from "./demo-image-step.mjs";
-import { explainForeignHost, readOsRelease } from "./host.mjs";
+import { findDistribution, readOsRelease } from "./host.mjs";
 import { createQemuStep } from "./qemu-step.mjs";
 import { createReport } from "./report.mjs";
 import { createToolCacheStep } from "./tool-cache-step.mjs";
@@ -51,7 +51,7 @@ const steps = [
   createToolCacheStep({
     cacheDir,
     path,
-    isDebian: explainForeignHost(readOsRelease(), process.arch) === undefined,
+    distribution: findDistribution(readOsRelease(), process.arch),
     pinnedNode,
   }),
   createDemoImageStep({ repositoryDir, cacheDir, pinnedNode }),

@@ -1,4 +1,4 @@
-import { asRoot, findExecutable, requireDebian, splitPath } from "./host.mjs";
+import { asRoot, findExecutable, requireApt, splitPath } from "./host.mjs";
 import { tryCommand, runCommand } from "./run-command.mjs";
 
 const PACKAGES = ["qemu-system-x86", "qemu-utils", "xz-utils"];
@@ -23,7 +23,7 @@ export function createQemuStep({ path }) {
     findMissing: () => COMMANDS.filter((command) => findExecutable(command, folders) === undefined),
     describe: () => [`${INSTALL.join(" ")}   (as root)`],
     run: async (say) => {
-      requireDebian();
+      requireApt();
       const install = await asRoot(INSTALL);
       say(install.join(" "));
       // The package lists may be missing or too old. They are only updated if the installation fails.

@@ -3,11 +3,11 @@ import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } f
 import { join } from "node:path";
 import { downloadPackages } from "./apt-download.mjs";
 import { toolFolders } from "./cache-dir.mjs";
-import { findExecutable, requireDebian, splitPath } from "./host.mjs";
+import { findExecutable, requireApt, splitPath } from "./host.mjs";
 import { unpackKernel } from "./guest-kernel.mjs";
 import { runCommand } from "./run-command.mjs";
 
-// Debian packages that are unpacked, never installed: installed, they would start services or touch /boot.
+// Packages that are unpacked, never installed: installed, they would start services or touch /boot.
 const ROOTS = [
   "busybox-static",
   "cloud-init",
@@ -16,7 +16,6 @@ const ROOTS = [
   "etcd-client",
   "etcd-server",
   "iputils-arping",
-  "linux-image-cloud-amd64",
   "nftables",
   "ovmf",
   "passt",
@@ -25,6 +24,20 @@ const ROOTS = [
   "umoci",
   "wireguard-tools",
 ];
+
+/**
+ * The guest kernel, and packages that only some distributions have. Ubuntu's smaller kernel packages lack the driver
+ * for fw_cfg.
+ * @type {Record<import('./host.mjs').Distribution, { roots: string[], dependencies: RegExp[] }>}
+ */
+const ADDITIONS = {
+  "debian-12": { roots: ["linux-image-cloud-amd64"], dependencies: [] },
+  debian: { roots: ["linux-image-cloud-amd64", "promtool"], dependencies: [] },
+  ubuntu: {
+    roots: ["linux-image-generic"],
+    dependencies: [/^linux-(image|modules|modules-extra)-[0-9].*-generic$/, /^promtool$/],
+  },
+};
 
 /** Dependencies that come along: the kernel behind the meta package, Python, and libraries of nft and cloud-init. */
 const WANTED_DEPENDENCIES = [
@@ -60,7 +73,7 @@ const FILES = ["kernel/vmlinux", "kernel/version", "kernel/modules", "guest"];
  * @typedef {object} ToolCacheOptions
  * @property {string} cacheDir
  * @property {string} path the value of PATH
- * @property {boolean} isDebian whether apt can fill the cache
+ * @property {import('./host.mjs').Distribution | undefined} distribution nothing if apt cannot fill the cache
  * @property {string} pinnedNode
  */
 
@@ -77,12 +90,13 @@ const FILES = ["kernel/vmlinux", "kernel/version", "kernel/modules", "guest"];
  * @returns {import('./main.mjs').Step}
  */
 export function createToolCacheStep(options) {
-  const { cacheDir } = options;
+  const { cacheDir, distribution } = options;
+  const { roots } = listPackages(distribution);
   return {
     name: "tools",
     findMissing: () => findMissingTools(options),
     describe: () => [
-      `cd ${join(cacheDir, "downloads")} && apt-get download ${ROOTS.join(" ")}   (and the kernel and Python behind them)`,
+      `cd ${join(cacheDir, "downloads")} && apt-get download ${roots.join(" ")}   (and the kernel and Python behind them)`,
       `for package in *.deb; do dpkg-deb --extract $package ${join(cacheDir, "root")}; done`,
       `extract ${join(cacheDir, "kernel", "vmlinux")} from the kernel's vmlinuz`,
     ],
@@ -95,19 +109,29 @@ export function createToolCacheStep(options) {
  * tools, and PATH will do.
  * @param {ToolCacheOptions} options
  */
-export function findMissingTools({ cacheDir, path, isDebian }) {
+export function findMissingTools({ cacheDir, path, distribution }) {
   const folders = toolFolders(cacheDir);
-  if (!isDebian) folders.push(...splitPath(path));
+  if (distribution === undefined) folders.push(...splitPath(path));
   const missing = TOOLS.filter((tool) => findExecutable(tool, folders) === undefined);
   missing.push(...FILES.filter((file) => !existsSync(join(cacheDir, file))));
-  if (missing.length > 0 || !isDebian) return missing;
-  return existsSync(generationDir(cacheDir)) ? [] : ["the present package list"];
+  if (missing.length > 0 || distribution === undefined) return missing;
+  return existsSync(generationDir(cacheDir, distribution)) ? [] : ["the present package list"];
 }
 
-/** @param {string} cacheDir */
-function generationDir(cacheDir) {
-  const dependencies = [...WANTED_DEPENDENCIES, ...WANTED_GUEST_DEPENDENCIES].map(String);
-  const key = createHash("sha256").update(JSON.stringify([LAYOUT_VERSION, ROOTS, GUEST_ROOTS, dependencies]));
+/** @param {ToolCacheOptions["distribution"]} distribution */
+function listPackages(distribution) {
+  const { roots, dependencies } = ADDITIONS[distribution ?? "debian"];
+  return { roots: [...ROOTS, ...roots].sort(), dependencies: [...WANTED_DEPENDENCIES, ...dependencies] };
+}
+
+/**
+ * @param {string} cacheDir
+ * @param {ToolCacheOptions["distribution"]} distribution
+ */
+function generationDir(cacheDir, distribution) {
+  const { roots, dependencies } = listPackages(distribution);
+  const patterns = [...dependencies, ...WANTED_GUEST_DEPENDENCIES].map(String);
+  const key = createHash("sha256").update(JSON.stringify([LAYOUT_VERSION, roots, GUEST_ROOTS, patterns]));
   return join(cacheDir, "generations", key.digest("hex").slice(0, 12));
 }
 
@@ -115,8 +139,8 @@ function generationDir(cacheDir) {
  * @param {ToolCacheOptions} options
  * @param {(text: string) => void} say
  */
-async function buildGeneration({ cacheDir, pinnedNode }, say) {
-  requireDebian();
+async function buildGeneration({ cacheDir, distribution, pinnedNode }, say) {
+  requireApt();
   const downloadDir = join(cacheDir, "downloads");
   /**
    * @param {string[]} roots
@@ -130,12 +154,13 @@ async function buildGeneration({ cacheDir, pinnedNode }, say) {
       listsDir: join(cacheDir, "apt"),
       say,
     });
+  const wanted = listPackages(distribution);
   const packages = {
-    root: await download(ROOTS, WANTED_DEPENDENCIES),
+    root: await download(wanted.roots, wanted.dependencies),
     guest: await download(GUEST_ROOTS, WANTED_GUEST_DEPENDENCIES),
   };
 
-  const finalDir = generationDir(cacheDir);
+  const finalDir = generationDir(cacheDir, distribution);
   const buildDir = `${finalDir}.partial`;
   rmSync(buildDir, { recursive: true, force: true });
   for (const [folder, files] of Object.entries(packages)) {
