@@ -2,13 +2,8 @@
  * A Debian with the real cloud-init and sshd, as cloud images have them, built from packages: a root file system with
  * its kernel and initrd. It is kept in the cache.
  */
-import { spawn } from "node:child_process";
-import { createHash } from "node:crypto";
-import { once } from "node:events";
-import { existsSync } from "node:fs";
-import { mkdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
+import { buildInCache } from "#test/support/debian-tree.ts";
 
 const PACKAGES = [
   "udev",
@@ -32,8 +27,6 @@ const INIT_PACKAGES = {
 };
 
 const BUILD = String.raw`
-set -eu
-command -v mmdebstrap >/dev/null || { echo 'mmdebstrap is missing: apt-get install mmdebstrap' >&2; exit 1; }
 mmdebstrap --quiet --variant=apt --aptopt='APT::Install-Recommends "false"' --include="$1" \
 	--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
 	--customize-hook='echo "LABEL=root / ext4 defaults 0 1" >"$1/etc/fstab"' \
@@ -59,20 +52,7 @@ export async function buildDebianImage(
   init: keyof typeof INIT_PACKAGES = "systemd",
 ): Promise<DebianImage> {
   const packages = [...INIT_PACKAGES[init], ...PACKAGES].join(",");
-  const inputs = createHash("sha256").update(JSON.stringify([suite, packages, BUILD]));
-  const folder = join(findCacheDir(process.env), "images", `${suite}-${inputs.digest("hex").slice(0, 12)}`);
-  if (!existsSync(folder)) {
-    const partial = `${folder}.partial`;
-    await rm(partial, { recursive: true, force: true });
-    await mkdir(partial, { recursive: true });
-    const child = spawn("sh", ["-c", BUILD, "sh", packages, suite], {
-      cwd: partial,
-      stdio: ["ignore", "inherit", "inherit"],
-    });
-    await once(child, "exit");
-    if (child.exitCode !== 0) throw new Error(`the image of ${suite} cannot be built; the reason is above`);
-    await rename(partial, folder);
-  }
+  const folder = await buildInCache(suite, BUILD, [packages, suite]);
   return {
     kernelPath: join(folder, "vmlinuz"),
     initrdPath: join(folder, "initrd"),
