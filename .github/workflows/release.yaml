@@ -25,13 +25,16 @@ jobs:
         run: |
           mkdir release
           node_modules/.bin/node scripts/release-notes.ts "$GITHUB_REF_NAME" > release/notes.md
-      - name: Build the package
+      - name: Build the packages
         run: |
+          npm run package -- --out=release
           npm pack --pack-destination release
-          cd release && sha256sum -- *.tgz > SHA256SUMS
-      - name: Install it as users do
+          cd release && sha256sum -- *.deb *.tgz > SHA256SUMS
+      - name: Check the Debian package, and install it as users do
         run: |
-          npm install --global --prefix /usr/local ./release/*.tgz
+          apt-get update
+          apt-get install --yes --no-install-recommends lintian ./release/*.deb
+          lintian --fail-on error ./release/*.deb
           blixard --version | grep --fixed-strings "${GITHUB_REF_NAME#v}"
       - uses: actions/upload-artifact@v4
         with:
@@ -48,7 +51,7 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           name: release
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md ./*.tgz SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md ./*.deb ./*.tgz SHA256SUMS
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}

@@ -1,9 +1,7 @@
 /** Generates docs/reference/cli.md from the commands of the CLI. */
-import { type Command, optionName, type OptionDefinition } from "../../src/cli/command.ts";
-import { allNouns } from "../../src/cli/all-nouns.ts";
-import { plainCommands, type VerbEntry } from "../../src/cli/command-table.ts";
 import { vmFileSchema } from "../../src/cli/vm/vm-file.ts";
 import { isSection, type Key, type SectionKeys } from "../../src/config/schema-types.ts";
+import { type CommandHelp, describeCommands } from "./command-help.ts";
 import { escapeCell } from "./markdown.ts";
 import type { GeneratedFiles } from "./output.ts";
 
@@ -62,11 +60,7 @@ persistent = true
 `;
 
 export async function renderCliReference(): Promise<string> {
-  const chapters: string[] = [];
-  for (const [noun, { verbs }] of Object.entries(allNouns)) {
-    for (const [verb, entry] of Object.entries(verbs)) chapters.push(await commandChapter(`${noun} ${verb}`, entry));
-  }
-  for (const [name, entry] of Object.entries(plainCommands)) chapters.push(await commandChapter(name, entry));
+  const chapters = (await describeCommands()).map(commandChapter);
   return [INTRODUCTION, "## Commands\n", ...chapters, `${VM_FILE}${vmFileRows(vmFileSchema, "").join("")}`].join("\n");
 }
 
@@ -74,40 +68,17 @@ export async function generateCliReference(): Promise<GeneratedFiles> {
   return new Map([["docs/reference/cli.md", await renderCliReference()]]);
 }
 
-async function commandChapter(name: string, { summary, load }: VerbEntry): Promise<string> {
-  const command = await load();
-  const words = Object.entries(command.arguments).map(([argument, { optional, variadic, values }]) => {
-    const word = values?.join("|") ?? optionName(argument).toUpperCase();
-    const placeholder = variadic === true ? `${word}…` : word;
-    return optional === true ? `[${placeholder}]` : placeholder;
-  });
-  const usage = ["blixard", name, ...words, ...(Object.keys(command.options).length === 0 ? [] : ["[options]"])].join(
-    " ",
-  );
-  const description = command.description === undefined ? "" : ` ${command.description}`;
-  return `### blixard ${name}\n\n${summary}${description}\n\n\`\`\`\n${usage}\n\`\`\`\n${inputTable(command)}\n${exampleBlock(command)}`;
+function commandChapter(command: CommandHelp): string {
+  const { name, text, usage } = command;
+  return `### blixard ${name}\n\n${text}\n\n\`\`\`\n${usage}\n\`\`\`\n${inputTable(command)}\n${exampleBlock(command)}`;
 }
 
-function inputTable({ arguments: argumentDefinitions, options }: Command): string {
-  const rows = [
-    ...Object.entries(argumentDefinitions).map(([name, { description }]) => [
-      `\`${optionName(name).toUpperCase()}\``,
-      description,
-    ]),
-    ...Object.entries(options).map(([name, definition]) => [
-      `\`${optionForms(name, definition)}\``,
-      definition.repeatable ? `${definition.description} May be repeated.` : definition.description,
-    ]),
-  ];
-  if (rows.length === 0) return "";
-  return `\n| input | meaning |\n|---|---|\n${rows.map(([input = "", meaning = ""]) => `| ${escapeCell(input)} | ${escapeCell(meaning)} |\n`).join("")}`;
+function inputTable({ inputs }: CommandHelp): string {
+  if (inputs.length === 0) return "";
+  return `\n| input | meaning |\n|---|---|\n${inputs.map(([form, meaning]) => `| \`${escapeCell(form)}\` | ${escapeCell(meaning)} |\n`).join("")}`;
 }
 
-function optionForms(name: string, { short, placeholder }: OptionDefinition): string {
-  return `${short === undefined ? "" : `-${short}, `}--${optionName(name)}${placeholder === undefined ? "" : ` ${placeholder}`}`;
-}
-
-function exampleBlock({ examples }: Command): string {
+function exampleBlock({ examples }: CommandHelp): string {
   return `\`\`\`sh\n${examples.map(({ command, explanation }) => `# ${explanation}\n${command}\n`).join("")}\`\`\`\n`;
 }
 
