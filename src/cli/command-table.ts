@@ -135,6 +135,14 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         load: async () => (await import("./commands/image/catalog.ts")).imageCatalog,
       },
       list: { summary: "Lists images.", load: async () => (await import("./commands/image/list.ts")).imageList },
+      share: {
+        summary: "Lets all projects use an image or a template.",
+        load: async () => (await import("./commands/image/share.ts")).imageShare,
+      },
+      unshare: {
+        summary: "Deletes the shared copy of an image or a template.",
+        load: async () => (await import("./commands/image/share.ts")).imageUnshare,
+      },
       delete: {
         summary: "Deletes an image that no VM uses.",
         load: async () => (await import("./commands/image/delete.ts")).imageDelete,

@@ -3,7 +3,7 @@ export function moveLeadingOptions(argv: readonly string[]): readonly string[] {
   let index = 0;
   for (
     let word = argv[0];
-    word !== undefined && /^(--(endpoint|data-dir|token-file|context|output)(=.*)?|-o.*)$/.test(word);
+    word !== undefined && /^(--(endpoint|data-dir|token-file|context|project|output)(=.*)?|-o.*)$/.test(word);
     word = argv[index]
   ) {
     index += word.includes("=") || /^-o./.test(word) ? 1 : 2;

@@ -1,5 +1,5 @@
 /** Options of all commands that call a node. */
-import { anyText, choiceOption, option } from "./command.ts";
+import { anyText, choiceOption, flag, option } from "./command.ts";
 import { outputFormats } from "./output/printer.ts";
 
 /** Which node to call. */
@@ -10,6 +10,14 @@ export const connectionOptions = {
     anyText,
     {
       complete: "context",
+    },
+  ),
+  project: option(
+    "NAME",
+    "Project to use (default: BLIXARD_PROJECT, that of the context, or your only one).",
+    anyText,
+    {
+      complete: { kind: "project" },
     },
   ),
   endpoint: option(
@@ -27,6 +35,9 @@ export const connectionOptions = {
     complete: "file",
   }),
 };
+
+/** For lists and watches. */
+export const allProjectsOption = flag("Show those of all projects that you may see.", { short: "A" });
 
 export const outputOption = choiceOption(outputFormats, "Output format (default: table).", { short: "o" });
 

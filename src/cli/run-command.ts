@@ -83,7 +83,9 @@ async function execute(
       ? { exitCode: exitCodes.done, successor: result }
       : { exitCode: result ?? exitCodes.done };
   } catch (error) {
-    const failure = io.interrupted.aborted ? new InterruptedError() : asBlixardError(error);
+    const failure = io.interrupted.aborted
+      ? new InterruptedError()
+      : withProject(asBlixardError(error), options["project"]);
     return { exitCode: await reportFailure(failure, printer.format, io), failure };
   }
 }
@@ -97,6 +99,7 @@ function targetOf(name: string, options: OptionValues): NodeTarget {
     endpoint: text("endpoint"),
     dataDir: text("dataDir"),
     tokenFile: text("tokenFile"),
+    project: text("project"),
     // `blixard login --context` names the new context.
     context: name === "login" ? undefined : text("context"),
   };
@@ -122,6 +125,13 @@ function requireArguments(values: ArgumentValues): Readonly<Record<string, strin
 /** Adds the node's details to the error of a failed call. */
 function asBlixardError(error: unknown): unknown {
   return error instanceof Error && error.name === "ConnectError" ? fromRpcError(error) : error;
+}
+
+/** Without the project, the commands in a hint would act on another object with the same name. */
+function withProject(error: unknown, project: unknown): unknown {
+  if (!(error instanceof BlixardError) || error.hint === undefined || typeof project !== "string") return error;
+  const commands = /`blixard (?!access |cluster |context |node |project )(?![^`]*--project)/g;
+  return Object.assign(error, { hint: error.hint.replaceAll(commands, () => `\`blixard --project ${project} `) });
 }
 
 /** Writes the error to stderr. Resolves with its exit code. */

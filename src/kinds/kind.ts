@@ -10,6 +10,7 @@ import type { DescField, DescMessage, DescMethod, DescService, Message, MessageI
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Right } from "#model/access/principal.ts";
+import type { Usage } from "#model/quota.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type {
   ChoiceField,
@@ -89,6 +90,8 @@ export interface KindView {
   /** Who holds each value of the scope. */
   claims(scope: string): ReadonlyMap<string, ObjectReference>;
   vm(vmId: string): Vm | undefined;
+  /** What counts towards the quotas of the project. */
+  usageOf(project: string): Usage;
 }
 
 interface KindRules<T extends KindMessage> {

@@ -1,15 +1,15 @@
 /** A project groups objects, and limits what they may use. */
-import { ProjectSchema, ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
-import { formatSize } from "#base/quantity.ts";
+import { ProjectSchema, ProjectService, type ProjectSpec } from "#gen/api/blixard/v1/project_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
+import type { Quotas } from "#model/quota.ts";
 import { defineKind } from "./kind.ts";
 
 const MEBIBYTE = 1024 ** 2;
 const PEBIBYTE = 1024 ** 5;
 const quota = { otherwise: "no limit", minimum: 0, default: 0 };
 const sizeQuota = { ...quota, maximum: PEBIBYTE, multipleOf: MEBIBYTE };
-const sizeText = (bytes: bigint | undefined): string => (bytes === undefined ? "" : formatSize(Number(bytes)));
 
 export const projectKind = defineKind({
   name: "project",
@@ -29,13 +29,36 @@ export const projectKind = defineKind({
       maximum: 1_000_000,
     }),
     maxMemoryBytes: sizeField({ ...sizeQuota, title: "Max memory", summary: "Maximum memory of all VMs together" }),
-    maxDiskBytes: sizeField({ ...sizeQuota, title: "Max disk", summary: "Maximum size of all disks together" }),
+    maxDiskBytes: sizeField({
+      ...sizeQuota,
+      title: "Max disk",
+      summary: "Maximum size of all disks, images and templates together",
+    }),
   },
   changeable: ["maxVms", "maxVcpus", "maxMemoryBytes", "maxDiskBytes"],
+  status({ metadata }, view) {
+    const { vmCount, vcpus, memoryBytes, diskBytes } = view.usageOf(metadata.name);
+    return { vms: vmCount, vcpus, memoryBytes: BigInt(memoryBytes), diskBytes: BigInt(diskBytes) };
+  },
   columns: [
-    { title: "Max VMs", text: ({ spec }) => String(spec.maxVms ?? "") },
-    { title: "Max vCPUs", text: ({ spec }) => String(spec.maxVcpus ?? "") },
-    { title: "Max memory", text: ({ spec }) => sizeText(spec.maxMemoryBytes) },
-    { title: "Max disk", text: ({ spec }) => sizeText(spec.maxDiskBytes) },
+    { title: "VMs", text: ({ spec, status }) => usageText(status?.vms, spec.maxVms, String) },
+    { title: "vCPUs", text: ({ spec, status }) => usageText(status?.vcpus, spec.maxVcpus, String) },
+    {
+      title: "Memory",
+      text: ({ spec, status }) => usageText(status?.memoryBytes, spec.maxMemoryBytes, approximateSize),
+    },
+    { title: "Disk", text: ({ spec, status }) => usageText(status?.diskBytes, spec.maxDiskBytes, approximateSize) },
   ],
 });
+
+export function quotasOf({ maxVms, maxVcpus, maxMemoryBytes, maxDiskBytes }: ProjectSpec): Quotas {
+  const [memoryBytes, diskBytes] = [maxMemoryBytes, maxDiskBytes].map((max) => (max === undefined ? max : Number(max)));
+  return { vmCount: maxVms, vcpus: maxVcpus, memoryBytes, diskBytes };
+}
+
+type Amount = number | bigint | undefined;
+
+/** `3 of 20`, or `3` without a quota. */
+function usageText(used: Amount, limit: Amount, format: (amount: number) => string): string {
+  return `${format(Number(used ?? 0))}${limit === undefined ? "" : ` of ${format(Number(limit))}`}`;
+}

@@ -1,6 +1,7 @@
 /** What people read about an object of any kind, in the terminal and in the browser. Pure. */
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import type { Kind, ObjectOf, SpecField } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
 import { secondText } from "./time.ts";
@@ -14,7 +15,7 @@ export function objectProperties(kind: Kind, object: ObjectOf): readonly (readon
   return [
     ["Name", name],
     ["ID", id],
-    ["Project", kind.isProject ? "" : project],
+    ["Project", kind.isProject || project === DEFAULT_PROJECT ? "" : project],
     ...values,
     ...(kind.details?.(object) ?? []),
     ...(kind.warnings?.(object) ?? []).map((text) => ["Warning", text] as const),

@@ -61,6 +61,7 @@ import type { LogLevel } from "#telemetry/port.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
+import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
@@ -209,9 +210,10 @@ export async function startApi(
   const store = options.store ?? createMemoryKeyValueStore({ clock });
   const cache = createWatchCache({ store, clock, random: () => 0.5, logger: telemetry.logger });
   await cache.start();
-  const vms = createVmRepository(store);
+  const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
+  const vms = createVmRepository(store, withinQuota);
   const nodes = createNodeRepository(store);
-  const manifests = createImageRepository(store);
+  const manifests = createImageRepository(store, withinQuota);
   const images = await openImageStore(join(directory, "images"), {
     listManifests: async () => (await manifests.list()).map((image) => image.value),
     listDeletions: () => manifests.deletions(),
@@ -225,7 +227,7 @@ export async function startApi(
   const server = createApiServer({
     socketPath: join(directory, "run", "api.sock"),
     tcp: { host: "127.0.0.1", port: 0, tokenFile: join(directory, "token"), ...(tls === undefined ? {} : { tls }) },
-    services: createServices({ ...fixture, ...trust, clock, ownAddress }, options),
+    services: createServices({ ...fixture, ...trust, clock, ownAddress, withinQuota }, options),
     telemetry,
     clock,
     projects: () => projectDirectoryOf(cache.snapshot()),
@@ -259,6 +261,7 @@ interface ServiceParts extends Omit<ApiFixture, "server" | "addresses" | "token"
   readonly membership: Membership;
   readonly clock: Clock;
   readonly ownAddress: () => string;
+  readonly withinQuota: QuotaGate;
 }
 
 /** What `start-server.ts` does for a server, but without other nodes. */
@@ -281,7 +284,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       repository: createObjectRepository(store, cache, clock),
       newObjectId: randomUUID,
     }),
-    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store) }),
+    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, parts.withinQuota) }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),

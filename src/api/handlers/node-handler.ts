@@ -7,9 +7,9 @@ import type { Node } from "#model/cluster/node.ts";
 import { compareClocks, type NodeLink } from "#model/cluster/node-link.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import { nodeToMessage } from "#wire/node-message.ts";
-import { callerOf } from "../call/call.ts";
+import { callerOf, principalOf } from "../call/call.ts";
 import { findNode } from "#store/cache/find.ts";
-import { type DrainSource, readDrain } from "./read-drain.ts";
+import { type DrainSource, hideOtherProjects, readDrain } from "./read-drain.ts";
 
 export interface NodeHandlerOptions extends DrainSource {
   readonly nodeAdmission: NodeAdmission;
@@ -56,8 +56,9 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
     async drainNode({ node, operationId }, { signal, values }) {
       return { node: toMessage(await admission.drainNode({ node, operationId, caller: callerOf(values) }, signal)) };
     },
-    async getDrain(request, { signal }) {
-      const { node, remaining, switchOff } = await readDrain(options, request.node, signal);
+    async getDrain(request, { signal, values }) {
+      const drain = await readDrain(options, request.node, signal);
+      const { node, remaining, switchOff } = hideOtherProjects(drain, principalOf(values), cache.snapshot());
       return { node: toMessage(node), vms: remaining.map((vm) => ({ ...vm, refusals: [...vm.refusals] })), switchOff };
     },
     async removeNode({ node, operationId, force }, { signal, values }) {

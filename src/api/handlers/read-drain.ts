@@ -4,7 +4,9 @@ import { type SwitchOff, SwitchOffSchema } from "#gen/api/blixard/v1/node_pb.ts"
 import { judgeSwitchOff, stayingServers } from "#control/moves/judge-switch-off.ts";
 import { explainDrain, type RemainingVm } from "#control/moves/plan-drain.ts";
 import type { Node } from "#model/cluster/node.ts";
+import { hasRole, maySee, type Principal } from "#model/access/principal.ts";
 import { findNode } from "#store/cache/find.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ChunkReader, ConsensusReader } from "../ports.ts";
 
@@ -50,6 +52,23 @@ export async function readDrain(source: DrainSource, reference: string, signal: 
   });
   const switchOff = create(SwitchOffSchema, { safe, obstacles: [...obstacles], warnings: [...warnings] });
   return { node, remaining, switchOff };
+}
+
+/**
+ * For callers who have the right to manage nodes, but no role in the whole cluster. The texts of obstacles and warnings
+ * name VMs and images of any project, so such callers only get the kinds of obstacles.
+ */
+export function hideOtherProjects(drain: Drain, principal: Principal, view: StoreView): Drain {
+  if (hasRole(principal, "viewer")) return drain;
+  const { safe, obstacles } = drain.switchOff;
+  const hint = "A user with a role in the whole cluster sees the details.";
+  const kinds = new Map(obstacles.map(({ reason, temporary }) => [`${reason} ${temporary}`, { reason, temporary }]));
+  const shown = kinds.values().map((kind) => ({ ...kind, message: kind.reason.replaceAll("_", " "), hint }));
+  return {
+    node: drain.node,
+    remaining: drain.remaining.filter(({ id }) => maySee(principal, view.vm(id)?.intent.project ?? "")),
+    switchOff: create(SwitchOffSchema, { safe, obstacles: shown.toArray() }),
+  };
 }
 
 async function readImages(source: DrainSource, { id, alive, apiAddress }: Node, signal: AbortSignal) {

@@ -3,6 +3,7 @@
  *
  *   ~/.config/blixard/current-context      the name of the one that commands call
  *   ~/.config/blixard/contexts/<name>/     context.json, user.pem, user-authorities.pem
+ *   ~/.config/blixard/projects/<name>      the project that commands use in this context
  *
  * `local` always exists: it is the node on this machine.
  */
@@ -53,6 +54,10 @@ export interface ContextFiles {
   current(): Promise<string>;
   /** @throws BlixardError CONTEXT_NOT_FOUND */
   use(name: string): Promise<void>;
+  /** Undefined if the user has selected none. */
+  projectOf(name: string): string | undefined;
+  /** @param project undefined: forget it */
+  useProject(name: string, project: string | undefined): Promise<void>;
 }
 
 /** More than the files of a context have together. */
@@ -72,6 +77,7 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
   const directory = configDirectory(environment);
   const currentFile = join(directory, "current-context");
   const directoryOf = (name: string): string => join(directory, "contexts", name);
+  const projectFileOf = (name: string): string => join(directory, "projects", name);
 
   async function read(name: string): Promise<ClusterContext> {
     const text = NAME.test(name) ? readOptional(join(directoryOf(name), "context.json")) : undefined;
@@ -134,7 +140,14 @@ export function openContextFiles(environment: Readonly<Record<string, string | u
     async remove(name) {
       await read(name);
       await rm(directoryOf(name), { recursive: true });
+      await rm(projectFileOf(name), { force: true });
       if (readOptional(currentFile)?.trim() === name) await rm(currentFile, { force: true });
+    },
+    projectOf: (name) => readOptional(projectFileOf(name))?.trim() || undefined,
+    async useProject(name, project) {
+      if (project === undefined) return rm(projectFileOf(name), { force: true });
+      await mkdir(join(directory, "projects"), { recursive: true, mode: 0o700 });
+      await replaceDurableFile(projectFileOf(name), `${project}\n`);
     },
     current: async () => readOptional(currentFile)?.trim() || LOCAL_CONTEXT,
     async use(name) {

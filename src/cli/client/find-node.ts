@@ -4,6 +4,7 @@
  *   --endpoint     a socket or an address
  *   --data-dir     a node of this machine: data directory → run directory → `endpoints.json`
  *   --context      a cluster that was logged in to; `local` is the node of this machine
+ *   --project      for all requests; a context can remember one
  */
 import { readFileSync } from "node:fs";
 import { chmod, readFile, stat } from "node:fs/promises";
@@ -19,7 +20,12 @@ import type { ClusterServers } from "./cluster-socket.ts";
 import { LOCAL_CONTEXT, openContextFiles } from "./contexts.ts";
 import { findOverride } from "./selected-context.ts";
 
-export type NodeAddress =
+export type NodeAddress = Endpoint & {
+  /** For requests that name none. Absent: the node chooses the caller's default. */
+  readonly project?: string;
+};
+
+type Endpoint =
   | { readonly kind: "unix"; readonly path: string }
   | { readonly kind: "tcp"; readonly url: string; readonly token: Secret | undefined }
   | ({ readonly kind: "cluster" } & ClusterServers & Partial<Login>);
@@ -42,6 +48,7 @@ export interface NodeTarget {
   /** File with the token for calls over TCP. */
   readonly tokenFile: string | undefined;
   readonly context: string | undefined;
+  readonly project?: string | undefined;
 }
 
 export interface FindNodeHost {
@@ -54,6 +61,20 @@ type Warn = (message: string) => Promise<void>;
 
 /** @throws BlixardError USAGE, NODE_UNREACHABLE, CONTEXT_NOT_FOUND */
 export async function findNode(target: NodeTarget, host: FindNodeHost, warn?: Warn): Promise<NodeAddress> {
+  const { environment } = host;
+  const address = await findEndpoint(target, host, warn);
+  const hasEndpoint =
+    (target.endpoint ?? target.context ?? target.dataDir) === undefined
+      ? findOverride(environment)?.variable === "BLIXARD_ENDPOINT"
+      : target.endpoint !== undefined;
+  const context = address.kind === "cluster" ? address.context : hasEndpoint ? undefined : LOCAL_CONTEXT;
+  const remembered = (): string | undefined =>
+    context === undefined ? undefined : openContextFiles(environment).projectOf(context);
+  const project = target.project ?? readVariable(environment, "BLIXARD_PROJECT") ?? remembered();
+  return project === undefined ? address : { ...address, project };
+}
+
+async function findEndpoint(target: NodeTarget, host: FindNodeHost, warn?: Warn): Promise<Endpoint> {
   const { environment } = host;
   if (target.context !== undefined && (target.endpoint ?? target.dataDir) !== undefined) {
     return usageError(

@@ -17,6 +17,7 @@ import {
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { formatServerAddress } from "#trust/invitation.ts";
+import { fillProject } from "#view/project-field.ts";
 import { readDataTime } from "#wire/data-time.ts";
 import { readServersHeader } from "#wire/servers-header.ts";
 import type { CalledServer, CallSpan, CommandTrace } from "../trace/command-trace.ts";
@@ -46,6 +47,7 @@ export async function openConnection(
   const closing = new AbortController();
   connections.defer(() => closing.abort());
 
+  const { project } = first;
   let address = first;
   /** The list that the last response has led to. */
   let followed = "";
@@ -68,6 +70,7 @@ export async function openConnection(
     const interceptors = [
       newsInterceptor(onOutdated, (servers) => followServers(server, servers)),
       tracingInterceptor(trace, server),
+      ...(project === undefined ? [] : [fillProject(() => project)]),
       ...(address.kind === "tcp" && address.token !== undefined ? [tokenInterceptor(address.token.reveal())] : []),
     ];
     const options = { baseUrl, interceptors, defaultTimeoutMs: UNARY_TIMEOUT_MS, open: firstOr(opened) };

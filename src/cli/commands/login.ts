@@ -10,7 +10,7 @@ import { NodeConnection } from "../client/node-connection.ts";
 import { readInvitation } from "../client/read-invitation.ts";
 import { describeTarget } from "../client/selected-context.ts";
 import { defineCommand, option } from "../command.ts";
-import { roleText } from "./access/token-view.ts";
+import { rolesText } from "./access/token-view.ts";
 import { printable } from "../output/text.ts";
 
 export const login = defineCommand({
@@ -59,9 +59,13 @@ export const login = defineCommand({
     const userName = user?.name ?? "";
     const context = { name, clusterId, clusterName, userName, servers: [...new Set([server, ...servers])] };
     await files.write(context, entered);
+    // An earlier login may have had other projects.
+    await files.useProject(name, undefined);
     await files.use(name);
     await printer.lines([
-      printable(`logged in to cluster ${clusterName} as ${userName} (${roleText(user?.role)}), context ${name}`),
+      printable(
+        `logged in to cluster ${clusterName} as ${userName} (${user === undefined ? "" : rolesText(user)}), context ${name}`,
+      ),
       describeTarget(name, io.environment),
     ]);
   },

@@ -22,7 +22,7 @@ import {
 } from "../command.ts";
 import type { CommandContext } from "../context.ts";
 import { fieldOption, withoutDefault } from "../field-options.ts";
-import { nodeOptions, operationIdOption } from "../node-options.ts";
+import { allProjectsOption, nodeOptions, operationIdOption } from "../node-options.ts";
 import { type Column, renderProperties, renderTable } from "../output/table.ts";
 import { printable } from "../output/text.ts";
 import { timelineLines } from "../output/timeline.ts";
@@ -132,7 +132,7 @@ function listCommand(kind: Kind): Command {
         `Show only ${kind.plural} with this label. With several labels, a ${kind.name} must have all.`,
       ),
       ...(!kind.isProject && {
-        allProjects: flag("Show the objects of all projects that you may see.", { short: "A" }),
+        allProjects: allProjectsOption,
       }),
       quiet: flag("Print only the names, one per line.", { short: "q" }),
       ...nodeOptions,

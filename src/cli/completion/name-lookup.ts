@@ -24,6 +24,7 @@ export function createNameLookup(io: CliIo): NameLookup {
       dataDir: valueOf(words, "--data-dir"),
       tokenFile: valueOf(words, "--token-file"),
       context: valueOf(words, "--context"),
+      project: valueOf(words, "--project"),
     };
     const trace = new CommandTrace("completion", io, false);
     const limit = (): AbortSignal => AbortSignal.timeout(TIMEOUT_MS);

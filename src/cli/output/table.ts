@@ -23,6 +23,14 @@ const GAP = "  ";
 /** Of sentences and lists. */
 const LEAST_TEXT_WIDTH = 20;
 
+/** Puts the project first, for lists of all projects. */
+export function withProjectColumn<T extends { readonly project: string }>(
+  columns: readonly Column<T>[],
+  allProjects: boolean,
+): readonly Column<T>[] {
+  return allProjects ? [{ title: "PROJECT", value: ({ project }) => project }, ...columns] : columns;
+}
+
 /** Lines without newlines. The first is the header. Columns that are empty in every row are omitted. */
 export function renderTable<Row>(columns: readonly Column<Row>[], rows: readonly Row[], layout: TableLayout): string[] {
   const style = layout.style ?? plainStyle;

@@ -121,7 +121,7 @@ interface SshParts {
 
 export function planSshOptions(vm: string, options: SshOptionValues, { login, self }: SshParts): readonly string[] {
   const { user = login.user, identity } = options;
-  const forwarded = (["context", "endpoint", "dataDir", "tokenFile"] as const).flatMap((name) => {
+  const forwarded = (["context", "project", "endpoint", "dataDir", "tokenFile"] as const).flatMap((name) => {
     const value = options[name];
     return value === undefined ? [] : [`--${PROXY_OPTION_NAMES[name]}=${value}`];
   });
@@ -149,6 +149,7 @@ export function planSshOptions(vm: string, options: SshOptionValues, { login, se
 
 const PROXY_OPTION_NAMES = {
   context: "context",
+  project: "project",
   endpoint: "endpoint",
   dataDir: "data-dir",
   tokenFile: "token-file",

@@ -22,8 +22,8 @@ export interface SchedulableNode {
 
 export interface StoppedVms extends NodeResources {
   readonly vmCount: number;
-  /** At most `MAXIMUM_NAMED_VMS`. */
-  readonly vmNames: readonly string[];
+  /** At most `MAXIMUM_NAMED_VMS`, and only those of the project, whose users read the refusal. */
+  vmNames(project: string): readonly string[];
 }
 
 export interface PendingVm extends PortPublisher {

@@ -25,9 +25,9 @@ export function placementSnapshot(
   };
 }
 
-function neighbourOf(view: StoreView, { id, spec }: VmIntent): readonly Neighbour[] {
+function neighbourOf(view: StoreView, { id, project, spec }: VmIntent): readonly Neighbour[] {
   const nodeId = view.placements.get(id)?.value.nodeId;
-  return nodeId === undefined ? [] : [{ nodeId, labels: spec.labels, antiAffinity: spec.antiAffinity }];
+  return nodeId === undefined ? [] : [{ nodeId, project, labels: spec.labels, antiAffinity: spec.antiAffinity }];
 }
 
 function nodesOf(view: StoreView): readonly SchedulableNode[] {
@@ -43,22 +43,17 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
       hostAddresses,
       vmCount,
       allocated: { vcpus, memoryBytes, diskBytes },
-      stopped: {
-        ...stopped,
-        get vmNames() {
-          return stoppedVmNames(view, id);
-        },
-      },
+      stopped: { ...stopped, vmNames: (project) => stoppedVmNames(view, id, project) },
     };
   });
 }
 
 /** Only the first few, because a refusal names no more. Few nodes are asked for them. */
-function stoppedVmNames(view: StoreView, nodeId: string): readonly string[] {
+function stoppedVmNames(view: StoreView, nodeId: string, project: string): readonly string[] {
   return Iterator.from(view.vmIdsOnNode(nodeId))
     .flatMap((vmId) => {
       const vm = view.vm(vmId);
-      return vm?.status.state === "stopped" ? [vm.intent.name] : [];
+      return vm?.status.state === "stopped" && vm.intent.project === project ? [vm.intent.name] : [];
     })
     .take(MAXIMUM_NAMED_VMS)
     .toArray();
@@ -83,8 +78,8 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
   };
 }
 
-function publisherOf({ id, name, spec }: VmIntent): PortPublisher {
-  return { vmId: id, vmName: name, ports: fixedPortsOf(spec.network) };
+function publisherOf({ id, project, name, spec }: VmIntent): PortPublisher {
+  return { vmId: id, project, vmName: name, ports: fixedPortsOf(spec.network) };
 }
 
 function* publishersOf(view: StoreView): Generator<PortPublisher> {

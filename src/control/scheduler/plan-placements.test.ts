@@ -7,7 +7,7 @@ import { planPlacements } from "./plan-placements.ts";
 import { MAXIMUM_REFUSALS } from "./refusals.ts";
 
 const MEBIBYTE = 1024 ** 2;
-const noneStopped = { vcpus: 0, memoryBytes: 0, diskBytes: 0, vmCount: 0, vmNames: [] };
+const noneStopped = { vcpus: 0, memoryBytes: 0, diskBytes: 0, vmCount: 0, vmNames: () => [] };
 
 const noRules: PlacementRules = { placement: "spread", constraints: [], affinity: [], antiAffinity: [], labels: {} };
 
@@ -25,6 +25,7 @@ const node = (id: string, overrides: Partial<SchedulableNode> = {}): Schedulable
 });
 const vm = (vmId: string, overrides: Partial<PendingVm> = {}): PendingVm => ({
   vmId,
+  project: "default",
   vmName: `vm-${vmId}`,
   ports: [],
   vcpus: 1,
@@ -166,9 +167,9 @@ describe("placements", () => {
     const allocated = { vcpus: 8, memoryBytes: 512 * MEBIBYTE, diskBytes: 0 };
     const refusalOf = (stopped: SchedulableNode["stopped"]) =>
       plan([node("a", { allocated, stopped })], [vm("1")])[0]?.refusals[0]?.message;
-    const one = { vcpus: 2, memoryBytes: 256 * MEBIBYTE, diskBytes: 0, vmCount: 1, vmNames: ["db"] };
+    const one = { vcpus: 2, memoryBytes: 256 * MEBIBYTE, diskBytes: 0, vmCount: 1, vmNames: () => ["db"] };
     assert.equal(refusalOf(one), "a has 0 of 8 vCPUs free, 1 is needed; 1 stopped VM holds 2 (db)");
-    const many = { ...one, vcpus: 6, vmCount: 5, vmNames: ["db", "web", "ci"] };
+    const many = { ...one, vcpus: 6, vmCount: 5, vmNames: () => ["db", "web", "ci"] };
     assert.equal(refusalOf(many), "a has 0 of 8 vCPUs free, 1 is needed; 5 stopped VMs hold 6 (db, web, ci, …)");
     assert.equal(refusalOf(noneStopped), "a has 0 of 8 vCPUs free, 1 is needed");
   });
@@ -215,6 +216,7 @@ test("a plan never exceeds the resources, includes every VM, and always says why
   const pending = fc.uniqueArray(
     fc.record({
       vmId: fc.uuid(),
+      project: fc.constant("default"),
       vmName: fc.constant("vm"),
       ports: fc.constant([]),
       vcpus: fc.integer({ min: 1, max: 6 }),

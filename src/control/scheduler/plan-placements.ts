@@ -12,7 +12,7 @@
 import type { PlacementRefusal } from "#model/vm/vm.ts";
 import { vmHistoryLimits } from "#model/vm/vm-history.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
-import type { Neighbour, NeighbourCounts } from "#store/cache/neighbour-index.ts";
+import type { Neighbour, NeighbourIndex } from "#store/cache/neighbour-index.ts";
 import { createNeighbours } from "./neighbours.ts";
 import type { PendingVm, PlacementRules, SchedulableNode } from "./nodes-and-vms.ts";
 import { createPortClaims, type PortPublisher } from "./port-claims.ts";
@@ -22,7 +22,7 @@ import { createRooms, type Fit, type Room } from "./rooms.ts";
 export interface PlacementSnapshot {
   readonly nodes: readonly SchedulableNode[];
   /** VMs that already have a node. */
-  readonly placed: NeighbourCounts;
+  readonly placed: Pick<NeighbourIndex, "of">;
   /** Those of them that will move. */
   readonly leaving: Iterable<Neighbour>;
   /** Placed VMs with published ports whose numbers are fixed, including those that will move. */
@@ -80,7 +80,12 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
       if (room === undefined) return refuse(vm, (fit.explanation ??= explainRefusals(rooms, fit.refusals, vm)));
       const passedOver =
         choiceCount === candidateCount ? [] : nameRefusals(rooms, fit.refusals, vm, vmHistoryLimits.refusals);
-      neighbours.add({ nodeId: room.id, labels: vm.rules.labels, antiAffinity: vm.rules.antiAffinity });
+      neighbours.add({
+        nodeId: room.id,
+        project: vm.project,
+        labels: vm.rules.labels,
+        antiAffinity: vm.rules.antiAffinity,
+      });
       ports.add(vm);
       take(best, vm);
       return { vmId: vm.vmId, nodeId: room.id, refusals: [], candidateCount, choiceCount, passedOver };

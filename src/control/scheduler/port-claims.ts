@@ -6,6 +6,7 @@ import { portsCollide, type PublishedPort } from "#model/vm/vm-network.ts";
 
 export interface PortPublisher {
   readonly vmId: string;
+  readonly project: string;
   readonly vmName: string;
   /** Ports with a fixed number. */
   readonly ports: readonly PublishedPort[];
@@ -37,13 +38,15 @@ export function createPortClaims(publishers: Iterable<PortPublisher>): PortClaim
     add(publisher) {
       if (publisher.ports.length > 0) addTo(claimsByNumber(), publisher);
     },
-    findTaken({ vmId, ports }) {
+    findTaken({ vmId, project, ports }) {
       for (const port of ports) {
         const other = claimsByNumber()
           .get(port.hostPort)
           ?.find((claim) => claim.publisher.vmId !== vmId && portsCollide(claim.port, port));
         if (other !== undefined) {
-          return `port ${port.hostPort}/${port.protocol} is published by VM ${other.publisher.vmName}, and a port belongs to one VM of the cluster`;
+          const { publisher } = other;
+          const state = publisher.project === project ? `is published by VM ${publisher.vmName}` : "is taken";
+          return `port ${port.hostPort}/${port.protocol} ${state}, and a port belongs to one VM of the cluster`;
         }
       }
       return undefined;

@@ -64,7 +64,7 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
     case "anti_affinity":
       return `${room.id} has a VM next to which this VM must not run (${term})`;
     case "insufficient_vcpus":
-      return `${room.id} has ${free(capacity.vcpus, room.vcpus)} of ${capacity.vcpus} vCPUs free, ${vm.vcpus} ${vm.vcpus === 1 ? "is" : "are"} needed${heldByStopped(stopped, stopped.vcpus, String)}`;
+      return `${room.id} has ${free(capacity.vcpus, room.vcpus)} of ${capacity.vcpus} vCPUs free, ${vm.vcpus} ${vm.vcpus === 1 ? "is" : "are"} needed${heldByStopped(stopped, vm, stopped.vcpus, String)}`;
     case "insufficient_memory":
       return describeShortage(room, vm, "memoryBytes", "memory");
     case "insufficient_disk":
@@ -79,15 +79,22 @@ function describeShortage(room: Room, vm: PendingVm, resource: "memoryBytes" | "
   const freeBytes = free(capacity[resource], room[resource]);
   // Rounded sizes must not look as if there were enough.
   const size = approximateSize(freeBytes) === approximateSize(vm[resource]) ? mebibytes : approximateSize;
-  const held = heldByStopped(stopped, stopped[resource], size);
+  const held = heldByStopped(stopped, vm, stopped[resource], size);
   return `${room.id} has ${size(freeBytes)} of ${size(capacity[resource])} of ${noun} free, ${size(vm[resource])} are needed${held}`;
 }
 
 /** `; 2 stopped VMs hold 4 (db, web)`, or empty. */
-function heldByStopped({ vmCount, vmNames }: StoppedVms, held: number, format: (amount: number) => string): string {
+function heldByStopped(
+  stopped: StoppedVms,
+  { project }: PendingVm,
+  held: number,
+  format: (amount: number) => string,
+): string {
   if (held === 0) return "";
+  const { vmCount } = stopped;
+  const vmNames = stopped.vmNames(project);
   const names = vmNames.length < vmCount ? [...vmNames, "…"] : vmNames;
-  return `; ${vmCount} stopped ${vmCount === 1 ? "VM holds" : "VMs hold"} ${format(held)} (${names.join(", ")})`;
+  return `; ${vmCount} stopped ${vmCount === 1 ? "VM holds" : "VMs hold"} ${format(held)}${vmNames.length === 0 ? "" : ` (${names.join(", ")})`}`;
 }
 
 function free(capacity: number, used: number): number {

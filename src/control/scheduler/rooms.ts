@@ -127,6 +127,7 @@ export function createRooms(
 
 /** The same for VMs that the same nodes suit equally well. */
 function requirementsOf({
+  project,
   vcpus,
   memoryBytes,
   diskBytes,
@@ -137,6 +138,7 @@ function requirementsOf({
 }: PendingVm): string {
   const { constraints, antiAffinity, labels } = rules;
   return JSON.stringify([
+    project,
     vcpus,
     memoryBytes,
     diskBytes,
@@ -187,16 +189,16 @@ function findShortage(room: Room, vm: PendingVm): Refusal["reason"] | undefined 
   return room.vmCount >= room.maximumVms ? "too_many_vms" : undefined;
 }
 
-function findUnwantedNeighbour(room: Room, { rules }: PendingVm, neighbours: Neighbours): Refusal | undefined {
+function findUnwantedNeighbour(room: Room, { project, rules }: PendingVm, neighbours: Neighbours): Refusal | undefined {
   for (const term of rules.antiAffinity) {
-    if (neighbours.count(term, room.id) > 0) return { reason: "anti_affinity", term };
+    if (neighbours.count(project, term, room.id) > 0) return { reason: "anti_affinity", term };
   }
-  const term = neighbours.termAgainst(rules.labels, room.id);
+  const term = neighbours.termAgainst(project, rules.labels, room.id);
   if (term !== undefined) return { reason: "anti_affinity", term };
   const missing = rules.affinity.find((wanted) => {
     // The first VM of a group with affinity has no other to join.
-    const isFirst = neighbours.count(wanted) === 0 && matches(wanted, rules.labels);
-    return !isFirst && neighbours.count(wanted, room.id) === 0;
+    const isFirst = neighbours.count(project, wanted) === 0 && matches(wanted, rules.labels);
+    return !isFirst && neighbours.count(project, wanted, room.id) === 0;
   });
   return missing === undefined ? undefined : { reason: "affinity", term: missing };
 }

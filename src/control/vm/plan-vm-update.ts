@@ -193,7 +193,7 @@ function withoutVm(node: SchedulableNode, vm: VmIntent, isCounted: boolean): Sch
       : {
           ...subtract(stopped, own),
           vmCount: stopped.vmCount - 1,
-          vmNames: stopped.vmNames.filter((name) => name !== vm.name),
+          vmNames: (project) => stopped.vmNames(project).filter((name) => name !== vm.name),
         },
   };
 }

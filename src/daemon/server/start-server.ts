@@ -32,6 +32,7 @@ import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
 import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
 import { CONTROL_ROLE, createLeadership } from "#store/writes/leadership.ts";
+import { createQuotaGate } from "#store/writes/quota-gate.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createOrphanRepository } from "#store/repositories/orphan-repository.ts";
 import { createServerRepository } from "#store/repositories/server-repository.ts";
@@ -169,6 +170,7 @@ function createServices(
   const { nodeId, clusterId } = identity;
   const { agent, ownAddress } = node;
   const writing = { cache, clock, telemetry, newOperationId: randomUUID };
+  const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
   const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
   return createApiServices({
@@ -177,7 +179,7 @@ function createServices(
     nodeId,
     admission: createVmAdmission({
       ...writing,
-      vms: createVmRepository(requestStore),
+      vms: createVmRepository(requestStore, withinQuota),
       images: createImageRepository(store),
     }),
     nodeAdmission: createNodeAdmission({ ...writing, nodes: createNodeRepository(store) }),
@@ -192,7 +194,7 @@ function createServices(
       repository: createObjectRepository(store, cache, clock),
       newObjectId: randomUUID,
     }),
-    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store) }),
+    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, withinQuota) }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),
@@ -219,7 +221,7 @@ function createServices(
         return placedOn === nodeId ? undefined : addressOf(placedOn);
       },
     }),
-    manifests: createImageRepository(store),
+    manifests: createImageRepository(store, withinQuota),
     images,
     listCatalog: () => loadImageCatalog(config.images.catalogFile),
     traces: telemetry.recorder,

@@ -13,9 +13,3 @@ export function resourcesOf({ spec, imageDiskBytes }: Pick<VmIntent, "spec" | "i
     diskBytes: spec.disks.reduce((sum, disk) => sum + disk.sizeBytes, imageDiskBytes),
   };
 }
-
-/** What counts towards the quotas of its project: every copy of its disks does. */
-export function heldBy(vm: Pick<VmIntent, "spec" | "imageDiskBytes">): NodeResources {
-  const resources = resourcesOf(vm);
-  return { ...resources, diskBytes: resources.diskBytes * vm.spec.diskCopies };
-}

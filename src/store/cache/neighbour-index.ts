@@ -1,11 +1,13 @@
 /**
  * Counts VMs on nodes by their labels, so that affinity and anti-affinity need no scan of all VMs. Updated VM by VM.
+ * Each project has its own counts: its rules neither reveal the VMs of others nor keep them from a node.
  */
 import { type LabelTerm, parseLabelTerm } from "#model/vm/label-term.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 
 export interface Neighbour extends Pick<VmSpec, "labels" | "antiAffinity"> {
   readonly nodeId: string;
+  readonly project: string;
 }
 
 export interface NeighbourCounts {
@@ -15,7 +17,8 @@ export interface NeighbourCounts {
   avoidedOn(nodeId: string): ReadonlyMap<string, AvoidedTerm> | undefined;
 }
 
-export interface NeighbourIndex extends NeighbourCounts {
+export interface NeighbourIndex {
+  of(project: string): NeighbourCounts;
   add(neighbour: Neighbour): void;
   remove(neighbour: Neighbour): void;
 }
@@ -29,6 +32,24 @@ export interface AvoidedTerm {
 const anyVm = "";
 
 export function createNeighbourIndex(): NeighbourIndex {
+  const byProject = new Map<string, ReturnType<typeof createCounts>>();
+
+  function change(neighbour: Neighbour, sign: 1 | -1): void {
+    const counts = byProject.getOrInsertComputed(neighbour.project, createCounts);
+    counts.change(neighbour, sign);
+    if (counts.isEmpty()) byProject.delete(neighbour.project);
+  }
+
+  return {
+    of: (project) => byProject.get(project) ?? noNeighbours,
+    add: (neighbour) => change(neighbour, 1),
+    remove: (neighbour) => change(neighbour, -1),
+  };
+}
+
+const noNeighbours: NeighbourCounts = { count: () => 0, avoidedOn: () => undefined };
+
+function createCounts(): NeighbourCounts & { change(neighbour: Neighbour, sign: 1 | -1): void; isEmpty(): boolean } {
   const everywhere = new Map<string, number>();
   const byNode = new Map<string, Map<string, number>>();
   const avoidedByNode = new Map<string, Map<string, AvoidedTerm>>();
@@ -65,8 +86,8 @@ export function createNeighbourIndex(): NeighbourIndex {
       return negated ? (counts?.get(anyVm) ?? 0) - matching : matching;
     },
     avoidedOn: (nodeId) => avoidedByNode.get(nodeId),
-    add: (neighbour) => change(neighbour, 1),
-    remove: (neighbour) => change(neighbour, -1),
+    change,
+    isEmpty: () => byNode.size === 0 && avoidedByNode.size === 0,
   };
 }
 

@@ -8,6 +8,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import type { VmPlacement, VmStatus } from "#model/vm/vm.ts";
 import { isOutdated } from "#model/vm/vm-epoch.ts";
+import { addUsage, noUsage, usageOfImage } from "#model/quota.ts";
 import { createSharingSpecDecoder } from "#wire/shared-specs.ts";
 import { parseKey, type RecordKind } from "../kv/keys.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
@@ -246,6 +247,11 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     orphans: () => nodeVms.orphans.values().filter((status) => isStillOrphan(status, view)),
     images,
     imageUsers: (name) => imageUsers.get(name) ?? noUsers,
+    usageOf: (project) =>
+      images
+        .values()
+        .filter(({ value }) => value.project === project)
+        .reduce((sum, { value }) => addUsage(sum, usageOfImage(value)), vmIndex.view.vmUsage.get(project) ?? noUsage),
     traceRules,
     users,
     nodeKeys,

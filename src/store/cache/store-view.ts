@@ -11,7 +11,7 @@ import type { Vm, VmAssignment, VmIntent, VmPlacement, VmStatus } from "#model/v
 import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
 import type { Cluster } from "../records/cluster-codec.ts";
 import type { LeaseHolder, NodePolicy } from "../records/node-codec.ts";
-import type { NeighbourCounts } from "./neighbour-index.ts";
+import type { NeighbourIndex } from "./neighbour-index.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import type { SortedItems } from "./sorted-set.ts";
 
@@ -54,7 +54,7 @@ export interface StoreView extends KindView {
   /** VMs without a node, oldest first. */
   readonly unplacedVms: SortedItems<VmIntent>;
   /** Placed VMs by their labels. */
-  readonly neighbours: NeighbourCounts;
+  readonly neighbours: Pick<NeighbourIndex, "of">;
   /**
    * Changes when a node changes, when a VM leaves one, when one begins or stops to move, or when a VM with labels, which
    * others may need next to them, comes to one. Then a VM may fit that did not fit before.

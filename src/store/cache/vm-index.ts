@@ -5,7 +5,7 @@ import type { Node, NodeAllocation, NodeResources, VmShare } from "#model/cluste
 import { fixedPortsOf } from "#model/vm/vm-network.ts";
 import type { Vm, VmIntent, VmPlacement, VmState, VmStatus } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { heldBy, resourcesOf } from "#model/cluster/vm-resources.ts";
+import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { createNeighbourIndex, type Neighbour } from "./neighbour-index.ts";
@@ -13,6 +13,7 @@ import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
+import { usageOfVm } from "#model/quota.ts";
 
 export type VmView = Pick<
   StoreView,
@@ -104,17 +105,17 @@ export function createVmIndex(): VmIndex {
     if (before !== undefined) {
       if (idsByName.get(qualifiedName(before)) === before.id) idsByName.delete(qualifiedName(before));
       byName.delete(before);
-      addUsage(before, -1);
+      noteUsage(before, -1);
     }
     if (after !== undefined) {
       idsByName.set(qualifiedName(after), after.id);
       byName.add(after);
-      addUsage(after, 1);
+      noteUsage(after, 1);
     }
   }
 
-  function addUsage(intent: VmIntent, sign: 1 | -1): void {
-    const after = addShare(usage.get(intent.project) ?? nothing, heldBy(intent), sign);
+  function noteUsage(intent: VmIntent, sign: 1 | -1): void {
+    const after = addShare(usage.get(intent.project) ?? nothing, usageOfVm(intent), sign);
     if (after.vmCount === 0) usage.delete(intent.project);
     else usage.set(intent.project, after);
   }
@@ -227,7 +228,7 @@ function neighbourOf(vm: Vm | undefined): Neighbour | undefined {
   const nodeId = vm?.placement?.nodeId;
   if (vm === undefined || nodeId === undefined) return undefined;
   const { labels, antiAffinity } = vm.intent.spec;
-  return { nodeId, labels, antiAffinity };
+  return { nodeId, project: vm.intent.project, labels, antiAffinity };
 }
 
 type Named = Pick<VmIntent, "project" | "name" | "id">;

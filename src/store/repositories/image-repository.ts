@@ -1,15 +1,22 @@
 /** Manifests of images. The nodes store the content; the store only knows which images exist and who uses them. */
+import { create } from "@bufbuild/protobuf";
+import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { useOfProject } from "#kinds/links.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { ImageManifest, ImageReference } from "#model/image/image.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
 import { qualifiedName, SHARED, splitQualifiedName } from "#model/project.ts";
+import { noUsage, usageOfImage } from "#model/quota.ts";
 import { imageDeletionKey, imageKey, imageUserPrefix, kindPrefix, parseKey, vmKey } from "../kv/keys.ts";
 import type { CallOptions, Compare, KeyValueStore } from "../kv/key-value-store.ts";
 import { digestRequest, findAnswer, type OncePart, settleOnce } from "../writes/operations.ts";
 import { imageCodec, imageDeletionCodec } from "../records/image-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { vmIntentCodec } from "../records/vm-codec.ts";
+import { holderCodec } from "../records/object-codec.ts";
+import { linkKeys } from "../writes/link-writes.ts";
+import { withoutQuotas } from "../writes/quota-gate.ts";
 import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface ImageWritten {
@@ -77,7 +84,7 @@ const DELETION_RETENTION_MS = 90 * 24 * 3600_000;
 /** Each deletion removes more old records than it adds, so they cannot accumulate. */
 const EXPIRED_PER_DELETION = 10;
 
-export function createImageRepository(store: KeyValueStore): ImageRepository {
+export function createImageRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): ImageRepository {
   async function users(name: string, options?: CallOptions & { readonly limit?: number }): Promise<string[]> {
     const { entries } = await store.range(imageUserPrefix(name), options);
     return entries.flatMap((entry) => parseKey(entry.key)?.parts[1] ?? []);
@@ -107,11 +114,15 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
     const key = imageKey(qualifiedName(image));
     const existing = await readRecord(store, key, imageCodec, options);
     if (existing !== undefined) checkSameImage(existing.value, image);
-    const { succeeded, revision } = await store.transact(
+    const holder = create(ObjectReferenceSchema, { kind: kindOf(image), project: image.project, name: image.name });
+    const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
+    const usage = existing === undefined ? usageOfImage(image) : noUsage;
+    const { succeeded, revision } = await withinQuota(
+      { project: image.project, title: `${holder.kind} ${image.name}`, usage },
       {
         compare: [once.compare, unchanged(key, existing), ...conditions],
         success: [
-          ...(existing === undefined ? [putRecord(key, imageCodec, image)] : []),
+          ...(existing === undefined ? [putRecord(key, imageCodec, image), ...uses] : []),
           deleteKey(imageDeletionKey(qualifiedName(image), image.digest)),
           once.record(withoutChunks(existing?.value ?? image)),
         ],
@@ -139,6 +150,7 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
         compare: [once.compare, unchanged(key, read), { kind: "prefixEmpty", prefix: imageUserPrefix(name) }],
         success: [
           deleteKey(key),
+          ...projectUseKeys(image).map(deleteKey),
           putRecord(imageDeletionKey(name, image.digest), imageDeletionCodec, { timeMs }),
           ...(await expiredDeletions(timeMs, options)).map(deleteKey),
           once.record(withoutChunks(image)),
@@ -240,6 +252,15 @@ export function createImageRepository(store: KeyValueStore): ImageRepository {
 
 function answeredBefore(value: ImageManifest, revision: bigint): ImageWritten {
   return { image: { value, modRevision: revision }, created: false, repeated: true, revision };
+}
+
+function kindOf({ guest }: ImageManifest): string {
+  return guest === undefined ? "image" : "template";
+}
+
+/** The keys that keep its project from being deleted. The transaction compares the project in `QuotaGate`. */
+function projectUseKeys({ project, name }: ImageManifest): readonly string[] {
+  return project === SHARED ? [] : linkKeys(`image:${name}`, { uses: [useOfProject(project)], claims: [] });
 }
 
 function digestTemplate({ name, vm }: TemplateRequest): string {

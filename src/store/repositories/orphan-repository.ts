@@ -8,12 +8,14 @@ import type { Vm, VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { qualifiedName } from "#model/project.ts";
+import { growthOfVm } from "#model/quota.ts";
 import { assignmentKey, imageKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import { changeOnce, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
 import { vmAnswerCodec } from "../records/operation-codec.ts";
 import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
+import { withoutQuotas } from "../writes/quota-gate.ts";
 import { absent, putRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface OrphanAdopted {
@@ -38,7 +40,7 @@ export interface OrphanRepository {
   delete(operation: Operation, plan: Plan<{ readonly deletion: VmAssignment }>, options?: CallOptions): Promise<bigint>;
 }
 
-export function createOrphanRepository(store: KeyValueStore): OrphanRepository {
+export function createOrphanRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): OrphanRepository {
   async function tryAdopt(
     { nodeId, vm }: { readonly nodeId: string; readonly vm: VmIntent },
     once: OncePart<Vm>,
@@ -58,7 +60,8 @@ export function createOrphanRepository(store: KeyValueStore): OrphanRepository {
       epoch: 1,
       move: undefined,
     };
-    const result = await store.transact(
+    const result = await withinQuota(
+      growthOfVm(undefined, vm),
       {
         compare: [
           once.compare,

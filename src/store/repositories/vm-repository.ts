@@ -20,6 +20,8 @@ import type { Versioned } from "../records/record-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
 import { changeSettings, type IntentOperation, planIntentChange, type UpdatedSettings } from "#model/vm/vm-intent.ts";
 import { DEFAULT_PROJECT, inProject, qualifiedName } from "#model/project.ts";
+import { growthOfVm } from "#model/quota.ts";
+import { withoutQuotas } from "../writes/quota-gate.ts";
 import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
@@ -75,7 +77,7 @@ interface PlannedChange {
 }
 
 export interface VmRepository {
-  /** @throws BlixardError VM_NAME_TAKEN, OPERATION_ID_REUSED, IMAGE_NOT_FOUND, STORE_* */
+  /** @throws BlixardError VM_NAME_TAKEN, OPERATION_ID_REUSED, IMAGE_NOT_FOUND, QUOTA_EXCEEDED, STORE_* */
   create(request: CreateVm, options?: CreateVmOptions): Promise<VmWritten>;
   get(vmId: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
   getByName(qualifiedName: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined>;
@@ -113,7 +115,7 @@ export function vmIdOf(operationId: string, project = DEFAULT_PROJECT): string {
   ].join("-");
 }
 
-export function createVmRepository(store: KeyValueStore): VmRepository {
+export function createVmRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): VmRepository {
   async function get(vmId: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined> {
     return readRecord(store, vmKey(vmId), vmIntentCodec, options);
   }
@@ -153,7 +155,8 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
     const intent = newIntent(vmId, request, image?.value);
     const answer = joinVm(intent, undefined, undefined);
     const [nameKey, imageName] = [vmNameKey(qualifiedName(intent)), imageOfVm(intent)];
-    const result = await store.transact(
+    const result = await withinQuota(
+      growthOfVm(undefined, intent),
       {
         compare: [
           once.compare,
@@ -199,7 +202,8 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
     const answer = options.view?.(next) ?? joinVm(next, undefined, undefined);
     const key = vmKey(next.id);
     const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
-    const result = await store.transact(
+    const result = await withinQuota(
+      growthOfVm(current.value, next),
       {
         compare: [once.compare, unchanged(key, current), ...placed, ...images.compare],
         success: [...(changed ? [putRecord(key, vmIntentCodec, next)] : []), ...images.success, once.record(answer)],
@@ -276,7 +280,9 @@ export function createVmRepository(store: KeyValueStore): VmRepository {
           ...[...imagesOf(vm.value)].map((image) => imageUserKey(image, id)),
           ...new Set(nodeIds.flatMap((nodeId) => [assignmentKey(nodeId, id), statusKey(nodeId, id)])),
         ];
-        return { value: await transactInTerm(store, term, keys.map(deleteKey), [unchanged(vmKey(id), vm)]) };
+        return {
+          value: await transactInTerm(store, term, keys.map(deleteKey), [unchanged(vmKey(id), vm)]),
+        };
       }),
   };
 }

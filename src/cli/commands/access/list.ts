@@ -4,7 +4,7 @@ import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";
 import { ageText } from "#view/time.ts";
-import { remainingText, roleText } from "./token-view.ts";
+import { remainingText, rolesText } from "./token-view.ts";
 
 export const accessList = defineCommand({
   arguments: {},
@@ -23,7 +23,7 @@ function userTable(users: readonly User[], nowMs: number, layout: TableLayout): 
   return renderTable(
     [
       { title: "NAME", value: (user) => user.name },
-      { title: "ROLE", value: (user) => roleText(user.role) },
+      { title: "ROLE", value: (user) => rolesText(user) },
       { title: "DEVICES", align: "right", value: (user) => String(user.deviceCount) },
       { title: "EXPIRES IN", align: "right", value: (user) => remainingText(user.expireTime, nowMs) },
       { title: "AGE", align: "right", value: (user) => ageText(user.createTime, nowMs) },

@@ -1,7 +1,7 @@
 /** `blixard access revoke` */
 import { create } from "@bufbuild/protobuf";
 import { AccessService, RevokeUserRequestSchema, RevokeUserResponseSchema } from "#gen/api/blixard/v1/access_pb.ts";
-import { defineCommand } from "../../command.ts";
+import { anyText, defineCommand, repeated } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { warnOfLastAdmin } from "./token-view.ts";
@@ -9,12 +9,23 @@ import { warnOfLastAdmin } from "./token-view.ts";
 export const accessRevoke = defineCommand({
   description: "The cluster refuses all certificates of the user from the next call on. Their VMs keep running.",
   arguments: { name: { description: "Name of the user; `blixard access list` shows it." } },
-  options: { operationId: operationIdOption, ...nodeOptions },
+  options: {
+    operationId: operationIdOption,
+    ...nodeOptions,
+    project: repeated("NAME", "Remove only the role in this project (default: remove the user).", anyText, {
+      complete: { kind: "project" },
+    }),
+  },
   examples: [{ command: "blixard access revoke ada-laptop", explanation: "Lock out a lost laptop" }],
-  run: async ({ node, printer, io, signal }, { name }, { operationId = "" }) => {
+  run: async ({ node, printer, io, signal }, { name }, { project, operationId = "" }) => {
     const access = await node.client(AccessService);
-    const response = await access.revokeUser(create(RevokeUserRequestSchema, { name, operationId }), { signal });
-    await printer.message(RevokeUserResponseSchema, response, () => [printable(`access of ${name} is revoked`)]);
+    const response = await access.revokeUser(
+      create(RevokeUserRequestSchema, { name, projects: [...project], operationId }),
+      { signal },
+    );
+    await printer.message(RevokeUserResponseSchema, response, () => [
+      printable(`access of ${name}${project.length === 0 ? "" : ` to ${project.join(", ")}`} is revoked`),
+    ]);
     if (response.wasLastAdmin) await warnOfLastAdmin(name, io);
   },
 });

@@ -1,10 +1,11 @@
 /** Shared by the commands about tokens and users. */
 import { durationFromMs, type Timestamp } from "@bufbuild/protobuf/wkt";
-import type { Token } from "#gen/api/blixard/v1/access_pb.ts";
+import type { Token, User } from "#gen/api/blixard/v1/access_pb.ts";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import type { TokenRole } from "#model/access/access.ts";
-import { tokenRoleCodec } from "#wire/enum-codec.ts";
-import { option } from "../../command.ts";
+import { allRights, describeGrants } from "#model/access/principal.ts";
+import { grantsFromMessage, tokenRoleCodec } from "#wire/enum-codec.ts";
+import { anyText, option, repeated } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
 import { enumText } from "#view/enum-text.ts";
 import { printable } from "../../output/text.ts";
@@ -17,11 +18,37 @@ export const lifetimeOption = option(
   (text) => durationFromMs(durationMs(text)),
 );
 
+/** They replace the usual --project, and neither the context nor the environment gives them a default. */
+export const scopeOptions = {
+  project: repeated("NAME", "Give the role only in this project (default: in the whole cluster).", anyText, {
+    complete: { kind: "project" },
+  }),
+  allow: repeated(
+    "RIGHT",
+    "Give a right that reaches beyond projects: host-ports to publish ports, host-bridges to use bridges, or nodes to list, cordon and drain nodes.",
+    anyText,
+    { values: allRights },
+  ),
+};
+
+/** `admin`, or `operator in shop, viewer in blog; rights: host-ports`. */
+export function rolesText(user: Pick<User, "role" | "projects" | "rights">): string {
+  const rights = user.rights.length === 0 ? "" : `; rights: ${user.rights.join(", ")}`;
+  return `${describeGrants(grantsFromMessage(user))}${rights}`;
+}
+
+/** Empty for a token without a role. */
+export function tokenRolesText({ role, projects, rights }: Token): string {
+  if (role === CallerRole.NODE) return roleText(role);
+  const roles = Object.fromEntries(projects.map((project) => [project, role]));
+  return rolesText({ role: projects.length === 0 ? role : CallerRole.UNSPECIFIED, projects: roles, rights });
+}
+
 export function roleToWire(role: TokenRole): CallerRole {
   return tokenRoleCodec.toWire(role);
 }
 
-export function roleText(role: CallerRole | undefined): string {
+function roleText(role: CallerRole | undefined): string {
   return enumText(CallerRole, role);
 }
 
@@ -35,7 +62,7 @@ export async function explainToken(
   { token, secret }: { readonly token?: Token | undefined; readonly secret: string },
   io: CliIo,
 ): Promise<void> {
-  const role = roleText(token?.role);
+  const role = token === undefined ? "" : tokenRolesText(token);
   const lifetime = remainingText(token?.expireTime, io.now());
   const join = "blixard node run --join TOKEN";
   const logIn = "blixard login TOKEN";

@@ -4,7 +4,7 @@ import { AccessService, CreateTokenRequestSchema, CreateTokenResponseSchema } fr
 import { tokenRoles } from "#model/access/access.ts";
 import { anyText, choiceOption, defineCommand, option } from "../../command.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
-import { explainToken, lifetimeOption, roleToWire } from "../access/token-view.ts";
+import { explainToken, lifetimeOption, roleToWire, scopeOptions } from "../access/token-view.ts";
 
 export const clusterTokenCreate = defineCommand({
   description:
@@ -23,16 +23,27 @@ export const clusterTokenCreate = defineCommand({
     lifetime: lifetimeOption,
     operationId: operationIdOption,
     ...nodeOptions,
+    ...scopeOptions,
   },
   examples: [
     { command: "blixard cluster token create", explanation: "Invite a machine and a user" },
     { command: "blixard cluster token create --role viewer", explanation: "Invite a user who may not change anything" },
+    {
+      command: "blixard cluster token create --role operator --project shop",
+      explanation: "Invite a user to one project",
+    },
   ],
-  run: async ({ node, printer, io, signal }, _arguments, { role, name = "", lifetime, operationId = "" }) => {
+  run: async (
+    { node, printer, io, signal },
+    _arguments,
+    { role, project, allow, name = "", lifetime, operationId = "" },
+  ) => {
     const access = await node.client(AccessService);
     const request = create(CreateTokenRequestSchema, {
       ...(role === undefined ? {} : { role: roleToWire(role) }),
       name,
+      projects: [...project],
+      rights: [...allow],
       operationId,
       lifetime,
     });

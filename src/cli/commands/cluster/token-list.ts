@@ -4,7 +4,7 @@ import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";
 import { ageText } from "#view/time.ts";
-import { remainingText, roleText } from "../access/token-view.ts";
+import { remainingText, tokenRolesText } from "../access/token-view.ts";
 
 export const clusterTokenList = defineCommand({
   description: "The list has no secrets, because the cluster does not store them.",
@@ -26,7 +26,7 @@ function tokenTable(tokens: readonly Token[], nowMs: number, layout: TableLayout
   return renderTable(
     [
       { title: "ID", value: (token) => token.tokenId },
-      { title: "ROLE", value: (token) => roleText(token.role) || "node, operator" },
+      { title: "ROLE", value: (token) => tokenRolesText(token) || "node, operator" },
       { title: "FOR", value: (token) => token.name },
       { title: "AGE", align: "right", value: (token) => ageText(token.createTime, nowMs) },
       { title: "EXPIRES IN", align: "right", value: (token) => remainingText(token.expireTime, nowMs) },

@@ -20,6 +20,7 @@ export const contextList = defineCommand({
     const contexts = [local, ...(await files.list())].map((context) => ({
       ...context,
       servers: [...context.servers],
+      project: files.projectOf(context.name) ?? "",
       current: context.name === selected,
     }));
     if (selected !== current) await io.stderr.write(`warning: ${describeTarget(current, io.environment)}\n`);
@@ -29,6 +30,7 @@ export const contextList = defineCommand({
         { title: "NAME", value: (context) => `${context.current ? "*" : " "} ${context.name}` },
         { title: "CLUSTER", value: (context) => context.clusterName },
         { title: "USER", value: (context) => context.userName },
+        { title: "PROJECT", value: (context) => context.project },
         { title: "SERVERS", value: (context) => context.servers.join(" ") },
       ],
       contexts,

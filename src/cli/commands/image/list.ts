@@ -4,37 +4,48 @@ import { create } from "@bufbuild/protobuf";
 import { ImageFileRole, ImageService, ListImagesResponseSchema, type Image } from "#gen/api/blixard/v1/image_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { defineCommand } from "../../command.ts";
-import { nodeOptions } from "../../node-options.ts";
+import { allProjectsOption, nodeOptions } from "../../node-options.ts";
 import { enumText } from "#view/enum-text.ts";
-import { renderTable, type TableLayout } from "../../output/table.ts";
+import { renderTable, type TableLayout, withProjectColumn } from "../../output/table.ts";
 import { ageText } from "#view/time.ts";
 
 export const imageList = defineCommand({
   arguments: {},
-  options: { ...nodeOptions },
+  options: { allProjects: allProjectsOption, ...nodeOptions },
   examples: [{ command: "blixard image list", explanation: "List all images" }],
   readOnly: true,
-  run: async ({ node, io, printer, signal }) => {
+  run: async ({ node, io, printer, signal }, _arguments, { allProjects }) => {
     const images = await node.client(ImageService);
     const all = create(ListImagesResponseSchema);
-    const pages = pagesOf((pageToken) => images.listImages({ pageToken }, { signal }));
+    const pages = pagesOf((pageToken) => images.listImages({ allProjects, pageToken }, { signal }));
     for await (const page of pages) all.images.push(...page.images);
-    await printer.message(ListImagesResponseSchema, all, (layout) => imageTable(all.images, io.now(), layout));
+    await printer.message(ListImagesResponseSchema, all, (layout) =>
+      imageTable(all.images, io.now(), layout, allProjects),
+    );
   },
 });
 
-function imageTable(images: readonly Image[], nowMs: number, layout: TableLayout): readonly string[] {
+function imageTable(
+  images: readonly Image[],
+  nowMs: number,
+  layout: TableLayout,
+  allProjects: boolean,
+): readonly string[] {
   if (images.length === 0) return ["There are no images. `blixard image catalog` lists some that you can import."];
   return renderTable(
-    [
-      { title: "NAME", value: (image) => image.name },
-      { title: "DIGEST", value: (image) => image.digest.replace(/^sha256:/, "").slice(0, 12) },
-      { title: "FILES", value: (image) => image.files.map(({ role }) => enumText(ImageFileRole, role)).join(" ") },
-      { title: "SIZE", align: "right", value: (image) => approximateSize(Number(image.sizeBytes)) },
-      { title: "AGENT", value: (image) => (image.guestAgent ? "yes" : "no") },
-      { title: "USED BY", value: (image) => image.usedBy.join(" ") },
-      { title: "AGE", align: "right", value: (image) => ageText(image.createTime, nowMs) },
-    ],
+    withProjectColumn<Image>(
+      [
+        { title: "NAME", value: (image) => image.name },
+        { title: "DIGEST", value: (image) => image.digest.replace(/^sha256:/, "").slice(0, 12) },
+        { title: "FILES", value: (image) => image.files.map(({ role }) => enumText(ImageFileRole, role)).join(" ") },
+        { title: "SIZE", align: "right", value: (image) => approximateSize(Number(image.sizeBytes)) },
+        { title: "AGENT", value: (image) => (image.guestAgent ? "yes" : "no") },
+        { title: "SHARED", value: ({ shared }) => (shared ? "yes" : "") },
+        { title: "USED BY", value: (image) => image.usedBy.join(" ") },
+        { title: "AGE", align: "right", value: (image) => ageText(image.createTime, nowMs) },
+      ],
+      allProjects,
+    ),
     images,
     layout,
   );

@@ -27,12 +27,12 @@ export const orphanAdopt = defineCommand({
     { command: "blixard orphan adopt web", explanation: "Adopt one VM" },
     { command: "blixard orphan adopt --all", explanation: "Adopt all VMs after the store was replaced" },
   ],
-  run: async ({ node, printer, signal }, { vm }, { all, name, operationId = "" }) => {
+  run: async ({ node, printer, signal }, { vm }, { all, name, project, operationId = "" }) => {
     if ((vm === undefined) !== all) usageError("name one orphan, or use --all");
     if (all && name !== undefined) usageError("--name cannot be combined with --all");
     if (all && operationId !== "") usageError("--operation-id cannot be combined with --all");
     const service = await node.client(OrphanService);
-    const wanted = vm === undefined ? adoptable(await listAllOrphans(service, signal)) : [vm];
+    const wanted = vm === undefined ? adoptable(await listAllOrphans(service, project, signal)) : [vm];
     if (wanted.length === 0 && printer.format === "table") await printer.lines(["There is no orphan to adopt."]);
     for (const reference of wanted) {
       const request = create(AdoptOrphanRequestSchema, { vm: reference, newName: name ?? "", operationId });

@@ -3,7 +3,7 @@ import { pagesOf } from "../../client/node-connection.ts";
 import { create, equals } from "@bufbuild/protobuf";
 import { ListVmsResponseSchema, VmFilterSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { defineCommand, flag } from "../../command.ts";
-import { nodeOptions } from "../../node-options.ts";
+import { allProjectsOption, nodeOptions } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { createFilter, filterOptions } from "./vm-filter.ts";
 import { vmTable } from "./vm-view.ts";
@@ -13,7 +13,10 @@ export const vmList = defineCommand({
   arguments: {},
   options: {
     ...filterOptions,
-    quiet: flag("Print only the names, one per line.", { short: "q" }),
+    allProjects: allProjectsOption,
+    quiet: flag("Print only the names, one per line. With --all-projects, print IDs, because names are not unique.", {
+      short: "q",
+    }),
     ...nodeOptions,
   },
   examples: [
@@ -25,18 +28,19 @@ export const vmList = defineCommand({
   run: async ({ node, io, printer, signal }, _arguments, options) => {
     const vms = await node.client(VmService);
     const all = create(ListVmsResponseSchema);
+    const { allProjects } = options;
     const filter = createFilter(options);
-    for await (const page of pagesOf((pageToken) => vms.listVms({ filter, pageToken }, { signal }))) {
+    for await (const page of pagesOf((pageToken) => vms.listVms({ filter, allProjects, pageToken }, { signal }))) {
       all.vms.push(...page.vms);
       all.orphanCount = page.orphanCount;
     }
     if (options.quiet) {
-      await printer.lines(all.vms.map(({ name }) => printable(name)));
+      await printer.lines(all.vms.map(({ id, name }) => printable(allProjects ? id : name)));
       return;
     }
     await printer.message(ListVmsResponseSchema, all, (layout) =>
       all.vms.length > 0
-        ? vmTable(all.vms, io.now(), layout)
+        ? vmTable(all.vms, io.now(), layout, allProjects)
         : [equals(VmFilterSchema, filter, create(VmFilterSchema)) ? "There are no VMs." : "No VM matches."],
     );
     if (all.orphanCount > 0) {

@@ -2,6 +2,7 @@
 import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import { enumText } from "#view/enum-text.ts";
 import { ageText, timestampText } from "#view/time.ts";
 import {
@@ -20,7 +21,7 @@ import {
   stateName,
   whyNotRunning,
 } from "#view/vm-texts.ts";
-import { type Column, renderProperties, renderTable, type TableLayout } from "../../output/table.ts";
+import { type Column, renderProperties, renderTable, type TableLayout, withProjectColumn } from "../../output/table.ts";
 import type { StyleName } from "../../output/style.ts";
 
 function stateStyle(state: VmState | undefined): StyleName | undefined {
@@ -52,8 +53,13 @@ export function vmColumns(nowMs: number): readonly Column<Vm>[] {
   ];
 }
 
-export function vmTable(vms: readonly Vm[], nowMs: number, layout: TableLayout): readonly string[] {
-  return renderTable(vmColumns(nowMs), vms, layout);
+export function vmTable(
+  vms: readonly Vm[],
+  nowMs: number,
+  layout: TableLayout,
+  allProjects = false,
+): readonly string[] {
+  return renderTable(withProjectColumn(vmColumns(nowMs), allProjects), vms, layout);
 }
 
 export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly string[] {
@@ -61,6 +67,7 @@ export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly 
   const exit = status?.lastExit;
   const properties: readonly (readonly [string, string])[] = [
     ["Name", vm.name],
+    ["Project", vm.project === DEFAULT_PROJECT ? "" : vm.project],
     ["Id", vm.id],
     ["State", joined(stateName(status?.state), ageSuffix(status?.stateTime, nowMs))],
     [

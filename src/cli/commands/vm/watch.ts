@@ -9,8 +9,9 @@ import {
   type Vm,
   type WatchVmsResponse,
 } from "#gen/api/blixard/v1/vm_pb.ts";
+import { qualifiedName } from "#model/project.ts";
 import { defineCommand } from "../../command.ts";
-import { nodeOptions } from "../../node-options.ts";
+import { allProjectsOption, nodeOptions } from "../../node-options.ts";
 import { resumeStream } from "../../vm/resume-stream.ts";
 import { requireDeleted } from "../../vm/wait-for-vm.ts";
 import { createFilter, filterOptions } from "./vm-filter.ts";
@@ -21,7 +22,7 @@ export const vmWatch = defineCommand({
   description:
     "The command runs until Ctrl-C, or until the only VM is deleted. With -o json, it prints one WatchVmsResponse per line.",
   arguments: { vm: { description: "Name or ID of the only VM to show.", optional: true, complete: "vm" } },
-  options: { ...filterOptions, ...nodeOptions },
+  options: { ...filterOptions, allProjects: allProjectsOption, ...nodeOptions },
   examples: [
     { command: "blixard vm watch", explanation: "List all VMs, then print every change" },
     { command: "blixard vm watch web -o json", explanation: "Watch one VM, with one JSON object per line" },
@@ -31,18 +32,20 @@ export const vmWatch = defineCommand({
     const { node, io, printer, signal } = context;
     const vms = await node.client(VmService);
     const names = new Map<string, string>();
+    const { allProjects } = options;
+    const nameOf = (each: Vm): string => (allProjects ? qualifiedName(each) : each.name);
     const filter = createFilter(options);
     // The node also reports VMs as deleted that have another state, label or node now.
     const isFiltered = !equals(VmFilterSchema, filter, create(VmFilterSchema));
-    const request = create(WatchVmsRequestSchema, { filter, ...(vm !== undefined && { vm }) });
+    const request = create(WatchVmsRequestSchema, { filter, allProjects, ...(vm !== undefined && { vm }) });
     const known = new Map<string, Vm>();
     const open = (isResumed: boolean) => onlyNews(vms.watchVms(request, { signal, timeoutMs: 0 }), known, isResumed);
     for await (const message of resumeStream(context, open, "Only the result of changes until then is shown.")) {
       const { event } = message;
-      if (event.case === "changed") names.set(event.value.id, event.value.name);
+      if (event.case === "changed") names.set(event.value.id, nameOf(event.value));
       const time = new Date(io.now()).toISOString().slice(11);
       await printer.streamed(WatchVmsResponseSchema, message, () => {
-        if (event.case === "changed") return [`${time}  ${changeText(event.value)}`];
+        if (event.case === "changed") return [`${time}  ${changeText({ ...event.value, name: nameOf(event.value) })}`];
         if (event.case === "deleted")
           return [`${time}  ${names.get(event.value) ?? event.value} ${isFiltered ? "no longer matches" : "is gone"}`];
         return names.size === 0 ? [`${time}  ${isFiltered ? "no VM matches yet" : "there are no VMs yet"}`] : [];

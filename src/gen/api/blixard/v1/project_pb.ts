@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/project.proto.
  */
 export const file_blixard_v1_project: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL3Byb2plY3QucHJvdG8SCmJsaXhhcmQudjEiWAoHUHJvamVjdBImCghtZXRhZGF0YRgBIAEoCzIULmJsaXhhcmQudjEuTWV0YWRhdGESJQoEc3BlYxgCIAEoCzIXLmJsaXhhcmQudjEuUHJvamVjdFNwZWMiuQEKC1Byb2plY3RTcGVjEhQKB21heF92bXMYASABKA1IAIgBARIWCgltYXhfdmNwdXMYAiABKA1IAYgBARIdChBtYXhfbWVtb3J5X2J5dGVzGAMgASgESAKIAQESGwoObWF4X2Rpc2tfYnl0ZXMYBCABKARIA4gBAUIKCghfbWF4X3Ztc0IMCgpfbWF4X3ZjcHVzQhMKEV9tYXhfbWVtb3J5X2J5dGVzQhEKD19tYXhfZGlza19ieXRlcyLOAQoUQ3JlYXRlUHJvamVjdFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSPAoGbGFiZWxzGAQgAygLMiwuYmxpeGFyZC52MS5DcmVhdGVQcm9qZWN0UmVxdWVzdC5MYWJlbHNFbnRyeRIlCgRzcGVjGAUgASgLMhcuYmxpeGFyZC52MS5Qcm9qZWN0U3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIpACChRVcGRhdGVQcm9qZWN0UmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI8CgZsYWJlbHMYBCADKAsyLC5ibGl4YXJkLnYxLlVwZGF0ZVByb2plY3RSZXF1ZXN0LkxhYmVsc0VudHJ5EiUKBHNwZWMYBSABKAsyFy5ibGl4YXJkLnYxLlByb2plY3RTcGVjEhQKDHJlc2V0X2ZpZWxkcxgGIAMoCRIWCg5yZW1vdmVkX2xhYmVscxgHIAMoCRISCgpnZW5lcmF0aW9uGAggASgNGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiTgoURGVsZXRlUHJvamVjdFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSEgoKZ2VuZXJhdGlvbhgEIAEoDSJTChRMaXN0UHJvamVjdHNSZXNwb25zZRIiCgVpdGVtcxgBIAMoCzITLmJsaXhhcmQudjEuUHJvamVjdBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkibQoVV2F0Y2hQcm9qZWN0c1Jlc3BvbnNlEiYKB2NoYW5nZWQYASABKAsyEy5ibGl4YXJkLnYxLlByb2plY3RIABIRCgdkZWxldGVkGAIgASgJSAASEAoGc3luY2VkGAMgASgISABCBwoFZXZlbnQyjgQKDlByb2plY3RTZXJ2aWNlElAKDUNyZWF0ZVByb2plY3QSIC5ibGl4YXJkLnYxLkNyZWF0ZVByb2plY3RSZXF1ZXN0GhMuYmxpeGFyZC52MS5Qcm9qZWN0Igj6yhgECAQQARJJCgpHZXRQcm9qZWN0EhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhMuYmxpeGFyZC52MS5Qcm9qZWN0Igj6yhgECAIoAhJaCgxMaXN0UHJvamVjdHMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBogLmJsaXhhcmQudjEuTGlzdFByb2plY3RzUmVzcG9uc2UiCPrKGAQIAigCEl8KDVdhdGNoUHJvamVjdHMSHy5ibGl4YXJkLnYxLldhdGNoT2JqZWN0c1JlcXVlc3QaIS5ibGl4YXJkLnYxLldhdGNoUHJvamVjdHNSZXNwb25zZSII+soYBAgCKAIwARJQCg1VcGRhdGVQcm9qZWN0EiAuYmxpeGFyZC52MS5VcGRhdGVQcm9qZWN0UmVxdWVzdBoTLmJsaXhhcmQudjEuUHJvamVjdCII+soYBAgEEAESUAoNRGVsZXRlUHJvamVjdBIgLmJsaXhhcmQudjEuRGVsZXRlUHJvamVjdFJlcXVlc3QaEy5ibGl4YXJkLnYxLlByb2plY3QiCPrKGAQIBBABYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_object]);
+  fileDesc("ChhibGl4YXJkL3YxL3Byb2plY3QucHJvdG8SCmJsaXhhcmQudjEigwEKB1Byb2plY3QSJgoIbWV0YWRhdGEYASABKAsyFC5ibGl4YXJkLnYxLk1ldGFkYXRhEiUKBHNwZWMYAiABKAsyFy5ibGl4YXJkLnYxLlByb2plY3RTcGVjEikKBnN0YXR1cxgEIAEoCzIZLmJsaXhhcmQudjEuUHJvamVjdFN0YXR1cyJVCg1Qcm9qZWN0U3RhdHVzEgsKA3ZtcxgBIAEoDRINCgV2Y3B1cxgCIAEoDRIUCgxtZW1vcnlfYnl0ZXMYAyABKAQSEgoKZGlza19ieXRlcxgEIAEoBCK5AQoLUHJvamVjdFNwZWMSFAoHbWF4X3ZtcxgBIAEoDUgAiAEBEhYKCW1heF92Y3B1cxgCIAEoDUgBiAEBEh0KEG1heF9tZW1vcnlfYnl0ZXMYAyABKARIAogBARIbCg5tYXhfZGlza19ieXRlcxgEIAEoBEgDiAEBQgoKCF9tYXhfdm1zQgwKCl9tYXhfdmNwdXNCEwoRX21heF9tZW1vcnlfYnl0ZXNCEQoPX21heF9kaXNrX2J5dGVzIs4BChRDcmVhdGVQcm9qZWN0UmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI8CgZsYWJlbHMYBCADKAsyLC5ibGl4YXJkLnYxLkNyZWF0ZVByb2plY3RSZXF1ZXN0LkxhYmVsc0VudHJ5EiUKBHNwZWMYBSABKAsyFy5ibGl4YXJkLnYxLlByb2plY3RTcGVjGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEikAIKFFVwZGF0ZVByb2plY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjwKBmxhYmVscxgEIAMoCzIsLmJsaXhhcmQudjEuVXBkYXRlUHJvamVjdFJlcXVlc3QuTGFiZWxzRW50cnkSJQoEc3BlYxgFIAEoCzIXLmJsaXhhcmQudjEuUHJvamVjdFNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJOChREZWxldGVQcm9qZWN0UmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpnZW5lcmF0aW9uGAQgASgNIlMKFExpc3RQcm9qZWN0c1Jlc3BvbnNlEiIKBWl0ZW1zGAEgAygLMhMuYmxpeGFyZC52MS5Qcm9qZWN0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJtChVXYXRjaFByb2plY3RzUmVzcG9uc2USJgoHY2hhbmdlZBgBIAEoCzITLmJsaXhhcmQudjEuUHJvamVjdEgAEhEKB2RlbGV0ZWQYAiABKAlIABIQCgZzeW5jZWQYAyABKAhIAEIHCgVldmVudDKOBAoOUHJvamVjdFNlcnZpY2USUAoNQ3JlYXRlUHJvamVjdBIgLmJsaXhhcmQudjEuQ3JlYXRlUHJvamVjdFJlcXVlc3QaEy5ibGl4YXJkLnYxLlByb2plY3QiCPrKGAQIBBABEkkKCkdldFByb2plY3QSHC5ibGl4YXJkLnYxLkdldE9iamVjdFJlcXVlc3QaEy5ibGl4YXJkLnYxLlByb2plY3QiCPrKGAQIAigCEloKDExpc3RQcm9qZWN0cxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0GiAuYmxpeGFyZC52MS5MaXN0UHJvamVjdHNSZXNwb25zZSII+soYBAgCKAISXwoNV2F0Y2hQcm9qZWN0cxIfLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBohLmJsaXhhcmQudjEuV2F0Y2hQcm9qZWN0c1Jlc3BvbnNlIgj6yhgECAIoAjABElAKDVVwZGF0ZVByb2plY3QSIC5ibGl4YXJkLnYxLlVwZGF0ZVByb2plY3RSZXF1ZXN0GhMuYmxpeGFyZC52MS5Qcm9qZWN0Igj6yhgECAQQARJQCg1EZWxldGVQcm9qZWN0EiAuYmxpeGFyZC52MS5EZWxldGVQcm9qZWN0UmVxdWVzdBoTLmJsaXhhcmQudjEuUHJvamVjdCII+soYBAgEEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_object]);
 
 /**
  * @generated from message blixard.v1.Project
@@ -28,6 +28,11 @@ export type Project = Message<"blixard.v1.Project"> & {
    * @generated from field: blixard.v1.ProjectSpec spec = 2;
    */
   spec?: ProjectSpec | undefined;
+
+  /**
+   * @generated from field: blixard.v1.ProjectStatus status = 4;
+   */
+  status?: ProjectStatus | undefined;
 };
 
 /**
@@ -36,6 +41,42 @@ export type Project = Message<"blixard.v1.Project"> & {
  */
 export const ProjectSchema: GenMessage<Project> = /*@__PURE__*/
   messageDesc(file_blixard_v1_project, 0);
+
+/**
+ * What counts towards the quotas. VMs count until they are deleted, also while they are stopped.
+ *
+ * @generated from message blixard.v1.ProjectStatus
+ */
+export type ProjectStatus = Message<"blixard.v1.ProjectStatus"> & {
+  /**
+   * @generated from field: uint32 vms = 1;
+   */
+  vms: number;
+
+  /**
+   * @generated from field: uint32 vcpus = 2;
+   */
+  vcpus: number;
+
+  /**
+   * @generated from field: uint64 memory_bytes = 3;
+   */
+  memoryBytes: bigint;
+
+  /**
+   * Every copy of the VMs' disks with the size that the guest sees, and the files of images and templates.
+   *
+   * @generated from field: uint64 disk_bytes = 4;
+   */
+  diskBytes: bigint;
+};
+
+/**
+ * Describes the message blixard.v1.ProjectStatus.
+ * Use `create(ProjectStatusSchema)` to create a new message.
+ */
+export const ProjectStatusSchema: GenMessage<ProjectStatus> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_project, 1);
 
 /**
  * src/kinds/project.ts declares the limits of these fields. An absent quota means no limit.
@@ -69,7 +110,7 @@ export type ProjectSpec = Message<"blixard.v1.ProjectSpec"> & {
  * Use `create(ProjectSpecSchema)` to create a new message.
  */
 export const ProjectSpecSchema: GenMessage<ProjectSpec> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_project, 1);
+  messageDesc(file_blixard_v1_project, 2);
 
 /**
  * @generated from message blixard.v1.CreateProjectRequest
@@ -105,7 +146,7 @@ export type CreateProjectRequest = Message<"blixard.v1.CreateProjectRequest"> & 
  * Use `create(CreateProjectRequestSchema)` to create a new message.
  */
 export const CreateProjectRequestSchema: GenMessage<CreateProjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_project, 2);
+  messageDesc(file_blixard_v1_project, 3);
 
 /**
  * @generated from message blixard.v1.UpdateProjectRequest
@@ -164,7 +205,7 @@ export type UpdateProjectRequest = Message<"blixard.v1.UpdateProjectRequest"> & 
  * Use `create(UpdateProjectRequestSchema)` to create a new message.
  */
 export const UpdateProjectRequestSchema: GenMessage<UpdateProjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_project, 3);
+  messageDesc(file_blixard_v1_project, 4);
 
 /**
  * Other kinds use DeleteObjectRequest.
@@ -197,7 +238,7 @@ export type DeleteProjectRequest = Message<"blixard.v1.DeleteProjectRequest"> & 
  * Use `create(DeleteProjectRequestSchema)` to create a new message.
  */
 export const DeleteProjectRequestSchema: GenMessage<DeleteProjectRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_project, 4);
+  messageDesc(file_blixard_v1_project, 5);
 
 /**
  * @generated from message blixard.v1.ListProjectsResponse
@@ -219,7 +260,7 @@ export type ListProjectsResponse = Message<"blixard.v1.ListProjectsResponse"> & 
  * Use `create(ListProjectsResponseSchema)` to create a new message.
  */
 export const ListProjectsResponseSchema: GenMessage<ListProjectsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_project, 5);
+  messageDesc(file_blixard_v1_project, 6);
 
 /**
  * @generated from message blixard.v1.WatchProjectsResponse
@@ -260,7 +301,7 @@ export type WatchProjectsResponse = Message<"blixard.v1.WatchProjectsResponse"> 
  * Use `create(WatchProjectsResponseSchema)` to create a new message.
  */
 export const WatchProjectsResponseSchema: GenMessage<WatchProjectsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_project, 6);
+  messageDesc(file_blixard_v1_project, 7);
 
 /**
  * Projects group objects, and limit what they may use. The project "default" always exists.

@@ -1,0 +1,194 @@
+/**
+ * Sends the transactions that create or grow something in a project, if the project exists and its quotas allow it.
+ *
+ * Usage is not stored, so it cannot drift: it is the sum in the cache. Every transaction that grows under a quota also
+ * writes one guard key, and compares it with the revision that the cache has reached. So no other growth is missing
+ * from the sum that it was checked against, whichever server wrote it. What shrinks needs no guard.
+ *
+ * Such transactions would all conflict. Each server therefore lets them wait, and sends as many as fit as one:
+ *
+ *   read the guard ─► the cache reaches it ─► check each ─► one transaction ─► the next ones
+ *
+ * Without a quota, a transaction only compares its project's record, in case a quota is being set.
+ */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { withDeadline } from "#base/waiting.ts";
+import { useOfProject } from "#kinds/links.ts";
+import { projectNotFound } from "#model/not-found.ts";
+import { SHARED } from "#model/project.ts";
+import { addUsage, findExceeded, grows, type Growth, growthOnly, hasQuota, type Usage } from "#model/quota.ts";
+import type { Tracing } from "#telemetry/port.ts";
+import { checkQuota, findQuotas } from "../cache/check-quota.ts";
+import { readBack } from "../cache/read-back.ts";
+import type { StoreView } from "../cache/store-view.ts";
+import type { WatchCache } from "../cache/watch-cache.ts";
+import { planGroups } from "../kv/joined-transactions.ts";
+import type { CallOptions, KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
+import { objectKey, quotaGuardKey } from "../kv/keys.ts";
+import { type RevisionCompare, unchanged } from "./transaction-parts.ts";
+
+/**
+ * Like `KeyValueStore.transact`. It fails only because of the transaction's own comparisons.
+ * @throws BlixardError QUOTA_EXCEEDED, OBJECT_NOT_FOUND, STORE_*
+ */
+export type QuotaGate = (growth: Growth, transaction: Transaction, options?: CallOptions) => Promise<TransactionResult>;
+
+export interface QuotaGateOptions {
+  readonly store: KeyValueStore;
+  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
+  readonly clock: Clock;
+  readonly tracing: Pick<Tracing, "run">;
+}
+
+/** For writers that add nothing, or restore what existed. */
+export function withoutQuotas(store: KeyValueStore): QuotaGate {
+  return (_growth, transaction, options) => store.transact(transaction, options);
+}
+
+interface Waiting {
+  readonly growth: Growth;
+  readonly transaction: Transaction;
+  readonly signal: AbortSignal | undefined;
+  readonly resolve: (result: TransactionResult) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** With the guard, they fill what `batchLimits` leaves free. */
+const MAXIMUM_PROJECTS = 7;
+const CACHE_TIMEOUT_MS = 10_000;
+/** Each lost race means that another server has succeeded, so this is only reached if something is broken. */
+const MAXIMUM_LOST_RACES = 1_000;
+
+export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptions): QuotaGate {
+  /** The API limits the number of calls, and so this. */
+  const waiting = new Set<Waiting>();
+  let isSending = false;
+
+  async function catchUp(revision: bigint): Promise<StoreView> {
+    if (cache.snapshot().revision >= revision) return cache.snapshot();
+    await withDeadline(clock, CACHE_TIMEOUT_MS, undefined, (until) => cache.waitForRevision(revision, until)).catch(
+      (cause: unknown) => {
+        throw new BlixardError("STORE_UNAVAILABLE", "this server's copy of the store is out of date", { cause });
+      },
+    );
+    return cache.snapshot();
+  }
+
+  /** Undefined if one of `conditions` has failed. The cache then has the change. */
+  async function transactIf(conditions: readonly RevisionCompare[], own: Transaction, options?: CallOptions) {
+    const reads = conditions.map(({ key }) => ({ kind: "get", key }) as const);
+    const result = await store.transact(
+      { compare: [...conditions, ...own.compare], success: own.success, failure: [...reads, ...(own.failure ?? [])] },
+      options,
+    );
+    if (result.succeeded) return result;
+    const hold = conditions.every(({ equals }, index) => (result.gets[index]?.modRevision ?? 0n) === equals);
+    if (hold) return { ...result, gets: result.gets.slice(conditions.length) };
+    await readBack(cache, clock, result.revision, options?.signal);
+    return undefined;
+  }
+
+  /** Settles and removes those that cannot be sent. Returns those that fit their quotas together. */
+  function chooseFitting(view: StoreView): readonly Waiting[] {
+    const planned = new Map<string, Usage>();
+    return [...waiting].filter((each) => {
+      const { project, usage } = each.growth;
+      try {
+        each.signal?.throwIfAborted();
+        const before = planned.get(project);
+        // Only what is stored refuses a request, because the others here may still fail.
+        if (before === undefined) checkQuota(view, each.growth);
+        else if (findExceeded(findQuotas(view, project), before, usage) !== undefined) return false;
+        planned.set(project, addUsage(before ?? view.usageOf(project), growthOnly(usage)));
+        return true;
+      } catch (error) {
+        waiting.delete(each);
+        each.reject(error);
+        return false;
+      }
+    });
+  }
+
+  async function sendWaiting(): Promise<void> {
+    let [maximumCount, lostRaces] = [Number.POSITIVE_INFINITY, 0];
+    while (waiting.size > 0) {
+      let group: readonly Waiting[] = [...waiting];
+      try {
+        const guard = await store.get(quotaGuardKey);
+        const view = await catchUp(guard?.modRevision ?? 0n);
+        group = planGroups(chooseFitting(view).slice(0, maximumCount))[0] ?? [];
+        if (group.length === 0) continue;
+        const projects = [...new Set(group.map(({ growth }) => growth.project))].slice(0, MAXIMUM_PROJECTS);
+        group = group.filter(({ growth }) => projects.includes(growth.project));
+        const conditions = [unchanged(quotaGuardKey, guard), ...projects.map((each) => projectUnchanged(view, each))];
+        const result = await transactIf(conditions, joinGroup(group));
+        if (result === undefined) {
+          if (++lostRaces === MAXIMUM_LOST_RACES) throw tooManyRaces();
+          continue;
+        }
+        // Halving finds the one whose comparison has failed.
+        const isSettled = result.succeeded || group.length === 1;
+        maximumCount = isSettled ? Number.POSITIVE_INFINITY : Math.ceil(group.length / 2);
+        if (!isSettled) continue;
+        for (const each of group) each.resolve(result);
+      } catch (error) {
+        for (const each of group) each.reject(error);
+      }
+      for (const each of group) waiting.delete(each);
+      lostRaces = 0;
+    }
+    isSending = false;
+  }
+
+  function enqueue(growth: Growth, transaction: Transaction, signal: AbortSignal | undefined) {
+    return new Promise<TransactionResult>((resolve, reject) => {
+      waiting.add({ growth, transaction, signal, resolve, reject });
+      if (isSending) return;
+      isSending = true;
+      // Belongs to none of the callers' traces.
+      void tracing.run(undefined, sendWaiting);
+    });
+  }
+
+  return async (growth, transaction, options) => {
+    const { project } = growth;
+    if (project === SHARED || !grows(growth.usage)) return store.transact(transaction, options);
+    for (let race = 0; race < MAXIMUM_LOST_RACES; race++) {
+      let view = cache.snapshot();
+      if (view.objectRevision(useOfProject(project)) === undefined) {
+        // Another server may have created it just now.
+        const stored = await store.get(objectKey(useOfProject(project)), options);
+        if (stored === undefined) throw projectNotFound(project);
+        view = await catchUp(stored.modRevision);
+      }
+      if (hasQuota(findQuotas(view, project))) return enqueue(growth, transaction, options?.signal);
+      const result = await transactIf([projectUnchanged(view, project)], transaction, options);
+      if (result !== undefined) return result;
+    }
+    throw tooManyRaces();
+  };
+}
+
+function projectUnchanged(view: StoreView, project: string): RevisionCompare {
+  const used = useOfProject(project);
+  return unchanged(objectKey(used), { modRevision: view.objectRevision(used) ?? 0n });
+}
+
+function joinGroup(group: readonly Waiting[]): Transaction {
+  const transactions = group.map(({ transaction }) => transaction);
+  return {
+    compare: transactions.flatMap(({ compare }) => compare),
+    success: [
+      ...transactions.flatMap(({ success }) => success),
+      { kind: "put", key: quotaGuardKey, value: new Uint8Array() },
+    ],
+    failure: transactions.length === 1 ? (transactions[0]?.failure ?? []) : [],
+  };
+}
+
+function tooManyRaces(): BlixardError {
+  return new BlixardError("STORE_CONFLICT", "other servers keep changing the usage of projects", {
+    hint: "Try again.",
+  });
+}
