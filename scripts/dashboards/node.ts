@@ -69,7 +69,7 @@ function fit(): Row {
       stat({
         title: "KVM",
         description:
-          "Whether the test guest ran under KVM at the node's start. Without KVM, guests are emulated and much slower; `blixard node list` shows the reason. No data: KVM is disabled in the configuration.",
+          "Whether the node's last test guest ran under KVM. Without KVM, guests are emulated and much slower; `blixard node list` shows the reason. No data: KVM is disabled in the configuration.",
         width: 3,
         graph: false,
         mappings: [states([1, "usable", "green"], [0, "emulated", "orange"])],

@@ -34,7 +34,7 @@ import type { VmSupervisor } from "./vm/vm-supervisor.ts";
 import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 
 export interface AgentOptions {
-  /** When its `server` changes, the node registers again. */
+  /** When its `server` or what it offers to guests changes, the node registers again. */
   readonly registration: AgentRegistration;
   /** The run of the daemon, under which the control plane stores its reports. */
   readonly instanceId: string;
@@ -130,7 +130,9 @@ export function createAgent(options: AgentOptions): Agent {
     stopped: stopped.signal,
   });
   const environment: VmEnvironment = {
-    identity: { nodeId: registration.id, driver: capabilities.driver, accelerator: capabilities.accelerator },
+    get identity() {
+      return { nodeId: registration.id, driver: capabilities.driver, accelerator: capabilities.accelerator };
+    },
     capabilities,
     runtime,
     images: options.images,

@@ -110,7 +110,7 @@ function act(world: World, name: "a" | "b"): World | undefined {
       return next({ guest: "incomplete", observed: machineArriving(observed, assignment, machine, 1000, 0) });
     case "continue":
       assert.equal(guest, "complete", "only a complete guest may continue");
-      return next({ guest: "runs", observed: guestArrived(observed, assignment, NOW) });
+      return next({ guest: "runs", observed: guestArrived(observed, assignment, 0, NOW) });
     case "resume":
       return next({ guest: "runs", observed: machineResumed(observed, NOW) });
     case "stop":
@@ -217,7 +217,7 @@ function* faults(world: World): Generator<World> {
   }
   // The answer is lost, so the agent asks again.
   if (answer !== undefined) yield ask(world, a.guest === "halted" && a.hasSent ? ARRIVED : CALLED_OFF);
-  // The leader calls it off, because a user wants something else or a node is silent.
+  // A user cancels it. Or the leader calls it off, because a user wants something else or a node is silent.
   yield send(world, { end: CALLED_OFF, isAwaited: false });
 }
 

@@ -193,6 +193,7 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         load: async () => (await import("./commands/node/join.ts")).nodeJoin,
       },
       list: { summary: "Lists nodes.", load: async () => (await import("./commands/node/list.ts")).nodeList },
+      get: { summary: "Shows a node.", load: async () => (await import("./commands/node/get.ts")).nodeGet },
       cordon: {
         summary: "Stops placing new VMs on a node.",
         load: async () => (await import("./commands/node/cordon.ts")).nodeCordon,

@@ -63,6 +63,7 @@ export interface SerialStream {
 export interface GuardianClientOptions {
   readonly state: GuardianState;
   readonly onExited: (guest: GuestReport) => void;
+  readonly onHelperOutput?: ((guest: GuestReport) => void) | undefined;
   /** Timeout of one request. Default 10 s. */
   readonly requestTimeoutMs?: number;
 }
@@ -130,7 +131,9 @@ async function openConnection(options: GuardianClientOptions): Promise<Connectio
     onLine: (line) => {
       try {
         const message = parseObject(line);
-        if (message["event"] === "exited") options.onExited((message as unknown as GuardianEvent).guest);
+        const { event, guest } = message as unknown as GuardianEvent;
+        if (event === "exited") options.onExited(guest);
+        else if (event === "helper_output") options.onHelperOutput?.(guest);
         else waiting.get(Number(message["id"]))?.resolve(message);
       } catch (error) {
         // A guardian never sends this, so the connection is closed.

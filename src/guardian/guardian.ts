@@ -86,9 +86,10 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
     readUptimeSeconds,
     onExited: (guest) => {
       log.write("guest ended", { vmId: guest.vmId, instanceId: guest.instanceId, reason: guest.exit?.reason });
-      server.broadcastExit(guest);
+      server.broadcast({ event: "exited", guest });
       watchIdleness();
     },
+    onHelperOutput: (guest) => server.broadcast({ event: "helper_output", guest }),
     onTrouble: (message, error) => log.write(message, {}, error),
   });
   const fence = createFence({

@@ -58,7 +58,9 @@ function toEndedReport(record: GuestRecord, options: LoadOptions): GuestReport {
     stderrTail: "",
     channelTails: {},
   };
-  const exit = record.exit ?? unseen;
+  // The guardian was stopped, and has not run again before the next boot.
+  const isShutdown = record.exit?.reason === "guardian_stopped" && record.bootId !== options.bootId;
+  const exit = { ...(record.exit ?? unseen), ...(isShutdown && { reason: "host_shutdown" as const }) };
   return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity: undefined, exit };
 }
 

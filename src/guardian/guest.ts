@@ -22,6 +22,7 @@ export interface Guest {
   /** Resolves when the console's output is in the log: at the exit or shortly after. */
   readonly drained: Promise<void>;
   channel(name: string): GuestChannel | undefined;
+  helperOutput(): string | undefined;
   /** Ends the guest. The first reason is reported. */
   end(reason: ExitReason, patience: Patience): void;
 }
@@ -41,11 +42,14 @@ export interface StartGuestOptions {
   /** Buffer for reading consoles, shared by all guests. */
   readonly consoleBuffer: Buffer;
   readonly now: () => number;
+  /** Called at most once a second. */
+  readonly onHelperOutput: () => void;
   readonly onTrouble: (message: string, error: unknown) => void;
 }
 
 // If the log is on a disk that hangs, the exit must still be reported.
 const LAST_WORDS_WAIT_MS = 3_000;
+const HELPER_REPORT_MS = 1_000;
 
 /** @throws BlixardError TOOL_MISSING, INTERNAL; then no process is left */
 export async function startGuest(options: StartGuestOptions): Promise<Guest> {
@@ -86,7 +90,7 @@ async function launch(
 function spawnMember(
   argv: readonly string[],
   options: StartGuestOptions,
-  descriptors: Pick<SpawnOptions, "stdin" | "stdout" | "extra">,
+  descriptors: Pick<SpawnOptions, "stdin" | "stdout" | "extra" | "onStderr">,
 ): Promise<ChildHandle> {
   const [command = "", ...args] = argv;
   return spawnProcess({
@@ -125,9 +129,9 @@ function superviseGuest(
   /** Resolves when the guest has ended, or at the latest after this time. */
   async function powerOff(timeoutMs: number): Promise<void> {
     if (command.powerOff === undefined || timeoutMs === 0) return;
-    const { channel, line } = command.powerOff;
+    const { channel, line, timeoutMs: ownMs = timeoutMs } = command.powerOff;
     channels.get(channel)?.write(line);
-    await Promise.race([child.ended, delay(timeoutMs, undefined, { ref: false })]);
+    await Promise.race([child.ended, delay(Math.min(timeoutMs, ownMs), undefined, { ref: false })]);
   }
 
   const companion = startCompanion(listener, options, () => end("start_failed", { graceMs: 0 }));
@@ -157,6 +161,7 @@ function superviseGuest(
     exited: watchExit(),
     drained: serial.drained,
     channel: (name) => channels.get(name),
+    helperOutput: () => companion?.stderrTail() || undefined,
     end,
   };
 }
@@ -168,9 +173,16 @@ function startCompanion(
 ): Companion | undefined {
   const argv = options.command.companion;
   if (argv === undefined || listener === undefined) return undefined;
+  let report: NodeJS.Timeout | undefined;
+  const onStderr = (): void => {
+    report ??= setTimeout(() => {
+      report = undefined;
+      options.onHelperOutput();
+    }, HELPER_REPORT_MS).unref();
+  };
   return keepCompanion({
     listener,
-    start: (link) => spawnMember(argv, options, { extra: [link] }),
+    start: (link) => spawnMember(argv, options, { extra: [link], onStderr }),
     onRefused,
     onEnded: (lastWords) =>
       options.onTrouble(`the helper of guest ${options.command.instanceId} ended`, new Error(lastWords)),

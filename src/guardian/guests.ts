@@ -39,6 +39,7 @@ export interface GuestsOptions {
   readonly now: () => number;
   readonly readUptimeSeconds: () => number;
   readonly onExited: (report: GuestReport) => void;
+  readonly onHelperOutput: (report: GuestReport) => void;
   readonly onTrouble: (message: string, error: unknown) => void;
 }
 
@@ -72,7 +73,9 @@ export function createGuests(options: GuestsOptions): Guests {
       const lease = await options.hubs.lease(command.vmId, command.logDir);
       release = () => lease.release();
       const { stateDir, now, onTrouble } = options;
-      entry.guest = await startGuest({ command, stateDir, hub: lease.hub, consoleBuffer, now, onTrouble });
+      const onHelperOutput = (): void => options.onHelperOutput(toReport(entry));
+      const { hub } = lease;
+      entry.guest = await startGuest({ command, stateDir, hub, consoleBuffer, now, onHelperOutput, onTrouble });
       void entry.guest.drained.finally(release);
     } catch (error) {
       release?.();
@@ -203,5 +206,6 @@ function toEndedEntry(report: GuestReport): Entry {
 function toReport(entry: Entry): GuestReport {
   const { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds } = entry.record;
   const identity = entry.guest?.identity;
-  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity, exit: entry.exit };
+  const helperOutput = entry.guest?.helperOutput();
+  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity, exit: entry.exit, helperOutput };
 }

@@ -17,8 +17,8 @@ import { encodeLine } from "./protocol.ts";
 const now = (): number => Date.now();
 
 const SIGTERM_EXIT_CODE = 143;
-/** A service manager usually waits for 30 s. */
-const SERVICE_POWER_OFF_MS = 20_000;
+/** The most that a guest gets, whatever its stop timeout is. The unit's TimeoutStopSec must be longer. */
+const SERVICE_POWER_OFF_MS = 120_000;
 
 /** Read before the arguments are checked, because it determines where errors are reported. */
 const isService = process.argv.includes("--service");

@@ -30,9 +30,11 @@ export const exitReasons = [
   "boot_timeout",
   "not_bootable",
   "start_failed",
+  "cannot_continue",
   "fenced",
   "guardian_stopped",
   "guardian_lost",
+  "host_shutdown",
   "host_rebooted",
 ] as const;
 export type ExitReason = (typeof exitReasons)[number];
@@ -57,13 +59,20 @@ export interface GuestCommand {
    */
   readonly companion: readonly string[] | undefined;
   /** Asks the guest to shut down, when it is written to a channel. Undefined: the guest is ended without a question. */
-  readonly powerOff?: { readonly channel: string; readonly line: string } | undefined;
+  readonly powerOff?: PowerOff | undefined;
   /** Absolute paths of files to open for reading. The guest itself may have no access to them. */
   readonly files: readonly string[];
   /** The VM may start on another node if this one is lost, so the guest is killed at the fencing deadline. */
   readonly fenced: boolean;
   /** Metadata of the daemon, returned unchanged. At most 32 KiB as JSON. */
   readonly metadata: unknown;
+}
+
+export interface PowerOff {
+  readonly channel: string;
+  readonly line: string;
+  /** How long the guest may take. Default: as long as the guardian waits. */
+  readonly timeoutMs?: number | undefined;
 }
 
 export interface GuestExit {
@@ -88,6 +97,8 @@ export interface GuestReport {
   readonly identity: ProcessIdentity | undefined;
   /** Undefined while the guest runs. Kept until it is acknowledged. */
   readonly exit: GuestExit | undefined;
+  /** What the helper of a running guest wrote to stderr, at most 4 KiB. */
+  readonly helperOutput?: string | undefined;
 }
 
 export interface HelloReply {
@@ -122,7 +133,7 @@ export type GuardianRequest =
   | { readonly op: "shutdown"; readonly force: boolean };
 
 export interface GuardianEvent {
-  readonly event: "exited";
+  readonly event: "exited" | "helper_output";
   readonly guest: GuestReport;
 }
 
@@ -220,7 +231,11 @@ function parseGuestCommand(value: Readonly<Record<string, unknown>>): GuestComma
 }
 
 function parsePowerOff(value: Readonly<Record<string, unknown>>): GuestCommand["powerOff"] {
-  return { channel: asText(value["channel"], "powerOff.channel"), line: asText(value["line"], "powerOff.line") };
+  return {
+    channel: asText(value["channel"], "powerOff.channel"),
+    line: asText(value["line"], "powerOff.line"),
+    ...(value["timeoutMs"] !== undefined && { timeoutMs: asNumber(value["timeoutMs"], "powerOff.timeoutMs") }),
+  };
 }
 
 function invalid(message: string): BlixardError {

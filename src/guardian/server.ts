@@ -11,8 +11,8 @@ import type { Fence } from "./fence.ts";
 import type { Guests } from "./guests.ts";
 import {
   encodeLine,
+  type GuardianEvent,
   type GuardianRequest,
-  type GuestReport,
   type HelloReply,
   MAXIMUM_LINE_BYTES,
   parseRequest,
@@ -24,7 +24,7 @@ import type { SerialHubs } from "./serial-hub.ts";
 
 export interface GuardianServer {
   readonly clientCount: number;
-  broadcastExit(guest: GuestReport): void;
+  broadcast(event: GuardianEvent): void;
   close(): Promise<void>;
 }
 
@@ -101,8 +101,8 @@ export async function startGuardianServer(options: GuardianServerOptions): Promi
     get clientCount() {
       return clients.size;
     },
-    broadcastExit(guest) {
-      for (const client of clients) if (client.isGreeted) send(client.socket, { event: "exited", guest });
+    broadcast(event) {
+      for (const client of clients) if (client.isGreeted) send(client.socket, event);
     },
     async close() {
       clearInterval(watch);

@@ -9,7 +9,8 @@
  *   recover ─► Machine (after a restart of the daemon)
  */
 import type { Duplex } from "node:stream";
-import type { ImageFileRole, MaterializedImage, SavedGuest } from "#model/image/image.ts";
+import type { Processor } from "#model/cluster/processor.ts";
+import type { ImageFileRole, MaterializedImage, SavedGuest, SavedMachine } from "#model/image/image.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
@@ -31,7 +32,13 @@ export interface RuntimeCapabilities {
   readonly acceleratorReason: string;
   /** Whether a guest ran with KVM. Undefined: not tested, because KVM is disabled. */
   readonly kvmUsable: boolean | undefined;
+  /** The host could have KVM, but guests are emulated. */
+  readonly lacksKvm?: boolean;
   readonly hypervisorVersion: string;
+  /** Absent: unknown. */
+  readonly processor?: Processor | undefined;
+  /** Frequency of the time stamp counter that emulated guests see. Absent: unknown, or the node has KVM. */
+  readonly tscKhz?: number | undefined;
   /** "q35" or "microvm"; "none" when simulated. */
   readonly machineType: string;
 }
@@ -44,6 +51,8 @@ export interface LaunchRequest {
   readonly instanceId: string;
   readonly spec: VmSpec;
   readonly image: MaterializedImage;
+  /** For a guest that boots, if its spec names no processor. Default: the best of this host. */
+  readonly commonCpu?: string | undefined;
   /** Passed to the guest (fw_cfg), as the parent of its boot spans. */
   readonly trace: TraceContext | undefined;
   /** Boots a suspended guest instead of continuing it. */
@@ -73,7 +82,10 @@ export type ConnectChannel = (channel: number) => Promise<Duplex>;
 
 export interface Runtime {
   readonly driver: RuntimeDriver;
-  /** Tests the host and creates directories. Call this first. */
+  /**
+   * Tests the host and creates directories. Call this first. The result stays up to date, so read it when it is needed:
+   * KVM may become usable later, and the hypervisor may be upgraded.
+   */
   start(): Promise<RuntimeCapabilities>;
   /** Machines that an earlier daemon launched, and their exits. */
   recover(): Promise<readonly RecoveredMachine[]>;
@@ -175,6 +187,8 @@ export interface Machine {
   readonly startTimeMs: number;
   readonly pid: number | undefined;
   readonly publishedPorts: readonly PublishedPort[];
+  /** What the guest was given. Absent: unknown. */
+  readonly hardware?: SavedMachine | undefined;
   /** The guest has an agent, or a port that must answer. If it does not report, its boot has failed. */
   readonly mustReport: boolean;
   /** Best known source for a guest whose expected source did not report. */
@@ -251,6 +265,8 @@ export type MachineEvent =
   /** With a fault: the guest resumes automatically when the fault is over. */
   | { readonly kind: "paused"; readonly timeMs: number; readonly fault?: DiskFault }
   | { readonly kind: "resumed"; readonly timeMs: number }
+  /** Something does not work as it should, although the guest runs. */
+  | { readonly kind: "warned"; readonly message: string; readonly timeMs: number }
   | { readonly kind: "exited"; readonly exit: VmExit };
 
 /** A write to a disk that failed on the host. */

@@ -14,7 +14,7 @@ export function isUp({ state }: Node): boolean {
 /** As a colour shows it. */
 export function healthOf(node: Node): "good" | "limited" | "lost" {
   if (node.state === NodeState.DOWN) return "lost";
-  return isUp(node) && node.schedulable ? "good" : "limited";
+  return isUp(node) && node.schedulable && !node.lacksKvm ? "good" : "limited";
 }
 
 /** Why it is down, or else why it runs guests as it does. */
@@ -22,6 +22,10 @@ export function whyInState(node: Node): string {
   if (isUp(node)) return node.acceleratorReason;
   if (node.state === NodeState.STOPPED) return "its daemon was stopped, and is expected back within a minute";
   return node.removed ? "" : `it does not respond; see \`blixard explain node ${node.id}\``;
+}
+
+export function runsUnder({ driver, accelerator, lacksKvm }: Node): string {
+  return `${driver} ${accelerator}${lacksKvm ? ", KVM does not work" : ""}`.trim();
 }
 
 export function nodeState(node: Node): string {

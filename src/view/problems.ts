@@ -64,9 +64,14 @@ function nodeProblems(nodes: readonly Node[]): readonly Problem[] {
       const reason = `it does not respond${vms}`;
       return [{ id: path, severity: "failure", title: `${node.id} is down`, reason, path }];
     }
-    if (!hasWrongClock(node)) return [];
-    const reason = `it differs from the others by ${clockText(node)}; check its time synchronization`;
-    return [{ id: `${path}/clock`, severity: "warning", title: `The clock of ${node.id} is wrong`, reason, path }];
+    const warning = (id: string, title: string, reason: string): readonly Problem[] => [
+      { id: `${path}/${id}`, severity: "warning", title, reason, path },
+    ];
+    const offset = `it differs from the others by ${clockText(node)}; check its time synchronization`;
+    return [
+      ...(node.lacksKvm ? warning("kvm", `KVM does not work on ${node.id}`, node.acceleratorReason) : []),
+      ...(hasWrongClock(node) ? warning("clock", `The clock of ${node.id} is wrong`, offset) : []),
+    ];
   });
 }
 
@@ -131,6 +136,8 @@ function troubleOf({ status, migration, olderDisks }: Vm): Trouble | undefined {
     return trouble("warning", "waits for a node", "wait for a node");
   if (migration !== undefined && migration.failure !== "")
     return trouble("warning", `has not moved to ${migration.toNodeId}`, "have not moved", migration.failure);
+  const [warning] = status?.warnings ?? [];
+  if (warning !== undefined) return trouble("warning", "has a warning", "have warnings", warning);
   const unknown = olderDisks.find((older) => older.unknown);
   if (unknown !== undefined)
     return trouble("warning", `has other disks on ${unknown.nodeId}`, "have other disks", unknown.reason);

@@ -1,4 +1,5 @@
 /** What people read about a VM, in the terminal and in the browser. */
+import { durationMs } from "@bufbuild/protobuf/wkt";
 import { type PublishedPort, ReadinessSource, type Vm, type VmOlderDisks, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { answersOnEveryNode } from "#model/vm/port-route.ts";
@@ -10,7 +11,7 @@ import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields } from "#m
 import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { enumText } from "./enum-text.ts";
-import { timestampText } from "./time.ts";
+import { shortDuration, timestampText } from "./time.ts";
 
 /** `running` */
 export function stateName(state: VmState | undefined): string {
@@ -57,11 +58,13 @@ const moveCauses: Readonly<Record<string, string>> = {
   older_disks: "back to older disks",
 };
 
-export function moveText({ lastMove }: Vm): string {
+export function moveText({ lastMove, status }: Vm): string {
   if (lastMove === undefined) return "";
   const why = moveCauses[lastMove.reason] ?? "which was lost";
   const trace = lastMove.trace === undefined ? "" : `, trace ${lastMove.trace.traceId}`;
-  return `from ${lastMove.fromNodeId}, ${why}, ${timestampText(lastMove.time)}${trace}`;
+  const pause =
+    status?.migrationPause === undefined ? "" : `, halted for ${shortDuration(durationMs(status.migrationPause))}`;
+  return `from ${lastMove.fromNodeId}, ${why}, ${timestampText(lastMove.time)}${pause}${trace}`;
 }
 
 /** While it moves, the state says so. */
@@ -123,11 +126,17 @@ function appliedTexts({ imageDiskBytes, status }: Vm, spec: VmSpec): Partial<Rec
     if (!status?.accelerator && usual !== emulated) return `${usual}, or ${emulated} without KVM (default)`;
     return `${status?.accelerator === "tcg" ? emulated : usual} (default)`;
   };
+  const { machine } = status ?? {};
   return {
+    ...(machine && { machine: machine.machineType, cpu: cpuText(spec.cpu, machine.cpu) }),
     ...(spec.bootTimeoutMs === 0 && { bootTimeoutMs: defaultText(bootTimeoutOf) }),
     ...(spec.stopTimeoutMs === 0 && { stopTimeoutMs: defaultText(stopTimeoutOf) }),
     ...(spec.diskCopies > 1 && { onNodeLoss: "restart on the node with the complete disk copy" }),
   };
+}
+
+function cpuText(wanted: string, given: string): string {
+  return wanted === "" || wanted === given ? given : `${wanted} (the guest has ${given})`;
 }
 
 function fieldText(name: VmFieldName, spec: VmSpec): string {

@@ -1,6 +1,11 @@
 /** Converts node registrations between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import {
+  type Processor as ProcessorMessage,
+  ProcessorModelSchema,
+  ProcessorSchema,
+} from "#gen/api/blixard/v1/node_pb.ts";
+import {
   type NodeRecord,
   NodeRecordSchema,
   type TunnelRecord,
@@ -8,6 +13,7 @@ import {
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
 import type { TunnelEndpoint } from "#model/network/network.ts";
+import type { Processor } from "#model/cluster/processor.ts";
 import {
   metricsEndpointFromMessage,
   metricsEndpointToMessage,
@@ -16,6 +22,7 @@ import {
   timeFromMessage,
   timeToMessage,
 } from "./common-codec.ts";
+import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { acceleratorFrom, driverFrom } from "./vm-status-codec.ts";
 
 export function registrationFromMessage(message: NodeRecord): NodeRegistration {
@@ -26,7 +33,10 @@ export function registrationFromMessage(message: NodeRecord): NodeRegistration {
     driver: driverFrom(message.driver) ?? "qemu",
     accelerator: acceleratorFrom(message.accelerator) ?? "none",
     acceleratorReason: message.acceleratorReason,
+    ...(message.lacksKvm && { lacksKvm: true }),
     hypervisorVersion: message.hypervisorVersion,
+    ...(message.processor && { processor: processorFromMessage(message.processor) }),
+    ...(message.tscKhz === 0 ? {} : { tscKhz: message.tscKhz }),
     startTimeMs: timeFromMessage(message.startTime),
     server: message.server,
     apiAddress: message.apiAddress === "" ? undefined : message.apiAddress,
@@ -49,6 +59,8 @@ export function registrationToMessage(node: NodeRegistration): NodeRecord {
     hostAddresses: [...node.hostAddresses],
     ...(node.tunnel === undefined ? {} : { tunnel: tunnelToMessage(node.tunnel) }),
     noTunnelReason: node.noTunnelReason ?? "",
+    processor: node.processor && processorToMessage(node.processor),
+    tscKhz: node.tscKhz ?? 0,
     fenced: node.fenced,
     peerUrl: node.peerUrl ?? "",
     location: node.location ?? "",
@@ -65,6 +77,7 @@ export function publicFieldsOf(node: NodeRegistration) {
     driver: node.driver,
     accelerator: node.accelerator,
     acceleratorReason: node.acceleratorReason,
+    lacksKvm: node.lacksKvm ?? false,
     hypervisorVersion: node.hypervisorVersion,
     startTime: timeToMessage(node.startTimeMs),
     server: node.server,
@@ -81,4 +94,32 @@ export function tunnelFromMessage({ address, port, wireGuardPublicKey, wireGuard
 export function tunnelToMessage({ address, port, wireGuard }: TunnelEndpoint): TunnelRecord {
   const { publicKey: wireGuardPublicKey = "", port: wireGuardPort = 0 } = wireGuard ?? {};
   return create(TunnelRecordSchema, { address, port, wireGuardPublicKey, wireGuardPort });
+}
+
+/** A cluster has few kinds of processors. Nodes of one kind share one object, which is stored and compared once. */
+const knownProcessors = new Map<string, Processor>();
+const MAXIMUM_KNOWN_PROCESSORS = 64;
+
+function processorFromMessage(message: ProcessorMessage): Processor {
+  const key = JSON.stringify(message);
+  if (knownProcessors.size >= MAXIMUM_KNOWN_PROCESSORS && !knownProcessors.has(key)) knownProcessors.clear();
+  const processor = knownProcessors.get(key) ?? readProcessor(message);
+  knownProcessors.set(key, processor);
+  return processor;
+}
+
+function readProcessor(message: ProcessorMessage): Processor {
+  const models = message.models.map((model) =>
+    keepUnknown({ name: model.name, aliases: model.aliases, missing: model.missing }, model),
+  );
+  return keepUnknown({ vendor: message.vendor, features: message.features, models }, message);
+}
+
+export function processorToMessage(processor: Processor): ProcessorMessage {
+  const models = processor.models.map((model) => {
+    const fields = { name: model.name, aliases: [...model.aliases], missing: [...model.missing] };
+    return restoreUnknown(model, create(ProcessorModelSchema, fields));
+  });
+  const { vendor, features } = processor;
+  return restoreUnknown(processor, create(ProcessorSchema, { vendor, features: [...features], models }));
 }

@@ -14,16 +14,19 @@ import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { vmSpecFromMessage, vmSpecToMessage, vmSpecToReply } from "./vm-spec-codec.ts";
 
 export function savedMachineToMessage({ hasBaggage, ...machine }: SavedMachine): SavedMachineMessage {
-  return restoreUnknown(machine, create(SavedMachineSchema, { ...machine, baggage: hasBaggage }));
+  const processor = { cpuVendor: machine.cpuVendor ?? "", cpuFeatures: [...(machine.cpuFeatures ?? [])] };
+  return restoreUnknown(machine, create(SavedMachineSchema, { ...machine, ...processor, baggage: hasBaggage }));
 }
 
 export function savedMachineFromMessage(message = create(SavedMachineSchema)): SavedMachine {
-  const { hypervisorVersion, accelerator, machineType, cpu, tscKhz, baggage } = message;
+  const { hypervisorVersion, accelerator, machineType, cpu, cpuVendor, cpuFeatures, tscKhz, baggage } = message;
   const machine: SavedMachine = {
     hypervisorVersion,
     accelerator: accelerator === "kvm" ? "kvm" : "tcg",
     machineType: machineType === "microvm" ? "microvm" : "q35",
     cpu,
+    ...(cpuVendor === "" ? {} : { cpuVendor }),
+    ...(cpuFeatures.length === 0 ? {} : { cpuFeatures }),
     tscKhz,
     hasBaggage: baggage,
   };

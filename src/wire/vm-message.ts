@@ -84,10 +84,13 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   const { spec } = intent;
   let bytes = BASE_BYTES + intent.operations.length * OPERATION_BYTES;
   for (const term of [...spec.constraints, ...spec.affinity, ...spec.antiAffinity]) bytes += 4 + 3 * term.length;
+  bytes += spec.cpu.length;
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
   for (const key of spec.sshKeys) bytes += 4 + 3 * key.length;
   for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
+  if (status.machine !== undefined) bytes += 32 + status.machine.cpu.length;
+  for (const warning of status.warnings ?? []) bytes += 4 + 3 * warning.length;
   bytes += 3 * (placement?.migration?.failure.length ?? 0);
   for (const { nodeId, reason } of placement?.olderDisks ?? []) bytes += 32 + nodeId.length + 3 * reason.length;
   if (status.state === "pending") {

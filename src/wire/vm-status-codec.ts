@@ -1,6 +1,9 @@
 /** Converts status/<node>/<vm> between model and messages. The API also uses the inner `VmStatus`. */
 import { create } from "@bufbuild/protobuf";
+import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import {
+  type GuestMachine as GuestMachineMessage,
+  GuestMachineSchema,
   ReadinessSource,
   type VmExit as VmExitMessage,
   VmExitSchema,
@@ -15,6 +18,7 @@ import {
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import {
   type Accelerator,
+  type GuestMachine,
   type KeptVm,
   type PlacementRefusal,
   type RuntimeDriver,
@@ -132,8 +136,17 @@ function vmStatusFromMessage(message: VmStatusMessage): VmStatus {
     errorCode: message.errorCode === "" ? undefined : message.errorCode,
     snapshots: message.snapshots,
     removed: false,
+    ...(message.machine && { machine: machineFromMessage(message.machine) }),
+    ...(message.warnings.length === 0 ? {} : { warnings: message.warnings }),
+    ...(message.migrationPause && { migrationPauseMs: durationMs(message.migrationPause) }),
   };
   return keepUnknown(status, message, "status");
+}
+
+function machineFromMessage(message: GuestMachineMessage): GuestMachine {
+  const { machineType, hypervisorVersion, cpu } = message;
+  const machine: GuestMachine = { machineType: machineType === "microvm" ? "microvm" : "q35", hypervisorVersion, cpu };
+  return keepUnknown(machine, message);
 }
 
 /** `refusals` come from the placement. The API shows them with the status. */
@@ -159,6 +172,9 @@ export function vmStatusToMessage(status: VmStatus, refusals: readonly Placement
     nextRestartTime: optionalTimeToMessage(status.nextRestartTimeMs),
     errorCode: status.errorCode ?? "",
     snapshots: [...status.snapshots],
+    machine: status.machine && restoreUnknown(status.machine, create(GuestMachineSchema, status.machine)),
+    warnings: [...(status.warnings ?? [])],
+    migrationPause: status.migrationPauseMs === undefined ? undefined : durationFromMs(status.migrationPauseMs),
   });
   return restoreUnknown(status, message, "status");
 }

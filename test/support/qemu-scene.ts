@@ -25,6 +25,9 @@ export const testTrace: TraceContext = { traceId: "1".repeat(32), spanId: "2".re
 export const isRoot = process.getuid?.() === 0;
 export const never = new AbortController().signal;
 
+/** `BLIXARD_TEST_MACHINE=microvm` runs all these tests on the machine that guests have with KVM. */
+const machine = process.env["BLIXARD_TEST_MACHINE"] === "microvm" ? "microvm" : "auto";
+
 export interface QemuScene {
   readonly root: string;
   readonly vmsDir: string;
@@ -32,6 +35,7 @@ export interface QemuScene {
   /** The runtime of another daemon with the same data. */
   startRuntime(
     qemuBinary?: string,
+    accelerator?: "auto" | "tcg",
   ): Promise<{ readonly runtime: QemuRuntime; readonly capabilities: RuntimeCapabilities }>;
   guardianState(): Promise<GuardianState | undefined>;
   end(): Promise<void>;
@@ -47,7 +51,7 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
     root,
     vmsDir: join(root, "data", "vms"),
     telemetry,
-    async startRuntime(qemuBinary = "qemu-system-x86_64") {
+    async startRuntime(qemuBinary = "qemu-system-x86_64", accelerator = "auto") {
       const runtime = createQemuRuntime({
         dataDir: join(root, "data"),
         runDir: join(root, "run"),
@@ -55,8 +59,8 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
         qemuBinary,
         guestAgentPath: join(import.meta.dirname, "../../images/demo/agent"),
         tools: testTools,
-        accelerator: "auto",
-        machine: "auto",
+        accelerator,
+        machine,
         user: undefined,
         isRoot,
         clock: createSystemClock(),

@@ -17,7 +17,7 @@ import type { Fencing } from "./fencing.ts";
 
 export interface HeartbeatOptions {
   readonly controlPlane: Pick<ControlPlane, "register" | "heartbeat">;
-  /** When its `server` changes, the node registers again. */
+  /** When its `server` or what it offers to guests changes, the node registers again. */
   readonly registration: () => AgentRegistration;
   readonly fencing: Fencing;
   /** The lease was lost, and VMs may have moved to other nodes. The node registers again when this has resolved. */
@@ -66,7 +66,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
    * and removed after.
    */
   let isKnownAsFenced = false;
-  let isKnownAsServer = false;
+  let knownAs = "";
   let loop: Promise<void> | undefined;
   let misses = 0;
   /** Other failures do not count: while the store is down, no lease ends. */
@@ -94,7 +94,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     // After a planned stop, the machine may reboot or get another data directory.
     const sent = absenceMs === undefined ? registration() : { ...registration(), location: undefined };
     const grant = await confirm(() => controlPlane.register(sent, fenced, absenceMs));
-    isKnownAsServer = sent.server;
+    knownAs = changingPartOf(sent);
     isWritten = grant.written;
     isKnownAsFenced = fenced;
     return grant;
@@ -102,7 +102,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
   /** The guests already have the deadline of a shorter lease, because the answer to the registration can be lost. */
   async function agree({ mustFence, registerAgain }: LeaseGrant): Promise<void> {
-    if (registerAgain || mustFence !== isKnownAsFenced || registration().server !== isKnownAsServer)
+    if (registerAgain || mustFence !== isKnownAsFenced || changingPartOf(registration()) !== knownAs)
       await register(mustFence);
   }
 
@@ -173,4 +173,9 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
       await atMost(clock, FAREWELL_TIMEOUT_MS, farewell).catch(() => undefined);
     },
   };
+}
+
+/** The rest of what a node offers follows from these. */
+function changingPartOf({ server, acceleratorReason, hypervisorVersion, processor }: AgentRegistration): string {
+  return JSON.stringify([server, acceleratorReason, hypervisorVersion, processor === undefined]);
 }

@@ -16,7 +16,7 @@ for (const [found, value] of [
     const telemetry = createMemoryTelemetry();
     using _group = observeNode({
       resources: { capacity, reserved: capacity },
-      kvmUsable: found,
+      kvmUsable: () => found,
       vms: () => [],
       lastHeartbeat: () => undefined,
       schedulable: () => true,

@@ -28,7 +28,7 @@ import type { MeasuredResources } from "./node-resources.ts";
 export interface NodeMetricsOptions {
   readonly resources: MeasuredResources;
   /** Undefined: not tested. */
-  readonly kvmUsable: boolean | undefined;
+  readonly kvmUsable: () => boolean | undefined;
   readonly vms: () => readonly AgentVm[];
   readonly lastHeartbeat: () => Heartbeat | undefined;
   /** Undefined: unknown. */
@@ -51,7 +51,8 @@ export function observeNode(options: NodeMetricsOptions): Disposable {
     observeResources(observer, resources, allocatedTo(options.vms()));
     const schedulable = options.schedulable();
     if (schedulable !== undefined) observer.observe(nodeSchedulable, schedulable ? 1 : 0, {});
-    if (options.kvmUsable !== undefined) observer.observe(nodeKvmUsable, options.kvmUsable ? 1 : 0, {});
+    const kvmUsable = options.kvmUsable();
+    if (kvmUsable !== undefined) observer.observe(nodeKvmUsable, kvmUsable ? 1 : 0, {});
     const heartbeat = options.lastHeartbeat();
     if (heartbeat !== undefined) {
       observer.observe(nodeHeartbeatAge, Math.max(0, clock.now() - heartbeat.sentTimeMs) / 1000, {});

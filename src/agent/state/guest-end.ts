@@ -1,12 +1,13 @@
 /** How the state of a VM changes when its guest ends, and the restart policy decides what follows. Pure. */
 import type { Moment } from "#base/clock.ts";
 import { cannotBoot, judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
-import { exitMeanings, isCleanExit } from "#model/vm/vm-exit.ts";
+import { exitMeanings, isCleanExit, isPlannedExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmExit, VmState } from "#model/vm/vm.ts";
 import { enterState, type MachineObservation, type VmObservation } from "./vm-observation.ts";
 
 /** Number of characters that a message quotes from the last output of a guest or its hypervisor. */
-const MAXIMUM_QUOTE_LENGTH = 300;
+const MAXIMUM_QUOTE_LENGTH = 500;
+const CAUSES_WITH_DETAILS = new Set(["program_failed", "panic", "start_failed", "boot_timeout", "crash"]);
 
 /**
  * The guest ended by itself, was killed because it was not ready in time, or did not start. The restart policy decides
@@ -88,13 +89,13 @@ export function endedAt(exit: VmExit, now: Moment): number {
 }
 
 function stateBeforeRestart(exit: VmExit): VmState {
-  if (exit.cause === "reboot") return "preparing";
+  if (exit.cause === "reboot" || isPlannedExit(exit)) return "preparing";
   return isCleanExit(exit) ? "stopped" : "failed";
 }
 
 function describeExit(exit: VmExit, after: string): string {
   const [firstLine = ""] = exit.detail.split("\n", 1);
-  const saysMore = cannotBoot(exit) || ["program_failed", "panic", "start_failed", "boot_timeout"].includes(exit.cause);
+  const saysMore = cannotBoot(exit) || CAUSES_WITH_DETAILS.has(exit.cause);
   // The detail of a panic begins like the message.
   const news = firstLine.replace(new RegExp(`^${exitMeanings.panic.message}(?:: )?`), "");
   const detail = saysMore && news !== "" ? ` (${news.slice(0, MAXIMUM_QUOTE_LENGTH)})` : "";

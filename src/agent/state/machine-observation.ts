@@ -1,6 +1,6 @@
 /** How the state of a VM changes with its machine: from its launch to its stop, by steps and by events. Pure. */
 import type { Moment } from "#base/clock.ts";
-import { exitMeanings } from "#model/vm/vm-exit.ts";
+import { exitMeanings, isPlannedExit } from "#model/vm/vm-exit.ts";
 import type { ReadinessSource, VmAssignment, VmExit } from "#model/vm/vm.ts";
 import type { DiskFault, MachineEvent } from "#runtime/runtime.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
@@ -12,11 +12,12 @@ export function launchBegan(
   nowMs: number,
 ): VmObservation {
   const isReboot = byItself && observed.lastExit?.cause === "reboot";
+  const isPlanned = observed.lastExit !== undefined && isPlannedExit(observed.lastExit);
   const [reason, message] = whyLaunched(byItself, observed.lastExit);
   return {
     ...enterState(acknowledge(observed, assignment), "preparing", reason, message, nowMs),
     observedRestartGeneration: assignment.restartGeneration,
-    restarts: byItself && !isReboot ? observed.restarts + 1 : observed.restarts,
+    restarts: byItself && !isReboot && !isPlanned ? observed.restarts + 1 : observed.restarts,
     reboots: isReboot ? observed.reboots + 1 : observed.reboots,
     consecutiveEnds: byItself ? observed.consecutiveEnds : 0,
     consecutiveReboots: byItself ? observed.consecutiveReboots : 0,
@@ -37,7 +38,7 @@ function whyLaunched(byItself: boolean, lastExit: VmExit | undefined): readonly 
 
 export function machineLaunched(
   observed: VmObservation,
-  { instanceId, startTimeMs, publishedPorts }: NewMachine,
+  { instanceId, startTimeMs, publishedPorts, hardware }: NewMachine,
   bootTimeoutMs: number,
   now: Moment,
 ): VmObservation {
@@ -53,6 +54,7 @@ export function machineLaunched(
       bootUntilMs: now.monotonicMs + bootTimeoutMs,
       readiness: undefined,
       publishedPorts,
+      hardware,
     },
   };
 }
@@ -72,7 +74,19 @@ export function machineReported(
         : machineBlocked(observed, event.fault, now.timeMs);
     case "resumed":
       return machineResumed(observed, now);
+    case "warned":
+      return machineWarned(observed, event.message);
   }
+}
+
+/** A guest may be able to cause warnings, and each one is written to the store. */
+const MAXIMUM_WARNINGS = 4;
+
+function machineWarned(observed: VmObservation, message: string): VmObservation {
+  const { machine } = observed;
+  const warnings = machine?.warnings ?? [];
+  if (machine === undefined || warnings.includes(message) || warnings.length >= MAXIMUM_WARNINGS) return observed;
+  return { ...observed, machine: { ...machine, warnings: [...warnings, message] } };
 }
 
 const READY = {

@@ -65,7 +65,12 @@ export function arrivalFailed(observed: VmObservation): VmObservation {
 }
 
 /** The guest runs on this node from now on. */
-export function guestArrived(observed: VmObservation, assignment: VmAssignment, now: Moment): VmObservation {
+export function guestArrived(
+  observed: VmObservation,
+  assignment: VmAssignment,
+  migrationPauseMs: number,
+  now: Moment,
+): VmObservation {
   const { machine } = observed;
   if (machine === undefined) return observed;
   const running = enterState(observed, "running", "guest_arrived", "the guest continues on this node", now.timeMs);
@@ -75,6 +80,7 @@ export function guestArrived(observed: VmObservation, assignment: VmAssignment, 
     observedGeneration: generation,
     settledGeneration: generation,
     hasDisks: true,
+    migrationPauseMs,
     machine: { ...machine, phase: "ready", readyAtMs: now.monotonicMs, readiness: machine.readiness ?? "hypervisor" },
   };
 }

@@ -81,6 +81,7 @@ function fromStatus(status: VmStatus, assignment: VmAssignment, now: Moment): Vm
     errorCode: status.errorCode,
     snapshots: status.snapshots,
     setAsideDisks: status.setAsideDisks ?? [],
+    migrationPauseMs: status.migrationPauseMs,
     rest: restOf(status, now),
     removed,
   };
@@ -136,6 +137,8 @@ function withMachine(
       bootUntilMs: now.monotonicMs + bootTimeoutMs,
       readiness: phase === "booting" ? undefined : status?.readiness,
       publishedPorts: machine.publishedPorts,
+      hardware: machine.hardware,
+      warnings: sameStart ? status.warnings : undefined,
     },
   };
 }

@@ -9,6 +9,7 @@
  * `…TimeMs` are Unix times for display. `…AtMs` and `…UntilMs` are monotonic times, so changes of the wall clock do not
  * affect delays.
  */
+import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import { transition } from "#model/vm/vm-transitions.ts";
 import {
@@ -33,10 +34,13 @@ export interface MachineObservation {
   readonly bootUntilMs: number;
   readonly readiness: ReadinessSource | undefined;
   readonly publishedPorts: readonly PublishedPort[];
+  readonly hardware?: SavedMachine | undefined;
+  /** What does not work as it should, although the guest runs. */
+  readonly warnings?: readonly string[] | undefined;
 }
 
 /** What the runtime knows about a machine. */
-export type NewMachine = Pick<MachineObservation, "instanceId" | "startTimeMs" | "publishedPorts">;
+export type NewMachine = Pick<MachineObservation, "instanceId" | "startTimeMs" | "publishedPorts" | "hardware">;
 
 /** Why the VM has no machine although it should run. */
 export type Rest =
@@ -84,6 +88,8 @@ export interface VmObservation {
   readonly isOffered: boolean;
   /** Epoch of the last migration that failed. The assignment may still contain it for a moment. */
   readonly failedMigration: number;
+  /** How long the guest was halted when it migrated to this node. */
+  readonly migrationPauseMs?: number | undefined;
   /** The disks are a copy of those on another node, and are checked again at this time. Undefined: they are not ready. */
   readonly copyCheckAtMs: number | undefined;
   /** Disks of the VM's earlier lives on this node. */
@@ -235,6 +241,7 @@ export function vmRemoved(observed: VmObservation): VmObservation {
     snapshots: [],
     machine: undefined,
     rest: undefined,
+    migrationPauseMs: undefined,
     removed: true,
   };
 }

@@ -75,8 +75,9 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
 export async function continueGuest(context: StepContext, order: StepOrder): Promise<void> {
   const { vm, environment } = context;
   const arrived = machineOf(vm);
+  let pauseMs: number;
   try {
-    await unlessStopped(vm, continueMachine(environment, order, arrived));
+    pauseMs = await unlessStopped(vm, continueMachine(environment, order, arrived));
   } catch (error) {
     vm.stopped.throwIfAborted();
     const message = "a guest that has arrived cannot continue; the VM boots from its disks";
@@ -84,7 +85,7 @@ export async function continueGuest(context: StepContext, order: StepOrder): Pro
     const { exit } = await unlessStopped(vm, arrived.shutdown({ timeoutMs: 0, force: true }));
     return vm.machineEnded(arrived, exit);
   }
-  vm.observe(guestArrived(vm.life.observed, order.assignment, momentOf(environment.clock)));
+  vm.observe(guestArrived(vm.life.observed, order.assignment, pauseMs, momentOf(environment.clock)));
   await unlessStopped(vm, publishPorts(environment, arrived));
   await markDisksAsRun(environment.runtime.diskSets, order.assignment);
   await readSetAsideDisks(context);

@@ -39,7 +39,7 @@ export async function launchMachine(
     const instanceId = newInstanceId();
     const forgetsMemory = assignment.operationKind === "restart";
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
-    return runtime.launch({ ...request, project, rootResetTimeMs }, both);
+    return runtime.launch({ ...request, project, rootResetTimeMs, commonCpu: assignment.commonCpu }, both);
   };
   return vmTelemetry.telemetry.tracing.run(boot, () => launches.run(signal, launch));
 }
@@ -58,18 +58,20 @@ export async function receiveMachine(
   );
 }
 
-/** The guest has arrived, and belongs to this node. */
-export async function continueMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<void> {
+/** The guest has arrived, and belongs to this node. Resolves with the time for which it was halted, in ms. */
+export async function continueMachine(environment: VmEnvironment, order: StepOrder, machine: Machine): Promise<number> {
   const { clock, vmTelemetry } = environment;
   const { metrics, tracing } = vmTelemetry.telemetry;
   const { haltTimeMs = clock.now(), timeMs = haltTimeMs } = order.assignment.migration ?? {};
   const options = { ...migrationSpanOf(environment, order), startTimeMs: haltTimeMs };
-  await tracing.span(vmMigratePause, options, async ({ context }) => {
+  return tracing.span(vmMigratePause, options, async ({ context }) => {
     await machine.migration.arrive();
     // The clocks of the nodes may differ.
     const secondsSince = (sinceMs: number): number => Math.max(0, clock.now() - sinceMs) / 1000;
-    metrics.bind(vmMigrationPause, {}).record(secondsSince(haltTimeMs), context);
+    const pauseSeconds = secondsSince(haltTimeMs);
+    metrics.bind(vmMigrationPause, {}).record(pauseSeconds, context);
     metrics.bind(vmOperationDuration, { "blixard.vm.operation": "migrate" }).record(secondsSince(timeMs), context);
+    return Math.round(pauseSeconds * 1000);
   });
 }
 
@@ -94,7 +96,9 @@ export async function stopMachine(
 ): Promise<VmExit> {
   const { logger, tracing } = environment.vmTelemetry.telemetry;
   const { vmId } = order.assignment;
-  const timeoutMs = force ? 0 : stopTimeoutOf(order.assignment, environment.capabilities.accelerator);
+  const timeoutMs = force
+    ? 0
+    : stopTimeoutOf(order.assignment, (machine.hardware ?? environment.capabilities).accelerator);
   const kill = (): void =>
     void machine.shutdown({ timeoutMs: 0, force: true }).catch((error: unknown) => {
       logger.warn("could not kill a guest that was asked to shut down", { "blixard.vm.id": vmId }, error);

@@ -31,10 +31,20 @@ export function olderDiskBytesOf({ goal: { assignment }, observed }: VmLife): nu
 
 export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan }: VmLife): VmStatus {
   const { machine, rest } = observed;
+  const hardware = machine?.hardware;
   const isOrphan = goal.kind === "orphaned";
   return {
     vmId,
     ...node,
+    // The node may have got KVM after the guest started.
+    ...(hardware && { accelerator: hardware.accelerator }),
+    machine: hardware && {
+      machineType: hardware.machineType,
+      hypervisorVersion: hardware.hypervisorVersion,
+      cpu: hardware.cpu,
+    },
+    warnings: machine?.warnings,
+    migrationPauseMs: observed.migrationPauseMs,
     epoch: isOrphan ? 0 : goal.assignment.epoch,
     state: observed.state,
     reason: observed.reason,

@@ -140,6 +140,10 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
     },
     changed(vm, before, after) {
       followSeries(vm, before, after);
+      const warning = after.machine?.warnings?.at(-1);
+      if (warning !== undefined && warning !== before.machine?.warnings?.at(-1)) {
+        logger.warn(`VM ${vm.vmName}: ${warning}`, identify(vm));
+      }
       if (after.removed && !before.removed) count(before.state, -1);
       if (after.removed || before.state === after.state) return;
       count(before.state, -1);

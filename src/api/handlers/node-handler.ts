@@ -6,6 +6,7 @@ import type { Clock } from "#base/clock.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { compareClocks, type NodeLink } from "#model/cluster/node-link.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
+import { processorToMessage } from "#wire/node-codec.ts";
 import { nodeToMessage } from "#wire/node-message.ts";
 import { callerOf, principalOf } from "../call/call.ts";
 import { findNode } from "#store/cache/find.ts";
@@ -43,7 +44,11 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
     };
 
   return {
-    getNode: (request) => ({ node: toMessage(findNode(cache.snapshot(), request.node)) }),
+    getNode(request) {
+      const node = findNode(cache.snapshot(), request.node);
+      // It is too large for lists.
+      return { node: { ...toMessage(node), processor: node.processor && processorToMessage(node.processor) } };
+    },
     async listNodes(_request, { signal }) {
       const nodes = cache
         .snapshot()

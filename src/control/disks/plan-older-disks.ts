@@ -18,6 +18,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import type { AssignmentWrite } from "#store/repositories/assignment-repository.ts";
 import type { PlacementWrite } from "#store/repositories/placement-repository.ts";
+import { commonCpuOf } from "../scheduler/common-cpu.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
 
 export interface PlacedVm {
@@ -96,7 +97,11 @@ export function planRestore(
       status: isAlive ? status : undefined,
     }),
     lostNodeId: isAlive ? undefined : nodeId,
-    assignment: { ...planAssignment(vm.value, trace, epoch), restoredEpoch: restored.epoch },
+    assignment: {
+      ...planAssignment(vm.value, trace, epoch),
+      ...commonCpuOf(view, vm.value.spec, restored.nodeId),
+      restoredEpoch: restored.epoch,
+    },
   };
 }
 

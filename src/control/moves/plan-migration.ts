@@ -4,12 +4,12 @@ import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
 import type { Node } from "#model/cluster/node.ts";
+import { findLack, isOtherClock, type Processor, processorOfGuest } from "#model/cluster/processor.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
-import type { PlacementRefusal, Vm, VmIntent, VmMoveReason } from "#model/vm/vm.ts";
-import { imageOfVm } from "#model/image/image.ts";
+import type { Vm, VmMoveReason, VmStatus } from "#model/vm/vm.ts";
 import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
@@ -105,12 +105,17 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
   const others = view
     .nodes()
     .filter(({ id }) => id !== from.id && (toNodeId === undefined ? id !== exceptNodeId : id === toNodeId));
-  const machineType = machineTypeOf(view, intent, from);
-  const differences = others.flatMap((node) => findDifference(from, node, machineType) ?? []);
-  const different = new Set(differences.map(({ nodeId }) => nodeId));
+  const findDifference = compareWithGuest(from, vm.status);
+  const differences = others.flatMap((node) => {
+    const difference = findDifference(node);
+    return difference === undefined ? [] : { nodeId: node.id, message: `${node.id} ${difference}` };
+  });
+  const fitting = new Set(others.map(({ id }) => id)).difference(new Set(differences.map(({ nodeId }) => nodeId)));
   const snapshot = placementSnapshot(view, [intent], maximumVmsPerNode);
-  const nodes = snapshot.nodes.filter(({ id }) => others.some((node) => node.id === id) && !different.has(id));
-  const decision = createPlacementPlanner({ ...snapshot, nodes }).place(pendingOf(view, intent));
+  const nodes = snapshot.nodes.filter(({ id }) => fitting.has(id));
+  // The spec may name another processor for its next boot.
+  const pending = { ...pendingOf(view, intent), cpu: "" };
+  const decision = createPlacementPlanner({ ...snapshot, nodes }).place(pending);
   const chosen = view.node(decision.nodeId ?? "");
   if (chosen !== undefined) return chosen;
   const refusals = summarizeRefusals([...differences, ...(nodes.length === 0 ? [] : decision.refusals)]);
@@ -121,29 +126,29 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
   });
 }
 
-/** Only guests with a kernel can have a microvm. Without KVM, nodes choose it only if they are configured to. */
-function machineTypeOf(view: StoreView, intent: VmIntent, { accelerator }: Node): "q35" | "microvm" {
-  const { spec } = intent;
-  const files = view.images.get(imageOfVm(intent))?.value.files;
-  if (files !== undefined && !files.some(({ role }) => role === "kernel")) return "q35";
-  return spec.machine ?? (accelerator === "tcg" ? "q35" : "microvm");
-}
-
-/** Why a guest cannot continue on the node. The nodes themselves compare processors, when the guest comes. */
-function findDifference(
-  from: Node,
-  to: Node,
-  machineType: "q35" | "microvm",
-): Pick<PlacementRefusal, "nodeId" | "message"> | undefined {
-  const message = differenceBetween(from, to, machineType);
-  return message === undefined ? undefined : { nodeId: to.id, message: `${to.id} ${message}` };
-}
-
-function differenceBetween(from: Node, to: Node, machineType: "q35" | "microvm"): string | undefined {
-  if (to.apiAddress === undefined) return "has no fixed address for its API (node.bind)";
-  if (to.driver !== from.driver) return `runs its guests with ${to.driver}, not ${from.driver}`;
-  if (to.accelerator !== from.accelerator) return `runs its guests with ${to.accelerator}, not ${from.accelerator}`;
-  const { hypervisorVersion } = from;
-  if (isVersionSuitable({ hypervisorVersion, machineType }, to.hypervisorVersion)) return undefined;
-  return `has hypervisor ${minorVersionOf(to.hypervisorVersion)}, not ${minorVersionOf(hypervisorVersion)}`;
+/**
+ * Returns a function that says why the guest cannot continue on a node. What an older version does not report is no
+ * obstacle here: the other node compares everything again when the guest comes.
+ */
+function compareWithGuest(from: Node, { machine, ...status }: VmStatus): (to: Node) => string | undefined {
+  const accelerator = status.accelerator ?? from.accelerator;
+  const booted = machine ?? { hypervisorVersion: from.hypervisorVersion, machineType: "q35" };
+  // Older versions report a description of the processor, which contains spaces.
+  const guest =
+    machine && from.processor && !machine.cpu.includes(" ") ? processorOfGuest(from.processor, machine.cpu) : undefined;
+  const lacks = new Map<Processor, string | undefined>();
+  return (to) => {
+    if (to.apiAddress === undefined) return "has no fixed address for its API (node.bind)";
+    if (to.driver !== from.driver) return `runs its guests with ${to.driver}, not ${from.driver}`;
+    if (to.accelerator !== accelerator) return `runs its guests with ${to.accelerator}, not ${accelerator}`;
+    if (!isVersionSuitable(booted, to.hypervisorVersion)) {
+      return `has hypervisor ${minorVersionOf(to.hypervisorVersion)}, not ${minorVersionOf(booted.hypervisorVersion)}`;
+    }
+    if (isOtherClock(from.tscKhz ?? 0, to.tscKhz ?? 0)) {
+      return `has a processor clock of ${to.tscKhz} kHz, not ${from.tscKhz} kHz`;
+    }
+    // The processor of a node that has got KVM since says nothing about its emulated guests.
+    if (guest === undefined || to.processor === undefined || accelerator !== from.accelerator) return undefined;
+    return lacks.getOrInsertComputed(to.processor, (offered) => findLack(offered, guest));
+  };
 }

@@ -1,5 +1,6 @@
 /** What the scheduler needs to know of nodes and of the VMs that wait for one. */
 import type { NodeResources } from "#model/cluster/node.ts";
+import type { Processor } from "#model/cluster/processor.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import type { PortPublisher } from "./port-claims.ts";
 
@@ -18,6 +19,8 @@ export interface SchedulableNode {
   readonly labels: Readonly<Record<string, string>>;
   /** Empty: any. */
   readonly hostAddresses: readonly string[];
+  /** Absent: unknown. */
+  readonly processor?: Processor | undefined;
 }
 
 export interface StoppedVms extends NodeResources {
@@ -35,6 +38,8 @@ export interface PendingVm extends PortPublisher {
   readonly rules: PlacementRules;
   /** Addresses of single machines at which it publishes ports. */
   readonly addresses: readonly string[];
+  /** The processor that its user has named. */
+  readonly cpu?: string;
   /** Nodes that still have to delete their earlier copy of this VM. */
   readonly leavingNodeIds: readonly string[];
   /** Node that has a copy of its disks, and has reserved what the VM needs. */

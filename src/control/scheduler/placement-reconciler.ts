@@ -18,7 +18,7 @@ import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { flatMapInTurns } from "#base/turns.ts";
-import type { VmDiskCopy, VmStatus, VmIntent, VmMove, VmPlacement } from "#model/vm/vm.ts";
+import type { VmAssignment, VmDiskCopy, VmStatus, VmIntent, VmMove, VmPlacement } from "#model/vm/vm.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "#model/vm/vm-history.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
@@ -27,6 +27,7 @@ import type { Versioned } from "#store/records/record-codec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { compareAges } from "#store/cache/vm-index.ts";
 import type { ManualSpan, SpanLink, Telemetry } from "#telemetry/port.ts";
+import { commonCpuOf } from "./common-cpu.ts";
 import { createKeptPlanner } from "./kept-planner.ts";
 import { newestOperation, planAssignment } from "./plan-assignment.ts";
 import { type PlannedMove, planMoves } from "./plan-moves.ts";
@@ -128,7 +129,7 @@ export function createPlacementReconciler(options: PlacementReconcilerOptions): 
         const decision =
           move?.diskCopy === undefined ? planner.place(view(), vm.value) : startAtCopy(move.diskCopy, vmId);
         if (isKnown(decision, candidate, clock.now())) continue;
-        news.push({ ...candidate, decision });
+        news.push({ ...candidate, decision, cpu: commonCpuOf(view(), vm.value.spec, decision.nodeId ?? "") });
         if (news.length < DECISIONS_PER_WRITE) continue;
         steps.push(await write(term, news));
         decisions += news.length;
@@ -182,6 +183,7 @@ function intentsOf(view: StoreView, moves: ReadonlyMap<string, PlannedMove>): re
 
 interface Decided extends Candidate {
   readonly decision: PlacementDecision;
+  readonly cpu: Pick<VmAssignment, "commonCpu">;
 }
 
 /** The node has reserved what the VM needs. */
@@ -304,7 +306,7 @@ function beginAttempt(
         ...carriedOver(previous?.value, intent, nodeId, moved),
       },
       lostNodeId: move?.reason === "node_lost" ? move.fromNodeId : undefined,
-      assignment: nodeId === undefined ? undefined : planAssignment(intent, span.context, epoch),
+      assignment: nodeId === undefined ? undefined : { ...planAssignment(intent, span.context, epoch), ...decided.cpu },
     },
   };
 }

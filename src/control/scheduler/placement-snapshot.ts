@@ -32,7 +32,7 @@ function neighbourOf(view: StoreView, { id, project, spec }: VmIntent): readonly
 
 function nodesOf(view: StoreView): readonly SchedulableNode[] {
   return view.nodes().map((node) => {
-    const { id, capacity, cordoned, labels, hostAddresses } = node;
+    const { id, capacity, cordoned, labels, hostAddresses, processor } = node;
     const { vmCount, stopped, vcpus, memoryBytes, diskBytes } = view.allocation(id);
     return {
       id,
@@ -41,6 +41,7 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
       cordoned,
       labels,
       hostAddresses,
+      processor,
       vmCount,
       allocated: { vcpus, memoryBytes, diskBytes },
       stopped: { ...stopped, vmNames: (project) => stoppedVmNames(view, id, project) },
@@ -73,6 +74,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     createTimeMs: intent.createTimeMs,
     rules: intent.spec,
     addresses: requiredAddressesOf(intent.spec.network),
+    cpu: intent.spec.cpu,
     reservedNodeId,
     leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter(isLeaving),
   };

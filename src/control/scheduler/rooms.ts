@@ -3,6 +3,7 @@
  * placing a VM changes only one node, and a server may place thousands of VMs on a thousand nodes at once.
  */
 import type { NodeResources } from "#model/cluster/node.ts";
+import { findLack, type Processor } from "#model/cluster/processor.ts";
 import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import { matches, type Neighbours } from "./neighbours.ts";
@@ -17,6 +18,7 @@ export interface Room {
   readonly stopped: StoppedVms;
   readonly labels: Readonly<Record<string, string>>;
   readonly hostAddresses: readonly string[];
+  readonly processor: Processor | undefined;
   readonly maximumVms: number;
   vcpus: number;
   memoryBytes: number;
@@ -33,6 +35,7 @@ function toRoom(node: SchedulableNode, maximumVms: number): Room {
     stopped: node.stopped,
     labels: node.labels,
     hostAddresses: node.hostAddresses,
+    processor: node.processor,
     maximumVms,
     ...node.allocated,
     vmCount: node.vmCount,
@@ -133,6 +136,7 @@ function requirementsOf({
   diskBytes,
   rules,
   addresses,
+  cpu,
   leavingNodeIds,
   reservedNodeId,
 }: PendingVm): string {
@@ -143,6 +147,7 @@ function requirementsOf({
     memoryBytes,
     diskBytes,
     addresses,
+    cpu,
     constraints,
     antiAffinity,
     labels,
@@ -178,6 +183,8 @@ function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal
   for (const term of constraints) if (!matches(term, room.labels)) return { reason: "constraint", term };
   const address = vm.addresses.find((wanted) => room.hostAddresses.length > 0 && !room.hostAddresses.includes(wanted));
   if (address !== undefined) return { reason: "missing_address", term: address };
+  const lack = vm.cpu && room.processor && findLack(room.processor, { cpu: vm.cpu });
+  if (lack) return { reason: "processor", term: lack };
   const shortage = vm.reservedNodeId === room.id ? undefined : findShortage(room, vm);
   return shortage === undefined ? findUnwantedNeighbour(room, vm, neighbours) : { reason: shortage };
 }

@@ -23,6 +23,7 @@ import type { MigrationRepository } from "#store/repositories/migration-reposito
 import type { Versioned } from "#store/records/record-codec.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import { commonCpuOf } from "../scheduler/common-cpu.ts";
 import { newestOperation, planAssignment } from "../scheduler/plan-assignment.ts";
 import {
   joinOutcomes,
@@ -99,7 +100,8 @@ function planRewrite(view: StoreView, vmId: string): readonly AssignmentWrite[] 
   if (previous !== undefined && !isBehind(previous, vm)) return [];
   const assignment = planAssignment(vm.value, newestOperation(vm.value).trace, placement.epoch);
   const { diskCopy, restoredEpoch } = placement;
-  return [{ nodeId, vm, previous, assignment: { ...assignment, diskCopy, restoredEpoch } }];
+  const cpu = commonCpuOf(view, vm.value.spec, nodeId);
+  return [{ nodeId, vm, previous, assignment: { ...assignment, ...cpu, diskCopy, restoredEpoch } }];
 }
 
 function isBehind({ value }: Versioned<VmAssignment>, vm: Versioned<VmIntent>): boolean {

@@ -100,9 +100,24 @@ async function registrationOf(
     capacity: resources.capacity,
     version: environment.version,
     driver: capabilities.driver,
-    accelerator: capabilities.accelerator,
-    acceleratorReason: capabilities.acceleratorReason,
-    hypervisorVersion: capabilities.hypervisorVersion,
+    get accelerator() {
+      return capabilities.accelerator;
+    },
+    get acceleratorReason() {
+      return capabilities.acceleratorReason;
+    },
+    get lacksKvm() {
+      return capabilities.lacksKvm;
+    },
+    get hypervisorVersion() {
+      return capabilities.hypervisorVersion;
+    },
+    get processor() {
+      return capabilities.processor;
+    },
+    get tscKhz() {
+      return capabilities.tscKhz;
+    },
     startTimeMs: environment.clock.now(),
     get server() {
       return link.server !== undefined;
@@ -136,7 +151,7 @@ function observe(
   groups.use(
     observeNode({
       resources,
-      kvmUsable: capabilities.kvmUsable,
+      kvmUsable: () => capabilities.kvmUsable,
       vms,
       lastHeartbeat: () => agent.lastHeartbeat,
       schedulable() {

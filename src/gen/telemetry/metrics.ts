@@ -469,14 +469,14 @@ export const nodeHeartbeatMissed = {
   },
 } as const;
 
-/** Whether the test guest ran under KVM at the start of the node (1) or not (0). Absent if KVM is disabled. */
+/** Whether the last test guest ran under KVM (1) or not (0). A node repeats a test that failed. Absent if KVM is disabled. */
 export const nodeKvmUsable = {
   name: "blixard.node.kvm.usable",
   prometheusName: "blixard_node_kvm_usable",
   instrument: "gauge",
   unit: "{state}",
   valueType: "int",
-  brief: "Whether the test guest ran under KVM at the start of the node (1) or not (0). Absent if KVM is disabled.",
+  brief: "Whether the last test guest ran under KVM (1) or not (0). A node repeats a test that failed. Absent if KVM is disabled.",
   attributes: {},
 } as const;
 

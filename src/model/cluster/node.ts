@@ -1,6 +1,7 @@
 /** A node, for the scheduler and the API. */
 import type { TunnelEndpoint } from "../network/network.ts";
 import type { Accelerator, RuntimeDriver } from "../vm/vm.ts";
+import type { Processor } from "./processor.ts";
 
 export interface NodeResources {
   readonly vcpus: number;
@@ -39,7 +40,13 @@ export interface NodeRegistration {
   readonly driver: RuntimeDriver;
   readonly accelerator: Accelerator;
   readonly acceleratorReason: string;
+  /** The host could have KVM, but guests are emulated. */
+  readonly lacksKvm?: boolean | undefined;
   readonly hypervisorVersion: string;
+  /** Absent: unknown. The node still refuses guests that it cannot run. */
+  readonly processor?: Processor | undefined;
+  /** Frequency of the time stamp counter that emulated guests see. Absent: unknown, or the node has KVM. */
+  readonly tscKhz?: number | undefined;
   readonly startTimeMs: number;
   readonly server: boolean;
   /** `host:port` of its API for other nodes. */

@@ -1,5 +1,6 @@
 /** Content-addressed images: manifests are in the store, chunks on the nodes. */
 
+import type { GuestProcessor } from "../cluster/processor.ts";
 import { type ProjectObject, qualifiedName, SHARED } from "../project.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
 
@@ -53,14 +54,12 @@ export interface SavedGuest {
 }
 
 /** What a saved guest can continue on. */
-export interface SavedMachine {
+export interface SavedMachine extends GuestProcessor {
   /** Major and minor version of the hypervisor that the guest booted on, for example "7.2". */
   readonly hypervisorVersion: string;
   readonly accelerator: "kvm" | "tcg";
   readonly machineType: "q35" | "microvm";
-  /** The processor that the guest sees. */
-  readonly cpu: string;
-  /** Frequency of the time stamp counter that the guest counts on. 0: unknown. */
+  /** Frequency of the time stamp counter that the guest counts on. 0: unknown, or KVM keeps it. */
   readonly tscKhz: number;
   /** The guest was given baggage. Its firmware must then have the same entries. */
   readonly hasBaggage: boolean;

@@ -3,7 +3,7 @@
  * the caller provides history and clock.
  */
 import type { RestartPolicy, VmExit } from "./vm.ts";
-import { exitMeanings, isCleanExit } from "./vm-exit.ts";
+import { exitMeanings, isCleanExit, isPlannedExit } from "./vm-exit.ts";
 
 export interface RestartHistory {
   /** Number of previous consecutive exits without a healthy period between them. */
@@ -55,8 +55,8 @@ export interface RestartQuestion {
  * repeatedly. The fifth reboot without a healthy period in between is a failure (`reboot_loop`), so the policy decides.
  *
  * If the exit was not caused by the guest (the guardian died, the host rebooted), it is restarted without a delay,
- * unless the policy is `never`. A guest that was ended because its VM may run on another node is restarted under every
- * policy.
+ * unless the policy is `never`. The same applies after an orderly shutdown of the host, which is no failure. A guest that
+ * was ended because its VM may run on another node is restarted under every policy.
  *
  * A guest that cannot boot stays stopped, because another attempt would fail in the same way. Other failed starts are
  * retried for as long as it takes, because most problems of a machine pass: a full disk, too little memory, a taken port.
@@ -70,9 +70,10 @@ export function planRestart(question: RestartQuestion): RestartPlan {
   }
   const clean = isCleanExit(exit);
   if (clean && policy !== "always") return { kind: "stopped", reason: exitMeanings[exit.cause].reason };
+  if (isPlannedExit(exit) && policy === "never") return { kind: "stopped", reason: exitMeanings[exit.cause].reason };
   if (cannotBoot(exit) || (policy === "never" && exit.cause !== "fenced"))
     return { kind: "failed", reason: exitMeanings[exit.cause].reason };
-  if (isHostFault(exit)) {
+  if (isHostFault(exit) || isPlannedExit(exit)) {
     return {
       kind: "restart",
       delayMs: 0,

@@ -52,6 +52,8 @@ export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
     message: "the guest ended together with the node's guardian",
     errorCode: "GUARDIAN_UNAVAILABLE",
   },
+  guardian_stopped: { reason: "guardian_stopped", message: "the node's guardian was stopped", errorCode: undefined },
+  host_shutdown: { reason: "host_shutdown", message: "the host was shut down", errorCode: undefined },
   host_rebooted: { reason: "host_rebooted", message: "the host rebooted", errorCode: undefined },
   fenced: {
     reason: "fenced",
@@ -64,4 +66,9 @@ export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
 /** The guest ended as intended: it powered itself off, or its program has completed. */
 export function isCleanExit({ cause }: VmExit): boolean {
   return cause === "shutdown" || cause === "completed";
+}
+
+/** An operator shut the guest down together with its host or its guardian. Nothing has failed. */
+export function isPlannedExit({ cause }: VmExit): boolean {
+  return cause === "host_shutdown" || cause === "guardian_stopped";
 }

@@ -239,6 +239,7 @@ export const placementRefusalReasons = [
   "anti_affinity",
   "port_taken",
   "missing_address",
+  "processor",
 ] as const;
 export type PlacementRefusalReason = (typeof placementRefusalReasons)[number];
 
@@ -274,6 +275,8 @@ export interface VmAssignment {
   readonly restoredEpoch?: number | undefined;
   /** Epochs of the disks that the node has set aside, and may delete now. */
   readonly obsoleteDisks?: readonly number[] | undefined;
+  /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */
+  readonly commonCpu?: string | undefined;
 }
 
 export const vmExitCauses = [
@@ -295,6 +298,10 @@ export const vmExitCauses = [
   "killed",
   "boot_timeout",
   "guardian_lost",
+  /** An operator stopped the guardian, which shut its guests down. */
+  "guardian_stopped",
+  /** The same, because the host was shut down. */
+  "host_shutdown",
   "host_rebooted",
   /** The node had lost contact with the cluster, and the VM may run on another one. */
   "fenced",
@@ -345,6 +352,12 @@ export interface VmStatus {
   readonly hasSavedMemory: boolean;
   readonly driver: RuntimeDriver | undefined;
   readonly accelerator: Accelerator | undefined;
+  /** Absent while no guest runs. */
+  readonly machine?: GuestMachine | undefined;
+  /** What does not work as it should, although the guest runs. Absent: nothing. */
+  readonly warnings?: readonly string[] | undefined;
+  /** How long the guest was halted when it migrated to this node. */
+  readonly migrationPauseMs?: number | undefined;
   readonly readiness: ReadinessSource | undefined;
   readonly startTimeMs: number | undefined;
   readonly publishedPorts: readonly PublishedPort[];
@@ -361,6 +374,15 @@ export interface VmStatus {
   readonly setAsideDisks?: readonly SetAsideDisks[] | undefined;
   /** Set if the cluster has no record of the VM: the node's own description of it. */
   readonly orphan?: KeptVm;
+}
+
+/** What a running guest was given. It keeps this until it boots again. */
+export interface GuestMachine {
+  readonly machineType: "q35" | "microvm";
+  /** Major and minor version of the hypervisor that it booted on. */
+  readonly hypervisorVersion: string;
+  /** See `processor.ts`. */
+  readonly cpu: string;
 }
 
 /** Description of a VM from the node's files. */

@@ -17,7 +17,7 @@ import { pause, unlessAborted, withDeadline } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { LaunchRequest, Machine, Runtime } from "../runtime.ts";
 import { planPreparedGuest } from "./saved/plan-prepared-guest.ts";
-import { savedMachineOf } from "./plan/machine-compatibility.ts";
+import { planBootMachine } from "./plan/machine-compatibility.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
 import { createPreparedGuestStore } from "./saved/prepared-guest-store.ts";
 import type { QemuMachine } from "./machine/qemu-machine.ts";
@@ -53,18 +53,19 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
   const attempted = new Set<string>();
   let last: Promise<void> = Promise.resolve();
 
-  async function choose({ image, spec, vmId, arriving }: LaunchRequest): Promise<ChosenImage> {
+  async function choose({ image, spec, vmId, arriving, commonCpu }: LaunchRequest): Promise<ChosenImage> {
     if (arriving !== undefined) return { image };
     const { disk, guest } = image;
     const { root, base, guest: disks } = vmDirectoryOf(runtime.vmsDir, vmId);
     const onBase = disk === undefined ? image : { ...image, disk: { ...disk, path: base, format: "raw" as const } };
-    const host = await runtime.host();
-    const machineType = guest?.machine.machineType ?? host.machineType;
-    const offered = savedMachineOf(host, { machineType, hasBaggage: false });
-    const key = planPreparedGuest({ image, spec, offered, warmStart: options.warmStart });
     // Only the first launch: later, its disks have changed.
-    if (key === undefined || (await exists(disks)) || (await exists(base))) return { image };
-    const found = await store.find(key, offered);
+    if ((await exists(disks)) || (await exists(base))) return { image };
+    const host = await runtime.host();
+    const machineType = guest?.machine.machineType ?? host.capabilities.machineType;
+    const offered = planBootMachine(host, { machineType, cpu: spec.cpu, commonCpu, hasBaggage: false });
+    const key = planPreparedGuest({ image, spec, host, offered, warmStart: options.warmStart });
+    if (key === undefined) return { image };
+    const found = await store.find(key, host);
     if (found === undefined) return { image, missing: key };
     if (disk !== undefined) {
       await mkdir(root, { recursive: true, mode: 0o700 });

@@ -80,7 +80,7 @@ describe("the machines of a host", () => {
         return [aReport()];
       },
     });
-    const [found = assert.fail()] = await machines.recover(client);
+    const [found = assert.fail()] = await machines.recover(client, await client.list());
     assert.equal(machines.find("vm-1"), undefined);
     assert.ok(found.kind === "running");
     const events = await Array.fromAsync(found.machine.events);
@@ -113,7 +113,7 @@ describe("the machines of a host", () => {
       list: async () => [aReport({ metadata: { machine } })],
       openChannel: async (_instanceId: string, name: string) => (name === "qmp" ? monitor : duplexPair()[0]),
     });
-    await machines.recover(client);
+    await machines.recover(client, await client.list());
     assert.deepEqual(wasRecorded, [true]);
   });
 });

@@ -12,6 +12,7 @@ import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { GuestUser } from "./host/confinement.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
+import { findComplaints } from "./network/helper-complaints.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { planVmExit } from "./machine/exit-cause.ts";
 import { type InstanceNote, parseInstanceNote } from "./plan/instance-note.ts";
@@ -35,8 +36,9 @@ export interface QemuMachines {
   /** Creates the machine of a guest that the guardian has. */
   add(report: GuestReport, note: InstanceNote): QemuMachine;
   /** What earlier daemons left. */
-  recover(client: GuardianClient): Promise<readonly RecoveredMachine[]>;
+  recover(client: GuardianClient, reports: readonly GuestReport[]): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
+  onHelperOutput(report: GuestReport): void;
   /** Connected again, perhaps to another guardian, which also reports guests of the previous one. */
   onReconnected(client: GuardianClient, reports: readonly GuestReport[]): void;
   /** @throws BlixardError HYPERVISOR_FAILED if the VM has a machine; errors of `launch` */
@@ -75,10 +77,15 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       telemetry,
     });
     machines.set(report.instanceId, machine);
+    onHelperOutput(report);
     const early = earlyEnds.get(report.vmId);
     const exit = report.exit ?? (early?.instanceId === report.instanceId ? early.exit : undefined);
     if (exit !== undefined) endMachine(report.instanceId, exit);
     return machine;
+  }
+
+  function onHelperOutput({ instanceId, helperOutput = "" }: GuestReport): void {
+    for (const message of findComplaints(helperOutput)) machines.get(instanceId)?.warn(message);
   }
 
   function endMachine(instanceId: string, exit: GuestExit): void {
@@ -127,8 +134,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   return {
     add,
-    async recover(client) {
-      const reports = latestOfEachVm(await client.list(), ended.addReplaced);
+    async recover(client, all) {
+      const reports = latestOfEachVm(all, ended.addReplaced);
       return Promise.all(
         reports.map(async (report) =>
           report.exit === undefined ? recoverMachine(report, client) : recoverEnd(report, report.exit),
@@ -144,6 +151,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       earlyEnds.set(vmId, report);
       ended.addReplaced(report);
     },
+    onHelperOutput,
     onReconnected,
     async whileLaunching({ vmId, vmName }, launch) {
       if (launching.has(vmId) || find(vmId) !== undefined) {

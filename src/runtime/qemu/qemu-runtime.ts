@@ -5,7 +5,7 @@
  * `<data>/vms/<id>`. The guardian keeps each exit until the VM is launched again or removed, so `recover` reports it
  * after every restart of the daemon.
  *
- *   start:   tools → probe → guardian
+ *   start:   tools → guardian → probes of KVM and the processor
  *   launch:  disks → network → guardian starts QEMU → its monitor answers → the virtual CPUs run
  *   recover: the guardian's list → machines, exits
  *   stop:    disconnects; guests keep running; a guardian without guests exits
@@ -28,15 +28,17 @@ import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.ts";
 import { type CopyServer, createCopyServer } from "./transfer/copy-server.ts";
 import { listKeptVmIds, readKeptVm } from "./disks/vm-description.ts";
+import { createGuardianProbes, type GuardianProbes, isProbe } from "./host/guardian-probes.ts";
+import { createHostOffers, type HostOffers } from "./machine/host-offer.ts";
 import { launchVm } from "./launch/launch.ts";
-import { type HostOptions, type LaunchHost, prepareHost } from "./machine/launch-host.ts";
+import { type HostOptions, type LaunchHost, type OfferingHost, prepareHost } from "./machine/launch-host.ts";
 import type { QemuMachine } from "./machine/qemu-machine.ts";
 import { createQemuMachines, type QemuMachines } from "./qemu-machines.ts";
 import { createRenewalQueue } from "./guest/renewal-queue.ts";
 import { discardCapture, type TemplateFiles, captureTemplate } from "./saved/capture-template.ts";
 import { openSnapshotDisks, readSnapshotRecord } from "./saved/snapshot-disks.ts";
 import { stayConnected } from "./monitor/stay-connected.ts";
-import { isSuspended, suspendGuest } from "./saved/suspended-guest.ts";
+import { isSuspended, readSuspension, suspendGuest } from "./saved/suspended-guest.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
@@ -65,13 +67,15 @@ export interface QemuRuntime extends Runtime {
   save(vmId: string, signal: AbortSignal): Promise<TemplateFiles>;
   readonly vmsDir: string;
   /** After the start. */
-  host(): Promise<LaunchHost>;
+  host(): Promise<OfferingHost>;
 }
 
 /** What a runtime has once it knows its host. Each part holds its own state. */
 interface RuntimeParts {
   readonly vmsDir: string;
   readonly host: LaunchHost;
+  readonly offers: HostOffers;
+  readonly probes: GuardianProbes;
   readonly link: GuardianLink;
   readonly machines: QemuMachines;
   readonly ended: EndedGuests;
@@ -102,15 +106,15 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
   return {
     driver: "qemu",
     vmsDir,
-    host: async () => withInstalledVersion(parts().host),
+    host: async () => withOffer(parts()),
     async start() {
       started = await createParts(settings);
-      const { link, bridges, host } = started;
+      const { link, bridges, offers } = started;
       await telemetry.tracing.span(nodeStartGuardian, { attributes: {} }, async (span) => {
         span.setAttributes({ "blixard.guardian.adopted": (await link.start()).adopted });
       });
       bridges.start();
-      return host.capabilities;
+      return offers.start();
     },
     recover: async () => recover(parts()),
     launch: async (request, signal) =>
@@ -142,10 +146,10 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     setDeadline: async (uptimeMs) => parts().link.setDeadline(uptimeMs === undefined ? undefined : uptimeMs / 1000),
     async stop() {
       if (started === undefined) return;
-      const { machines, host, copies, bridges, link } = started;
+      const { machines, host, copies, bridges, offers, link } = started;
       machines.letGo();
       host.egressGuard?.stop();
-      await Promise.all([copies.stop(), bridges.stop()]);
+      await Promise.all([copies.stop(), bridges.stop(), offers.stop()]);
       await link.stop();
     },
   };
@@ -165,10 +169,12 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   const client = (): Promise<GuardianClient> => link.client();
   const machines = createQemuMachines({ vmsDir, ended, egressGuard, userOf, client, clock, telemetry });
   const guardian = { stateDir: join(dataDir, "guardian"), socketPath: join(runDir, "guardian.sock") };
+  const probes = createGuardianProbes({ runDir, client, clock });
+  const { onHelperOutput } = machines;
   const link = createGuardianLink({
-    ensure: (onExited) => ensureGuardian({ ...guardian, program: options.guardianProgram, onExited }),
-    onExited: machines.onExited,
-    onReconnected: machines.onReconnected,
+    ensure: (onExited) => ensureGuardian({ ...guardian, program: options.guardianProgram, onExited, onHelperOutput }),
+    onExited: (report) => (isProbe(report) ? probes : machines).onExited(report),
+    onReconnected: (next, reports) => machines.onReconnected(next, probes.takeOut(reports)),
     clock,
     telemetry,
   });
@@ -179,6 +185,8 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   return {
     vmsDir,
     host,
+    offers: createHostOffers(options, host, probes.run),
+    probes,
     link,
     machines,
     ended,
@@ -191,7 +199,8 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
 
 async function recover(parts: RuntimeParts): Promise<readonly RecoveredMachine[]> {
   const { vmsDir, host, machines, inOrder, captures } = parts;
-  const recovered = await machines.recover(await host.client());
+  const client = await host.client();
+  const recovered = await machines.recover(client, parts.probes.takeOut(await client.list()));
   for (const { vmId } of recovered) {
     void inOrder(vmId, () => recoverSnapshots(parts, vmId));
     // If this fails, the next template of the guest or its removal does it.
@@ -220,7 +229,8 @@ async function launch(parts: RuntimeParts, request: LaunchRequest, signal: Abort
   const { logger } = host.telemetry;
   await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
   await finishSnapshots(snapshotDisksOf(parts, vmId));
-  const machine = await launchVm(request, vmDirectoryOf(vmsDir, vmId), await withInstalledVersion(host), signal);
+  const directory = vmDirectoryOf(vmsDir, vmId);
+  const machine = await launchVm(request, directory, await hostFor(parts, request, directory), signal);
   const connect = async (): Promise<void> => machine.connect(await host.client());
   void stayConnected({ machine, connect, clock: host.clock, logger });
   await ended.acknowledge(vmId, host.client, instanceId).catch((error: unknown) => {
@@ -244,7 +254,7 @@ async function capture(parts: RuntimeParts, vmId: string, signal: AbortSignal): 
   const directory = vmDirectoryOf(parts.vmsDir, vmId);
   await using turn = new AsyncDisposableStack();
   turn.defer(await takeTurn(parts.captures, vmId, signal));
-  const host = await withInstalledVersion(parts.host);
+  const host = await withOffer(parts);
   const files = turn.use(await captureTemplate({ machine: parts.machines.require(vmId), directory, host, signal }));
   const kept = turn.move();
   return { ...files, [Symbol.asyncDispose]: () => kept.disposeAsync() };
@@ -254,7 +264,14 @@ function snapshotDisksOf({ vmsDir, host, machines }: RuntimeParts, vmId: string)
   return openSnapshotDisks({ vmId, directory: vmDirectoryOf(vmsDir, vmId), machine: machines.find(vmId), host });
 }
 
-/** Running guests keep their QEMU, and new ones get the installed one. */
-async function withInstalledVersion(host: LaunchHost): Promise<LaunchHost> {
-  return { ...host, capabilities: { ...host.capabilities, hypervisorVersion: await host.readVersion() } };
+async function withOffer({ host, offers }: RuntimeParts): Promise<OfferingHost> {
+  return { ...host, ...(await offers.current()) };
+}
+
+/** A guest that was suspended before KVM worked continues without it. */
+async function hostFor(parts: RuntimeParts, request: LaunchRequest, directory: VmDirectory): Promise<OfferingHost> {
+  const host = await withOffer(parts);
+  if (host.capabilities.accelerator === "tcg" || request.forgetsMemory || request.arriving !== undefined) return host;
+  const isEmulated = (await readSuspension(directory))?.machine.accelerator === "tcg";
+  return isEmulated ? { ...host, ...(await parts.offers.emulated()) } : host;
 }

@@ -40,12 +40,15 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
   const nodesToLeave = new Map<string, Node>();
   const serverAddresses = new Map<string, string>();
 
+  let list: readonly Node[] | undefined;
+
   /** Combines a node again after one of its records has changed. */
   function refresh(nodeId: string): true {
     const registration = registrations.get(nodeId)?.value;
     const node = registration === undefined ? undefined : join(registration);
     const mustLeave = node !== undefined && (!node.alive || node.draining || node.removed);
     replace(nodes, nodeId, node);
+    list = undefined;
     replace(nodesToLeave, nodeId, mustLeave ? node : undefined);
     replace(serverAddresses, nodeId, node?.server === true ? node.apiAddress : undefined);
     return true;
@@ -81,7 +84,7 @@ export function createNodeIndex(monotonicMs: () => number): NodeIndex {
       nodeHistories,
       heartbeats,
       node: (nodeId) => nodes.get(nodeId),
-      nodes: () => [...nodes.values()],
+      nodes: () => (list ??= [...nodes.values()]),
       nodesToLeave: () => [...nodesToLeave.values()],
       serverAddresses: () => [...serverAddresses.values()],
       policy: (nodeId) => policies.get(nodeId),

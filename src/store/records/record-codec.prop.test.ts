@@ -14,7 +14,7 @@ import {
   ScalarType,
   toBinary,
 } from "@bufbuild/protobuf";
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { durationFromMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import fc from "fast-check";
 import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -80,6 +80,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
 
 function anyMessage<D extends DescMessage>(schema: D): fc.Arbitrary<MessageShape<D>> {
   if (schema.name === "Timestamp") return fc.nat({ max: 4e12 }).map(timestampFromMs) as fc.Arbitrary<never>;
+  if (schema.name === "Duration") return fc.nat({ max: 1e6 }).map(durationFromMs) as fc.Arbitrary<never>;
   if (schema.name === "VmSpec") return specMessage as fc.Arbitrary<never>;
   const fields = schema.fields.map((field) => [field.localName, anyValue(field)] as const);
   return fc.record(Object.fromEntries(fields)).map((values) => create(schema, values as never));

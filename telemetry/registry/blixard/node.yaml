@@ -228,7 +228,7 @@ groups:
     type: metric
     metric_name: blixard.node.kvm.usable
     stability: development
-    brief: Whether the test guest ran under KVM at the start of the node (1) or not (0). Absent if KVM is disabled.
+    brief: Whether the last test guest ran under KVM (1) or not (0). A node repeats a test that failed. Absent if KVM is disabled.
     instrument: gauge
     unit: "{state}"
 

@@ -30,6 +30,7 @@ groups:
             - { id: anti_affinity, value: anti_affinity, brief: "`anti_affinity`.", stability: development }
             - { id: port_taken, value: port_taken, brief: "`port_taken`.", stability: development }
             - { id: missing_address, value: missing_address, brief: "`missing_address`.", stability: development }
+            - { id: processor, value: processor, brief: "`processor`.", stability: development }
       - id: blixard.scheduler.candidate_count
         type: int
         stability: development

@@ -1,5 +1,5 @@
 /** Formats nodes for humans. */
-import type { Node, SwitchOff } from "#gen/api/blixard/v1/node_pb.ts";
+import type { Node, ProcessorModel, SwitchOff } from "#gen/api/blixard/v1/node_pb.ts";
 import {
   clockText,
   hasWrongClock,
@@ -9,13 +9,14 @@ import {
   labelsText,
   nodeState,
   roundTripText,
+  runsUnder,
   share,
   switchOffDetails,
   switchOffTitle,
   whyInState,
 } from "#view/node-texts.ts";
 import { ageText } from "#view/time.ts";
-import { renderTable, type TableLayout } from "../../output/table.ts";
+import { renderProperties, renderTable, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
 
 export function nodeTable(nodes: readonly Node[], nowMs: number, layout: TableLayout): readonly string[] {
@@ -45,7 +46,7 @@ export function nodeTable(nodes: readonly Node[], nowMs: number, layout: TableLa
       },
       { title: "HELD BY STOPPED VMS", value: heldByStopped },
       { title: "LABELS", value: labelsText },
-      { title: "RUNS UNDER", value: (node) => `${node.driver} ${node.accelerator}`.trim() },
+      { title: "RUNS UNDER", value: runsUnder, style: (node) => (node.lacksKvm ? "red" : undefined) },
       { title: "VERSION", value: (node) => node.version },
       { title: "UP", align: "right", value: (node) => (isUp(node) ? ageText(node.startTime, nowMs) : "") },
       { title: "WHY", value: whyInState },
@@ -53,6 +54,35 @@ export function nodeTable(nodes: readonly Node[], nowMs: number, layout: TableLa
     nodes,
     layout,
   );
+}
+
+export function nodeDetails(node: Node, nowMs: number, layout: TableLayout): readonly string[] {
+  const { allocated, capacity, processor } = node;
+  const properties: readonly (readonly [string, string])[] = [
+    ["Node", node.id],
+    ["State", nodeState(node)],
+    ["Role", node.server ? "server" : "agent"],
+    ["Runs under", runsUnder(node)],
+    ["Why", whyInState(node)],
+    ["Hypervisor", node.hypervisorVersion],
+    ["Processor", processor?.vendor ?? ""],
+    ["VMs", String(node.vmCount)],
+    ["vCPUs", `${allocated?.vcpus ?? 0}/${capacity?.vcpus ?? 0}`],
+    ["Memory", share(allocated?.memoryBytes, capacity?.memoryBytes)],
+    ["Disk", share(allocated?.diskBytes, capacity?.diskBytes)],
+    ["Labels", labelsText(node)],
+    ["Version", node.version],
+    ["Up", isUp(node) ? ageText(node.startTime, nowMs) : ""],
+  ];
+  const models = processor?.models.filter(({ missing }) => missing.length === 0) ?? [];
+  const columns = [
+    { title: "PROCESSOR MODEL", value: ({ name }: ProcessorModel) => name },
+    { title: "ALSO CALLED", value: ({ aliases }: ProcessorModel) => aliases.join(" ") },
+  ];
+  return [
+    ...renderProperties(properties, layout),
+    ...(models.length === 0 ? [] : ["", ...renderTable(columns, models, layout)]),
+  ];
 }
 
 export function switchOffLines(nodeId: string, switchOff: SwitchOff): readonly string[] {

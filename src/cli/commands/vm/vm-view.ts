@@ -75,6 +75,7 @@ export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly 
       joined(status?.message ?? "", status?.reason === "" || status?.reason === undefined ? "" : `(${status.reason})`),
     ],
     ["Error", status?.errorCode ?? ""],
+    ...(status?.warnings ?? []).map((warning) => ["Warning", warning] as const),
     ["Wanted", enumText(DesiredVmState, vm.desiredState)],
     ["Ready by", status?.state === VmState.RUNNING ? readinessText(status.readiness) : ""],
     ["Node", status?.nodeId ?? ""],

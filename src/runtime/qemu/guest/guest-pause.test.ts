@@ -13,6 +13,8 @@ function createGuest() {
   let isRunning = true;
   let preparation = Promise.resolve();
   let clockCorrections = 0;
+  /** A run state that only QEMU enters. */
+  let special: string | undefined;
 
   const emit = (name: string, data: QmpEvent["data"] = {}): void => pause.onEvent({ name, data });
 
@@ -35,14 +37,16 @@ function createGuest() {
     hasEnded: () => false,
     report: (event) => reported.push(describeEvent(event)),
     onRunning: () => void clockCorrections++,
+    onBroken: () => reported.push("broken"),
     async execute(command) {
+      if (command === "system_wakeup") special = undefined;
       if (command === "stop") halt();
       if (command === "cont") {
         if (!isRunning) emit("RESUME");
         isRunning = true;
         write();
       }
-      return { status: isRunning ? "running" : "paused" };
+      return { status: special ?? (isRunning ? "running" : "paused") };
     },
   });
   return {
@@ -52,6 +56,12 @@ function createGuest() {
     agent: { freeze: async () => undefined, thaw: async () => undefined },
     isRunning: () => isRunning,
     clockCorrections: () => clockCorrections,
+    runState: () => special,
+    async enter(runState: string, event = "STOP") {
+      special = runState;
+      emit(event);
+      await clock.advance(0);
+    },
     setDisk(state: "works" | "full" | "broken") {
       disk = state;
       if (isRunning) write();
@@ -169,5 +179,33 @@ describe("a guest that is saved", () => {
     assert.deepEqual([isRunning(), clockCorrections()], [true, 2]);
     await pause.halt(async () => undefined);
     assert.equal(isRunning(), false);
+  });
+});
+
+describe("a guest that QEMU halts by itself", () => {
+  for (const runState of ["internal-error", "guest-panicked", "shutdown", "watchdog"]) {
+    test(`has crashed in the state ${runState}, and is never shown as paused`, async () => {
+      const { enter, reported } = createGuest();
+      await enter(runState);
+      assert.deepEqual(reported, ["broken"]);
+    });
+  }
+
+  test("has also crashed if that happened while no daemon ran", async () => {
+    const { pause, reported } = createGuest();
+    await pause.adopt("broken");
+    assert.deepEqual(reported, ["broken"]);
+  });
+
+  test("is paused if it can continue", async () => {
+    const { enter, reported } = createGuest();
+    await enter("debug");
+    assert.deepEqual(reported, ["paused"]);
+  });
+
+  test("is woken when it has suspended itself to memory", async () => {
+    const { enter, reported, runState } = createGuest();
+    await enter("suspended", "SUSPEND");
+    assert.deepEqual([runState(), reported], [undefined, []]);
   });
 });

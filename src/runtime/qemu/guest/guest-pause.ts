@@ -5,6 +5,8 @@
  * After a failed write of the host, QEMU halts the guest (`werror=stop`). It repeats the write when the guest resumes,
  * so nothing is lost. The guest resumes automatically when the disk works again, and is only reported as running if it
  * is not halted again.
+ *
+ * A guest that KVM cannot continue has crashed. A guest that suspends itself is woken, because its VM should run.
  */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -54,6 +56,8 @@ export interface GuestPauseOptions {
   readonly report: (event: MachineEvent & { readonly kind: "paused" | "resumed" }) => void;
   /** The guest runs again. Its clock stopped while it was halted. */
   readonly onRunning: () => void;
+  /** The guest is halted, and can never run again. */
+  readonly onBroken: () => void;
 }
 
 const RETRY = { initialMs: 1_000, maximumMs: 30_000 };
@@ -67,6 +71,9 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
   let retries: { readonly stop: AbortController; readonly ended: Promise<void> } | undefined;
   /** Set while the guest is saved. */
   let saving: Promise<void> | undefined;
+
+  /** The next halt was requested here. */
+  let isPausing = false;
 
   /** The only function that changes the state. */
   function dispatch(event: PauseEvent): void {
@@ -93,6 +100,15 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     dispatch({ kind: "continuing" });
     await options.beforeRunning();
     await execute("cont");
+  }
+
+  /** The event does not say why the guest was halted, so QEMU is asked. A halt without a known cause waits for that. */
+  async function onHalted(): Promise<void> {
+    const isExplained = isPausing || state.expectsHalt || state.fault !== undefined;
+    if (isExplained) dispatch({ kind: "halted" });
+    const activity = await readActivity(execute).catch(() => "halted" as const);
+    if (activity === "broken") options.onBroken();
+    else if (!isExplained && activity !== "running") dispatch({ kind: "halted" });
   }
 
   /** Never rejects. Ends when the guest runs again, or when the signal is aborted. */
@@ -147,14 +163,16 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     onEvent({ name, data }) {
       const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, disks) : undefined;
       if (fault !== undefined) dispatch({ kind: "disk_failed", fault });
-      if (name === "STOP") dispatch({ kind: "halted" });
+      if (name === "STOP") void onHalted();
+      if (name === "SUSPEND") void succeeds(execute("system_wakeup"));
       if (name === "RESUME") dispatch({ kind: "continued" });
     },
     async pause() {
       await saving;
       const wasBlocked = state.phase.kind === "blocked";
       await cancelRetries();
-      await execute("stop");
+      isPausing = true;
+      await execute("stop").finally(() => (isPausing = false));
       if (wasBlocked) perform({ kind: "report_paused" });
     },
     async resume() {
@@ -198,6 +216,8 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
       await whileSaving(() => work(execute), true);
     },
     async adopt(activity) {
+      if (activity === "broken") return options.onBroken();
+      if (activity === "asleep") return void (await execute("system_wakeup"));
       if (activity === "waiting_for_disk") {
         dispatch({ kind: "disk_failed", fault: findDiskFault(await query(execute, "query-block"), disks) });
       }

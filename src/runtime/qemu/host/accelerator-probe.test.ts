@@ -3,15 +3,12 @@ import { chmod, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { BlixardError } from "#base/errors.ts";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import {
   createProbeRom,
   judgeProbe,
-  planAccelerator,
-  probeAccelerator,
   type ProbeGuestOptions,
   type ProbeRun,
   runProbeGuest,
@@ -31,8 +28,8 @@ describe("the result of a test guest", () => {
   });
 
   for (const [run, reason] of [
-    [{ ...hung, letters: "" }, /the probe guest hung while starting$/],
-    [{ ...hung, letters: "RPL" }, /the probe guest hung while waiting for a timer interrupt$/],
+    [{ ...hung, letters: "" }, /did not get beyond starting in time$/],
+    [{ ...hung, letters: "RPL" }, /did not get beyond waiting for a timer interrupt in time$/],
     [{ ...crashed, letters: "RPLI" }, /the probe guest crashed while in user mode$/],
     [{ ...crashed, letters: "RX" }, /the probe guest crashed while writing nonsense$/],
     [{ ...crashed, letters: "RPLS" }, /emulates every instruction/],
@@ -43,29 +40,16 @@ describe("the result of a test guest", () => {
   ] as const) {
     it(`contains the failure: ${reason.source}`, () => assert.match(judgeProbe(run).reason, reason));
   }
-});
 
-describe("choosing the accelerator", () => {
-  const usable = { usable: true, reason: "it ran" };
-  const unusable = { usable: false, reason: "it hung" };
-
-  it("uses KVM if possible, and otherwise gives the reason", () => {
-    assert.deepEqual(planAccelerator("auto", usable), { accelerator: "kvm", reason: "it ran", kvmUsable: true });
-    assert.deepEqual(planAccelerator("kvm", usable), { accelerator: "kvm", reason: "it ran", kvmUsable: true });
-    assert.deepEqual(planAccelerator("auto", unusable), { accelerator: "tcg", reason: "it hung", kvmUsable: false });
-  });
-
-  it("refuses to start without KVM if it is required, and names the alternative", () => {
-    assert.throws(
-      () => planAccelerator("kvm", unusable),
-      (error) => {
-        assert.ok(error instanceof BlixardError);
-        assert.equal(error.code, "CONFIG_INVALID");
-        assert.match(error.message, /it hung/);
-        assert.match(error.hint ?? "", /"auto"/);
-        return true;
-      },
-    );
+  it("says nothing about KVM after a timeout, and tells a missing device from one that guests may not open", () => {
+    const refusal = (why: string): ProbeRun => {
+      const stderr = `Could not access KVM kernel module: ${why}\nqemu-system-x86_64: -accel kvm: failed to initialize kvm: ${why}\n`;
+      return { ...crashed, letters: "", exitCode: 1, stderr };
+    };
+    assert.equal(judgeProbe({ ...hung, letters: "" }).problem, "no_answer");
+    assert.equal(judgeProbe(refusal("No such file or directory")).problem, "missing");
+    assert.equal(judgeProbe(refusal("Operation not permitted")).problem, "refused");
+    assert.equal(judgeProbe(refusal("Permission denied")).problem, "refused");
   });
 });
 
@@ -107,28 +91,10 @@ describe("probing this host", () => {
     assert.deepEqual(await readdir(root), []);
   });
 
-  it("returns the accelerator that matches its finding, and leaves no files", async () => {
-    const choice = await probeAccelerator({ ...options, accelerator: "auto" });
-    assert.equal(choice.accelerator, choice.kvmUsable ? "kvm" : "tcg");
-    assert.match(choice.reason, choice.kvmUsable ? /^probe guest ran in \d+ ms$/ : /\/dev\/kvm|QEMU cannot use KVM/);
-    assert.deepEqual(await readdir(root), []);
-  });
-
-  it("starts nothing if KVM is disabled", async () => {
-    const choice = await probeAccelerator({ ...options, accelerator: "tcg", qemuPath: "/nowhere/qemu" });
-    assert.deepEqual(choice, { accelerator: "tcg", reason: "configured; KVM was not tried", kvmUsable: undefined });
-  });
-
-  it("reports a missing device without starting QEMU", async () => {
-    const devicePath = join(root, "kvm");
-    const choice = await probeAccelerator({ ...options, accelerator: "auto", devicePath, qemuPath: "/nowhere/qemu" });
-    assert.deepEqual(choice, { accelerator: "tcg", reason: `${devicePath} is missing`, kvmUsable: false });
-  });
-
   it("kills a guest that hangs, and reports its progress", async () => {
     const qemu = await fakeQemu("printf RP; exec sleep 600");
-    const run = await runProbeGuest("kvm", { ...options, qemuPath: qemu });
-    assert.match(judgeProbe(run).reason, /hung while entering long mode$/);
+    const run = await runProbeGuest("kvm", { ...options, qemuPath: qemu, timeoutMs: 1_500 });
+    assert.match(judgeProbe(run).reason, /did not get beyond entering long mode/);
     assert.deepEqual(await readdir(root), []);
   });
 

@@ -3,17 +3,15 @@
  *
  * On some hosts, `/dev/kvm` can be opened and QEMU starts, but guests do not run: with nested virtualization they may
  * hang, crash, or run a thousand times too slowly. So a ROM of half a KiB (`images/kvm-probe`) does what a kernel does,
- * and KVM is only used if it succeeds. The runtime tests this once at startup. An image may still fail to boot.
+ * and KVM is only used if it succeeds. `choose-accelerator.ts` decides when it runs. An image may still fail to boot.
  */
-import { constants } from "node:fs";
-import { access, chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
 import { runCommand } from "#process/run.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { kvmProbeCode } from "./kvm-probe-rom.ts";
+import type { RunProbe } from "./guardian-probes.ts";
 
 export interface ProbeGuestOptions {
   /** Absolute path. */
@@ -25,30 +23,23 @@ export interface ProbeGuestOptions {
    * set `--pdeathsig KILL`.
    */
   readonly wrapper?: readonly string[];
+  /** Default: as a child of this process, whose rights may differ from those of guests. */
+  readonly run?: RunProbe;
+  /** Default 5 s. */
+  readonly timeoutMs?: number;
   readonly clock: Clock;
   readonly signal?: AbortSignal;
-}
-
-export interface ProbeAcceleratorOptions extends ProbeGuestOptions {
-  readonly accelerator: ConfiguredAccelerator;
-  /** Default `/dev/kvm`, which is the only device that QEMU uses. */
-  readonly devicePath?: string;
-}
-
-export type ConfiguredAccelerator = "auto" | "kvm" | "tcg";
-
-/** Part of `RuntimeCapabilities` (there `acceleratorReason`). */
-export interface AcceleratorChoice {
-  readonly accelerator: "kvm" | "tcg";
-  readonly reason: string;
-  /** Undefined: not tested. */
-  readonly kvmUsable: boolean | undefined;
 }
 
 export interface KvmVerdict {
   readonly usable: boolean;
   /** For example "probe guest ran in 43 ms". */
   readonly reason: string;
+  /**
+   * `no_answer`: this says nothing about KVM, because the host may be busy. `missing`, `refused`: QEMU could not open the
+   * device. `emulated`: the host only pretends to have KVM.
+   */
+  readonly problem?: "no_answer" | "missing" | "refused" | "emulated" | "broken";
 }
 
 /** How the probe guest ended. */
@@ -62,7 +53,7 @@ export interface ProbeRun {
   readonly durationMs: number;
 }
 
-const TIMEOUT_MS = 1500;
+const TIMEOUT_MS = 5_000;
 const EXIT_CODE = 85;
 const LETTERS = "RPLIU";
 const ROM_BYTES = 64 * 1024;
@@ -77,74 +68,43 @@ const steps = [
   "ending",
 ] as const;
 
-/**
- * The accelerator to use, with the reason. Tests KVM unless `tcg` is configured.
- * @throws BlixardError CONFIG_INVALID if `kvm` is configured but not usable; TOOL_MISSING; DATA_DIRECTORY_UNUSABLE; the
- * signal's reason
- */
-export async function probeAccelerator(options: ProbeAcceleratorOptions): Promise<AcceleratorChoice> {
-  const verdict = options.accelerator === "tcg" ? undefined : await probeKvm(options);
-  return planAccelerator(options.accelerator, verdict);
-}
-
-/** @param kvm undefined if it was not tested */
-export function planAccelerator(configured: ConfiguredAccelerator, kvm: KvmVerdict | undefined): AcceleratorChoice {
-  if (configured === "tcg") {
-    return { accelerator: "tcg", reason: "configured; KVM was not tried", kvmUsable: undefined };
+export function judgeProbe({ letters, timedOut, exitCode, stderr, durationMs }: ProbeRun): KvmVerdict {
+  if (exitCode === EXIT_CODE && letters === LETTERS) {
+    return { usable: true, reason: `probe guest ran in ${Math.round(durationMs)} ms` };
   }
-  const { usable, reason } = kvm ?? { usable: false, reason: "KVM was not tried" };
-  if (configured === "kvm" && !usable) {
-    throw new BlixardError("CONFIG_INVALID", `runtime.accelerator is "kvm", which is not usable here: ${reason}`, {
-      hint: 'Set runtime.accelerator to "auto" to run guests without KVM where it is not usable.',
-    });
-  }
-  return { accelerator: usable ? "kvm" : "tcg", reason, kvmUsable: usable };
-}
-
-async function probeKvm(options: ProbeAcceleratorOptions): Promise<KvmVerdict> {
-  const devicePath = options.devicePath ?? "/dev/kvm";
-  try {
-    await access(devicePath, constants.R_OK | constants.W_OK);
-  } catch (error) {
-    return { usable: false, reason: describeAccess(devicePath, error) };
-  }
-  return judgeProbe(await runProbeGuest("kvm", options));
-}
-
-function describeAccess(path: string, error: unknown): string {
-  const code = systemCodeOf(error);
-  if (code === "ENOENT") return `${path} is missing`;
-  if (code === "EACCES" || code === "EPERM") return `${path} is there, but this user may not open it`;
-  return `${path} cannot be opened (${String(code)})`;
-}
-
-export function judgeProbe(run: ProbeRun): KvmVerdict {
-  if (run.exitCode === EXIT_CODE && run.letters === LETTERS) {
-    return { usable: true, reason: `probe guest ran in ${Math.round(run.durationMs)} ms` };
-  }
-  return { usable: false, reason: describeFailure(run) };
-}
-
-function describeFailure({ letters, timedOut, exitCode, stderr }: ProbeRun): string {
+  const unusable = (problem: NonNullable<KvmVerdict["problem"]>, reason: string) => ({
+    usable: false,
+    problem,
+    reason,
+  });
   if (letters.endsWith("S")) {
-    return "/dev/kvm is there, but the host emulates every instruction of a guest's kernel, slower than without KVM";
+    const reason = "the host emulates every instruction of a guest's kernel, slower than without KVM";
+    return unusable("emulated", `/dev/kvm is there, but ${reason}`);
   }
+  const step = (LETTERS.startsWith(letters) ? steps[letters.length] : undefined) ?? "writing nonsense";
+  if (timedOut) return unusable("no_answer", `the probe guest of KVM did not get beyond ${step} in time`);
   const message = stderr.trim().split("\n").at(-1) ?? "";
-  if (letters === "" && !timedOut && exitCode !== 0 && message !== "") return `QEMU cannot use KVM: ${message}`;
-  const step = LETTERS.startsWith(letters) ? steps[letters.length] : undefined;
-  return `/dev/kvm is there, but the probe guest ${timedOut ? "hung" : "crashed"} while ${step ?? "writing nonsense"}`;
+  if (letters !== "" || exitCode === 0 || message === "") {
+    return unusable("broken", `/dev/kvm is there, but the probe guest crashed while ${step}`);
+  }
+  if (/No such (?:file|device)/.test(message)) return unusable("missing", "/dev/kvm is missing");
+  const refusal = /Permission denied|Operation not permitted/.exec(message)?.[0];
+  if (refusal !== undefined) return unusable("refused", `guests may not open /dev/kvm: ${refusal}`);
+  return unusable("broken", `QEMU cannot use KVM: ${message}`);
 }
 
 /**
- * Runs the probe guest for at most 1.5 s and removes its files.
+ * Runs the probe guest and removes its files.
  * @throws BlixardError TOOL_MISSING, DATA_DIRECTORY_UNUSABLE; the signal's reason
  */
 export async function runProbeGuest(accelerator: "kvm" | "tcg", options: ProbeGuestOptions): Promise<ProbeRun> {
-  const { clock, wrapper = [], signal } = options;
+  const { clock, wrapper = [], run, timeoutMs = TIMEOUT_MS, signal } = options;
   await using rom = await writeRom(options.directory);
-  const [command = options.qemuPath, ...args] = [...wrapper, options.qemuPath, ...probeArgs(accelerator, rom.path)];
+  const romPath = run === undefined ? rom.path : "/proc/self/fd/3";
+  const [command = options.qemuPath, ...args] = [...wrapper, options.qemuPath, ...probeArgs(accelerator, romPath)];
+  const program = { command, args, timeoutMs, signal };
   const startMs = clock.monotonicMs();
-  const result = await runCommand({ command, args, timeoutMs: TIMEOUT_MS, signal });
+  const result = await (run?.({ ...program, files: [rom.path] }) ?? runCommand(program));
   return {
     exitCode: result.code,
     letters: result.stdout,

@@ -49,13 +49,13 @@ describe("the host's TSC frequency in the kernel log", () => {
 });
 
 describe("the machine type", () => {
-  it("is microvm with KVM if the frequency is known, otherwise q35", () => {
-    assert.deepEqual(planMachineType({ configured: "auto", accelerator: "kvm", tscKhz: 2_095_078 }), {
-      machineType: "microvm",
-      reason: "the host's TSC runs at 2095078 kHz",
-      tscKhz: 2_095_078,
-    });
-    assert.equal(planMachineType({ configured: "auto", accelerator: "kvm", tscKhz: undefined }).machineType, "q35");
+  it("is microvm with KVM, which needs no frequency, and otherwise q35", () => {
+    for (const tscKhz of [2_095_078, undefined]) {
+      for (const configured of ["auto", "microvm"] as const) {
+        const choice = planMachineType({ configured, accelerator: "kvm", tscKhz });
+        assert.deepEqual(choice, { machineType: "microvm", tscKhz: undefined });
+      }
+    }
     assert.equal(planMachineType({ configured: "auto", accelerator: "tcg", tscKhz: 2_095_078 }).machineType, "q35");
   });
 
@@ -67,7 +67,7 @@ describe("the machine type", () => {
     );
   });
 
-  it("is never microvm without the frequency, and the error names the alternative", () => {
+  it("is never an emulated microvm without the frequency, and the error names the alternative", () => {
     assert.throws(
       () => planMachineType({ configured: "microvm", accelerator: "tcg", tscKhz: undefined }),
       (error) => error instanceof BlixardError && error.code === "CONFIG_INVALID" && /"q35"/.test(error.hint ?? ""),

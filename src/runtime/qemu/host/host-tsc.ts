@@ -1,8 +1,9 @@
 /**
- * The frequency of the host's time stamp counter (TSC), which determines the machine type.
+ * The frequency of the host's time stamp counter (TSC), which emulated guests need.
  *
- * In the microvm machine, the kernel has no reliable timer to measure the TSC and sometimes hangs. With
- * `tsc_early_khz=`, it does not. Only the host's kernel log contains the frequency, and it may be unreadable or
+ * With KVM, a guest reads its frequency from kvm-clock, and keeps it on other hosts. In an emulated microvm, the kernel
+ * has no reliable timer to measure the TSC and sometimes hangs. With `tsc_early_khz=`, it does not.
+ * Only the host's kernel log contains the frequency, and it may be unreadable or
  * incomplete.
  *
  * Without KVM, the kernel also measures the timer of its processor, in steps of 4 ms. If the host is busy and QEMU has to
@@ -23,8 +24,7 @@ export interface MachineTypeInput {
 
 export interface MachineTypeChoice {
   readonly machineType: "q35" | "microvm";
-  readonly reason: string;
-  /** For the guest's `tsc_early_khz=`. Always set for microvm. */
+  /** For the guest's `tsc_early_khz=`. Always set for an emulated microvm, and never with KVM. */
   readonly tscKhz: number | undefined;
 }
 
@@ -34,20 +34,14 @@ const MAXIMUM_RECORDS = 20_000;
 const MINIMUM_KHZ = 100_000;
 const MAXIMUM_KHZ = 20_000_000;
 
-/** @throws BlixardError CONFIG_INVALID if microvm is configured and the frequency is unknown */
+/** @throws BlixardError CONFIG_INVALID if an emulated microvm is configured and the frequency is unknown */
 export function planMachineType({ configured, accelerator, tscKhz }: MachineTypeInput): MachineTypeChoice {
-  if (configured === "q35") return { machineType: "q35", reason: "configured", tscKhz };
-  if (configured === "auto" && accelerator !== "kvm") {
-    return { machineType: "q35", reason: "without KVM, guests on a microvm can hang on a busy host", tscKhz };
-  }
-  if (tscKhz !== undefined) {
-    const known = `the host's TSC runs at ${tscKhz} kHz`;
-    return { machineType: "microvm", reason: configured === "auto" ? known : `configured; ${known}`, tscKhz };
-  }
-  if (configured === "auto") return { machineType: "q35", reason: "the host's TSC frequency is unknown", tscKhz };
+  if (accelerator === "kvm") return { machineType: configured === "auto" ? "microvm" : configured, tscKhz: undefined };
+  if (configured !== "microvm") return { machineType: "q35", tscKhz };
+  if (tscKhz !== undefined) return { machineType: "microvm", tscKhz };
   throw new BlixardError(
     "CONFIG_INVALID",
-    'runtime.machine is "microvm", whose guests hang at random unless the host\'s TSC frequency is known, and it is not',
+    'runtime.machine is "microvm", whose guests hang at random without KVM unless the host\'s TSC frequency is known, and it is not',
     {
       hint: 'Set runtime.machine to "auto" or "q35", or let the node read the kernel log (sysctl kernel.dmesg_restrict=0).',
     },
@@ -55,7 +49,7 @@ export function planMachineType({ configured, accelerator, tscKhz }: MachineType
 }
 
 /**
- * For a VM that asks for microvm, whatever the node's own choice is.
+ * For an emulated VM that asks for microvm, whatever the node's own choice is.
  * @param commandLine of the guest's kernel, which may contain the frequency already
  * @throws BlixardError HYPERVISOR_FAILED if the guest could hang
  */
@@ -63,7 +57,7 @@ export function requireTscFrequency(tscKhz: number | undefined, commandLine: str
   if (tscKhz !== undefined || /(?:^|\s)tsc_early_khz=/.test(commandLine)) return;
   throw new BlixardError(
     "HYPERVISOR_FAILED",
-    "guests on a microvm hang at random on this node, because its TSC frequency is unknown",
+    "guests on a microvm hang at random on this node, because it has no KVM and its TSC frequency is unknown",
     {
       hint: "Create the VM with `--machine q35`, or let the node read the kernel log (sysctl kernel.dmesg_restrict=0).",
     },

@@ -17,7 +17,7 @@ import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
 import { readSnapshotRecord } from "../saved/snapshot-disks.ts";
-import type { LaunchHost } from "../machine/launch-host.ts";
+import type { OfferingHost } from "../machine/launch-host.ts";
 import { hasEgress, hostnameOf, type MadeParts, needsAgent, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
 import { findResumeSource } from "../saved/resume-source.ts";
@@ -37,7 +37,7 @@ const END_WAIT_MS = 3_000;
 export async function launchVm(
   asked: LaunchRequest,
   directory: VmDirectory,
-  host: LaunchHost,
+  host: OfferingHost,
   signal: AbortSignal,
 ): Promise<QemuMachine> {
   // First of all, because the cluster no longer counts on this memory, even if the launch fails.
@@ -63,7 +63,7 @@ export async function launchVm(
 
 async function timePhase<T>(
   phase: "disks" | "network" | "vmm_spawn",
-  { clock, telemetry }: LaunchHost,
+  { clock, telemetry }: OfferingHost,
   run: () => Promise<T>,
 ): Promise<T> {
   const startMs = clock.monotonicMs();
@@ -99,7 +99,7 @@ async function giveUpSavedState({ vmName }: LaunchRequest, directory: VmDirector
 async function makeDisks(
   request: LaunchRequest,
   { directory, hasNewRoot }: { readonly directory: VmDirectory; readonly hasNewRoot: boolean },
-  host: LaunchHost,
+  host: OfferingHost,
   signal: AbortSignal,
 ): Promise<readonly QemuDisk[]> {
   const { vmId, image, spec, hasDisks } = request;
@@ -139,7 +139,7 @@ async function describeVm(directory: VmDirectory, request: LaunchRequest): Promi
   await writeVmDescription(directory.description, descriptionOf(request));
 }
 
-async function makeNetwork(request: LaunchRequest, host: LaunchHost): Promise<VmNetworkPlan> {
+async function makeNetwork(request: LaunchRequest, host: OfferingHost): Promise<VmNetworkPlan> {
   const { vmId, spec } = request;
   const { confinement, egressGuard } = host;
   const ensure = async (): Promise<VmNetworkPlan> => {
@@ -172,7 +172,7 @@ async function makeNetwork(request: LaunchRequest, host: LaunchHost): Promise<Vm
 async function startMachine(
   request: LaunchRequest,
   directory: VmDirectory,
-  host: LaunchHost,
+  host: OfferingHost,
   made: MadeParts,
   signal: AbortSignal,
 ): Promise<QemuMachine> {
@@ -214,7 +214,7 @@ async function startMachine(
 async function writeGuestFiles(
   request: LaunchRequest,
   directory: VmDirectory,
-  host: LaunchHost,
+  host: OfferingHost,
   made: MadeParts,
   plan: QemuPlan,
 ): Promise<void> {
@@ -237,7 +237,7 @@ async function writeGuestFiles(
 
 async function buildSeed(
   request: LaunchRequest,
-  host: LaunchHost,
+  host: OfferingHost,
   { network: { network } }: MadeParts,
 ): Promise<Buffer> {
   const { vmId, spec } = request;
@@ -247,7 +247,7 @@ async function buildSeed(
 }
 
 /** Without a reply, it is unknown whether the guest runs, so it is ended. */
-async function spawnOrEnd(client: GuardianClient, command: GuestCommand, host: LaunchHost): Promise<GuestReport> {
+async function spawnOrEnd(client: GuardianClient, command: GuestCommand, host: OfferingHost): Promise<GuestReport> {
   try {
     return await client.spawn(command);
   } catch (error) {
@@ -287,7 +287,7 @@ function identify({ vmId, vmName }: LaunchRequest): { "blixard.vm.id": string; "
   return { "blixard.vm.id": vmId, "blixard.vm.name": vmName };
 }
 
-function describe({ instanceId, spec }: LaunchRequest, { capabilities }: LaunchHost, { argv }: GuestCommand) {
+function describe({ instanceId, spec }: LaunchRequest, { capabilities }: OfferingHost, { argv }: GuestCommand) {
   const machine = argv[argv.indexOf("-machine") + 1];
   return {
     "blixard.vm.instance_id": instanceId,

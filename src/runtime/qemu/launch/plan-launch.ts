@@ -1,15 +1,16 @@
 /** Plans the launch of a VM: the machine that QEMU creates, and the guardian's command. Changes nothing. */
-import type { GuestCommand } from "#guardian/protocol.ts";
+import type { GuestCommand, PowerOff } from "#guardian/protocol.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { MaterializedImage } from "#model/image/image.ts";
+import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
+import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import { requireTscFrequency } from "../host/host-tsc.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
-import type { LaunchHost } from "../machine/launch-host.ts";
+import type { OfferingHost } from "../machine/launch-host.ts";
 import {
   machineTypeFor,
   planChannels,
@@ -18,7 +19,7 @@ import {
   type QemuDisk,
   type QemuPlan,
 } from "../plan/qemu-arguments.ts";
-import { planContinuation, savedMachineOf } from "../plan/machine-compatibility.ts";
+import { cpuOf, planBootMachine, planContinuation, planContinuedMachine } from "../plan/machine-compatibility.ts";
 import type { ResumeSource } from "../saved/resume-source.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
@@ -40,35 +41,48 @@ export interface LaunchPlan {
   readonly command: GuestCommand;
 }
 
-/** @throws BlixardError IMAGE_INVALID; TOOL_MISSING if the firmware is not installed */
+/** @throws BlixardError IMAGE_INVALID; HYPERVISOR_FAILED; TOOL_MISSING if the firmware is not installed */
 export function planLaunch(
   request: LaunchRequest,
   directory: VmDirectory,
-  host: LaunchHost,
+  host: OfferingHost,
   parts: MachineParts,
 ): LaunchPlan {
-  const plan = planMachine(request, host, parts);
-  const note = planNote(request, host, parts, plan);
+  const hardware = planHardware(request, host, parts.saved?.machine);
+  const plan = planMachine(request, host, parts, hardware);
+  const note = planNote(request, host, parts, plan, hardware);
   return { plan, note, command: planCommand(request, directory, host, parts, plan, note) };
 }
 
-function planMachine(request: LaunchRequest, host: LaunchHost, { disks, network, saved }: MachineParts): QemuPlan {
+function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMachine | undefined): SavedMachine {
+  if (saved !== undefined) return planContinuedMachine(host, saved);
+  const { spec, image, trace, commonCpu } = request;
+  const { accelerator, machineType: usual, tscKhz } = host.capabilities;
+  const machineType = machineTypeFor(spec.machine ?? usual, { hasKernel: image.kernelPath !== undefined });
+  if (machineType === "microvm" && accelerator === "tcg") {
+    requireTscFrequency(tscKhz, `${image.commandLine} ${spec.commandLine}`);
+  }
+  return planBootMachine(host, { machineType, cpu: spec.cpu, commonCpu, hasBaggage: trace?.baggage !== undefined });
+}
+
+function planMachine(
+  request: LaunchRequest,
+  host: OfferingHost,
+  { disks, network, saved }: MachineParts,
+  hardware: SavedMachine,
+): QemuPlan {
   const { vmId, vmName, spec, image, trace } = request;
   if (image.kernelPath === undefined && image.disk === undefined) {
     throw new BlixardError("IMAGE_INVALID", `image ${spec.image} has neither a kernel nor a disk`);
   }
   const hasKernel = image.kernelPath !== undefined;
-  const machineType = saved?.machine.machineType ?? machineTypeFor(spec.machine ?? host.machineType, { hasKernel });
-  // A saved guest has measured the frequency already.
-  if (machineType === "microvm" && saved === undefined) {
-    requireTscFrequency(host.tscKhz, `${image.commandLine} ${spec.commandLine}`);
-  }
   return {
     vmId,
     vmName,
     hostname: hostnameOf(request),
-    accelerator: host.capabilities.accelerator,
-    machineType,
+    accelerator: hardware.accelerator,
+    machineType: hardware.machineType,
+    cpu: cpuOf(hardware),
     ...(saved === undefined ? {} : planContinuation(saved.machine, host)),
     vcpus: spec.vcpus,
     memoryBytes: spec.memoryBytes,
@@ -79,7 +93,7 @@ function planMachine(request: LaunchRequest, host: LaunchHost, { disks, network,
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     hasContainerSettings: containerSettings(spec) !== undefined,
-    hasBaggage: saved?.machine.hasBaggage ?? trace?.baggage !== undefined,
+    hasBaggage: hardware.hasBaggage,
     hasSeed: hasSeed(request),
     hasSsh: hasSsh(request),
     memory: saved === undefined ? undefined : { kind: saved.memory },
@@ -88,13 +102,14 @@ function planMachine(request: LaunchRequest, host: LaunchHost, { disks, network,
 
 function planNote(
   request: LaunchRequest,
-  host: LaunchHost,
+  host: OfferingHost,
   { disks, network, saved }: MachineParts,
   plan: QemuPlan,
+  hardware: SavedMachine,
 ): InstanceNote {
   const { spec, image, vmName } = request;
   const hasKernel = image.kernelPath !== undefined;
-  const tscKhz = plan.machineType === "microvm" ? host.tscKhz : undefined;
+  const tscKhz = plan.machineType === "microvm" ? host.capabilities.tscKhz : undefined;
   return {
     version: 1,
     vmName,
@@ -119,14 +134,14 @@ function planNote(
     tapName: network.tapName,
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
     isKeptFromHost: hasEgress(request) && host.egressGuard !== undefined,
-    machine: { plan, saved: savedMachineOf(host, plan), replacedBootMs: saved?.bootMs },
+    machine: { plan, saved: hardware, replacedBootMs: saved?.bootMs },
   };
 }
 
 function planCommand(
   request: LaunchRequest,
   directory: VmDirectory,
-  host: LaunchHost,
+  host: OfferingHost,
   { network, saved }: MachineParts,
   plan: QemuPlan,
   note: InstanceNote,
@@ -148,6 +163,8 @@ function planCommand(
     needsHostNetwork: network.needsHostNetwork,
     templateGroup: saved?.memory !== "private" ? undefined : host.confinement.templateGroupOf(image.digest),
   });
+  // It only matters whether the image has a disk.
+  const guest = { spec, imageDiskBytes: image.disk === undefined ? 0 : 1 };
   return {
     vmId,
     instanceId,
@@ -156,7 +173,7 @@ function planCommand(
     logDir: directory.root,
     channels: planChannels(plan),
     companion: network.companion,
-    powerOff: planPowerOff(note),
+    powerOff: { ...planPowerOff(note), timeoutMs: stopTimeoutOf(guest, plan.accelerator) },
     files: planOpenedFiles(plan).flatMap((file) => paths[file] ?? []),
     fenced: mayStartElsewhere(spec),
     metadata: note,
@@ -164,7 +181,7 @@ function planCommand(
 }
 
 /** A guest with an agent may have no power button. */
-function planPowerOff({ expectsAgent }: InstanceNote): GuestCommand["powerOff"] {
+function planPowerOff({ expectsAgent }: InstanceNote): PowerOff {
   return expectsAgent
     ? { channel: "agent", line: JSON.stringify({ type: "poweroff", id: "guardian" }) }
     : { channel: "qmp", line: JSON.stringify({ execute: "system_powerdown" }) };

@@ -6,6 +6,7 @@ import { portTaken } from "../network/vm-network.ts";
 
 export function planStartError(exit: VmExit, ports: readonly PublishedPort[]): BlixardError {
   const words = exit.detail;
+  // The first line has QEMU's reason.
   const cause = new Error(words.trim() || "it said nothing");
   if (/Could not set up host forwarding rule|Failed to bind port|Couldn't listen/.test(words)) {
     return portTaken(ports, cause);
@@ -24,6 +25,6 @@ export function planStartError(exit: VmExit, ports: readonly PublishedPort[]): B
   }
   return new BlixardError("HYPERVISOR_FAILED", "QEMU ended at its start", {
     cause,
-    hint: "See QEMU's own message below.",
+    hint: "`blixard vm get NAME` shows all of QEMU's output.",
   });
 }

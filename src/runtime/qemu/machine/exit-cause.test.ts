@@ -110,3 +110,29 @@ describe("the end of a container's program", () => {
     });
   }
 });
+
+describe("the first line of an exit's details, which the CLI and the log show,", () => {
+  const firstLine = (more: Partial<GuestExit>): string => {
+    const { cause, detail } = planVmExit(exitWith(more));
+    return `${cause}: ${detail.split("\n")[0]}`;
+  };
+
+  it("has QEMU's reason for a failed start, not its warnings", () => {
+    const reason = "qemu-system-x86_64: -accel kvm: failed to initialize kvm: Operation not permitted";
+    const stderrTail = `qemu-system-x86_64: warning: something else\n${reason}\nA hint.\n`;
+    assert.equal(firstLine({ code: 1, stderrTail }), `crash: the hypervisor ended with exit code 1: ${reason}`);
+  });
+
+  it("has QEMU's reason if KVM could not continue the guest, however long the rest is", () => {
+    const stderrTail = `KVM internal error. Suberror: 1\n${"RAX=0000000000000000\n".repeat(190)}qemu-system-x86_64: terminating on signal 15\n`;
+    for (const reason of ["cannot_continue", "forced"] as const) {
+      assert.match(firstLine({ reason, stderrTail }), /^crash: QEMU halted .*: KVM internal error\. Suberror: 1$/);
+    }
+  });
+
+  it("says whether the guest powered off when its host was shut down", () => {
+    const reason = "host_shutdown";
+    assert.equal(firstLine({ reason, ...shutdown("guest-shutdown") }), "host_shutdown: the guest powered off");
+    assert.match(firstLine({ reason, ...shutdown("host-signal") }), /^host_shutdown: .* without a power-off/);
+  });
+});

@@ -14,13 +14,25 @@ type Verdict = Pick<VmExit, "cause" | "detail"> & Partial<Pick<VmExit, "exitCode
 const qmpEvent = z.object({ event: z.string(), data: z.optional(z.object({ reason: z.optional(z.string()) })) });
 
 const MAXIMUM_QUOTE_LENGTH = 200;
+const MAXIMUM_REASON_LENGTH = 400;
 
 /** @param readyPort the port that the guest had to open, if there is one */
 export function planVmExit(exit: GuestExit, readyPort?: number): VmExit {
   const { cause, detail, exitCode, signal } =
     exit.reason === "" ? judgeOwnEnd(exit) : judgeGivenReason(exit.reason, exit, readyPort);
-  const words = [detail, exit.stderrTail.trim()].filter((part) => part !== "");
-  return { cause, exitCode, signal, timeMs: exit.timeMs, detail: words.join("\n").slice(-MAXIMUM_EXIT_DETAIL_LENGTH) };
+  const output = exit.stderrTail.trim();
+  // Most readers only get the first line.
+  const reason = cause === "crash" || cause === "start_failed" ? findQemuReason(output) : "";
+  const first = [detail, reason].filter((part) => part !== "").join(": ");
+  const rest = output === reason ? "" : output.slice(first.length + 1 - MAXIMUM_EXIT_DETAIL_LENGTH);
+  return { cause, exitCode, signal, timeMs: exit.timeMs, detail: `${first}\n${rest}`.trim() };
+}
+
+/** The line of QEMU's output that says why it gave up. Warnings may precede it, and hints or registers follow it. */
+function findQemuReason(output: string): string {
+  const lines = output.split("\n").filter((line) => !/warning:|terminating on signal/.test(line));
+  const reason = lines.find((line) => line.startsWith("KVM")) ?? lines.findLast((line) => line.startsWith("qemu"));
+  return (reason ?? lines.at(-1) ?? "").slice(0, MAXIMUM_REASON_LENGTH);
 }
 
 const reasons: Readonly<Record<Exclude<ExitReason, "">, Verdict>> = {
@@ -32,13 +44,23 @@ const reasons: Readonly<Record<Exclude<ExitReason, "">, Verdict>> = {
   },
   start_failed: { cause: "start_failed", detail: "" },
   fenced: { cause: "fenced", detail: "the node had lost contact with the cluster, and the VM may run on another node" },
-  guardian_stopped: { cause: "killed", detail: "the guardian was asked to end, and its guests with it" },
+  cannot_continue: { cause: "crash", detail: "QEMU halted the guest, and cannot continue it" },
+  guardian_stopped: { cause: "guardian_stopped", detail: "" },
+  host_shutdown: { cause: "host_shutdown", detail: "" },
   guardian_lost: { cause: "guardian_lost", detail: "the guardian died, and its guests with it" },
   host_rebooted: { cause: "host_rebooted", detail: "the host was restarted" },
 };
 
 function judgeGivenReason(reason: Exclude<ExitReason, "">, exit: GuestExit, readyPort: number | undefined): Verdict {
   const verdict = reasons[reason];
+  if (reason === "guardian_stopped" || reason === "host_shutdown") {
+    const hasPoweredOff = judgeOwnEnd(exit).cause !== "killed";
+    return { ...verdict, detail: hasPoweredOff ? "the guest powered off" : "the guest was ended without a power-off" };
+  }
+  // A guardian of an earlier version calls every reason that it does not know "forced".
+  if (reason === "forced" && /^KVM(?: internal error|: entry failed)/m.test(exit.stderrTail)) {
+    return reasons.cannot_continue;
+  }
   if (reason !== "boot_timeout") return verdict;
   const missing = readyPort === undefined ? verdict.detail : `port ${readyPort} accepted no connection`;
   const panic = findPanic(exit);

@@ -3,6 +3,7 @@ import { chmod, mkdir } from "node:fs/promises";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestReport } from "#guardian/protocol.ts";
 import type { Clock } from "#base/clock.ts";
+import type { SavedMachine } from "#model/image/image.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
@@ -11,16 +12,18 @@ import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import type { QemuMachine } from "./qemu-machine.ts";
 import type { RenewalQueue } from "../guest/renewal-queue.ts";
-import { probeAccelerator } from "../host/accelerator-probe.ts";
-import { planMachineType, readHostTscKhz } from "../host/host-tsc.ts";
 import { createVersionReader } from "../host/qemu-version.ts";
 
+/** What new guests get at one moment. See `host-offer.ts`. */
+export interface HostOffer {
+  readonly capabilities: RuntimeCapabilities & Pick<SavedMachine, "accelerator" | "machineType">;
+}
+
+export type OfferingHost = LaunchHost & HostOffer;
+
 export interface LaunchHost {
-  readonly capabilities: RuntimeCapabilities & { readonly accelerator: "kvm" | "tcg" };
   /** Version of QEMU, which an upgrade may have replaced since the start. */
   readonly readVersion: () => Promise<string>;
-  readonly machineType: "q35" | "microvm";
-  readonly tscKhz: number | undefined;
   readonly qemuPath: string;
   readonly guestAgentPath: string;
   readonly tools: FindToolOptions;
@@ -36,7 +39,7 @@ export interface LaunchHost {
   readonly addMachine: (report: GuestReport, note: InstanceNote) => QemuMachine;
 }
 
-// --- Finds out what this host can run, and with which programs. Creates the directories of guests.
+// --- Finds the programs that run guests, and creates the directories of guests.
 
 export interface HostOptions {
   readonly vmsDir: string;
@@ -52,12 +55,9 @@ export interface HostOptions {
   readonly clock: Clock;
 }
 
-type PreparedHost = Pick<
-  LaunchHost,
-  "capabilities" | "readVersion" | "machineType" | "tscKhz" | "qemuPath" | "tools" | "isRoot" | "confinement" | "clock"
->;
+type PreparedHost = Pick<LaunchHost, "readVersion" | "qemuPath" | "tools" | "isRoot" | "confinement" | "clock">;
 
-/** @throws BlixardError TOOL_MISSING, TOOL_TOO_OLD, KVM_UNUSABLE */
+/** @throws BlixardError TOOL_MISSING, TOOL_TOO_OLD */
 export async function prepareHost(options: HostOptions): Promise<PreparedHost> {
   const { vmsDir, runDir, tools, isRoot, clock } = options;
   const qemuPath = findTool(options.qemuBinary, tools);
@@ -66,29 +66,6 @@ export async function prepareHost(options: HostOptions): Promise<PreparedHost> {
   await mkdir(vmsDir, { recursive: true, mode: 0o700 });
   await chmod(vmsDir, 0o700);
   const readVersion = createVersionReader(qemuPath);
-  const [hypervisorVersion, choice] = await Promise.all([
-    readVersion(),
-    probeAccelerator({
-      accelerator: options.accelerator,
-      qemuPath,
-      directory: runDir,
-      wrapper: confinement.wrapperFor("probe", { needsHostNetwork: false }),
-      clock,
-    }),
-  ]);
-  const { accelerator } = choice;
-  const { machineType, tscKhz } = planMachineType({
-    configured: options.machine,
-    accelerator,
-    tscKhz: readHostTscKhz(),
-  });
-  const capabilities = {
-    driver: "qemu" as const,
-    accelerator,
-    acceleratorReason: choice.reason,
-    kvmUsable: choice.kvmUsable,
-    hypervisorVersion,
-    machineType,
-  };
-  return { capabilities, readVersion, machineType, tscKhz, qemuPath, tools, isRoot, confinement, clock };
+  await readVersion();
+  return { readVersion, qemuPath, tools, isRoot, confinement, clock };
 }

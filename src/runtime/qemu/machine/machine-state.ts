@@ -37,7 +37,9 @@ export type MachineInput =
   | { readonly kind: "channel_opened"; readonly label: unknown }
   /** The guest runs again. Its clock stopped while it was halted. */
   | { readonly kind: "continued" }
-  /** The guest must not go on: there is nothing to boot, or it has the identity of its template. */
+  /** It was paused for long enough that users saw it. */
+  | { readonly kind: "resumed" }
+  /** The guest must not go on: there is nothing to boot, it has the identity of its template, or it has crashed. */
   | { readonly kind: "failed"; readonly reason: ExitReason }
   | { readonly kind: "exited"; readonly exit: VmExit }
   | { readonly kind: "let_go" };
@@ -96,6 +98,8 @@ export function stepMachine(state: MachineState, input: MachineInput, timeMs: nu
       );
     case "continued":
       return stepTo(state, { kind: "correct_clock" });
+    case "resumed":
+      return stepTo(state, warnOfClock(state, timeMs));
     case "failed":
       return stepTo(state, { kind: "kill", reason: input.reason });
     case "exited":
@@ -113,7 +117,7 @@ export function planAdoption(
 ): "watch" | "begin" | "kill" {
   const origin = originOf(state);
   const isRestored = origin === "boot" || known !== undefined || activity === "running";
-  if (isRestored) return activity === "not_begun" ? "begin" : "watch";
+  if (isRestored || activity === "broken") return activity === "not_begun" ? "begin" : "watch";
   // Its guest belongs to another host. Or it has just arrived, and now boots from its disks.
   return origin === "other_host" ? "kill" : "begin";
 }
@@ -167,7 +171,15 @@ function see(before: MachineState, sign: ReadinessSource, timeMs: number): Machi
 function becomeReady(state: MachineState, ready: Readiness): MachineStep {
   const wasHalted = originOf(state) === "suspension" || originOf(state) === "other_host";
   const event = { kind: "ready", ...ready } as const;
-  return stepTo({ ...state, ready }, { kind: "report", event }, wasHalted && { kind: "correct_clock" });
+  const warning = originOf(state) === "suspension" && warnOfClock(state, ready.timeMs);
+  return stepTo({ ...state, ready }, { kind: "report", event }, wasHalted && { kind: "correct_clock" }, warning);
+}
+
+/** Only Blixard's agent corrects the clock of its guest. */
+function warnOfClock({ note }: MachineState, timeMs: number): MachineEffect | false {
+  const message =
+    "The guest's clock stood still while it was halted, and is behind until the guest synchronizes it. With --guest-agent yes, the node corrects it.";
+  return !note.expectsAgent && { kind: "report", event: { kind: "warned", message, timeMs } };
 }
 
 /** An effect that is false is left out. */

@@ -79,6 +79,8 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   readonly bootMs: number;
   /** Continues to observe a guest that an earlier daemon started. */
   adopt(): Promise<void>;
+  /** Reports something that does not work, although the guest runs. */
+  warn(message: string): void;
   /** The guardian reported the exit. */
   end(exit: GuestExit): void;
   /** Resolves after the exit. */
@@ -151,6 +153,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     note,
     pid: report.identity?.pid,
     publishedPorts: note.publishedPorts,
+    hardware: note.machine?.saved,
     mustReport: note.mustReport,
     get readinessSoFar() {
       return bestReadiness(state.signs);
@@ -184,6 +187,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     },
     halt: pause.halt,
     execute,
+    warn: (message) => parts.events.push({ kind: "warned", message, timeMs: clock.now() }),
     end: (exit) => dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) }),
     letGo: () => dispatch({ kind: "let_go" }),
 
@@ -245,8 +249,12 @@ function createParts(
     hasRoom: async () => hasRoom(directory.root),
     beforeRunning: options.beforeRunning,
     hasEnded,
-    report: events.push,
+    report(event) {
+      events.push(event);
+      if (event.kind === "resumed") dispatch({ kind: "resumed" });
+    },
     onRunning: () => dispatch({ kind: "continued" }),
+    onBroken: () => dispatch({ kind: "failed", reason: "cannot_continue" }),
   });
   const agent = createAgentLink({
     vmId,

@@ -13,7 +13,11 @@ export type GuestActivity =
   /** QEMU is about to send the last of its state, and refuses `cont`. */
   | "leaving"
   /** Its state was sent. QEMU sends it again only after it has run. */
-  | "sent";
+  | "sent"
+  /** The guest has suspended itself to memory, and waits for a key or a button that nobody presses. */
+  | "asleep"
+  /** Only a reset would make it run again. */
+  | "broken";
 
 const activities = {
   prelaunch: "not_begun",
@@ -27,12 +31,13 @@ const activities = {
   "restore-vm": "halted",
   debug: "halted",
   colo: "halted",
-  // These need more than `cont`, but nothing treats them differently yet.
-  suspended: "halted",
-  shutdown: "halted",
-  watchdog: "halted",
-  "guest-panicked": "halted",
-  "internal-error": "halted",
+  suspended: "asleep",
+  // With Blixard's arguments, QEMU ends instead of entering the first three.
+  shutdown: "broken",
+  watchdog: "broken",
+  "guest-panicked": "broken",
+  // KVM cannot run the guest's next instruction. QEMU says why on stderr.
+  "internal-error": "broken",
 } as const satisfies Readonly<Record<string, GuestActivity>>;
 
 /** A run state of a later version counts as halted. */

@@ -4,34 +4,72 @@
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { BlixardError } from "#base/errors.ts";
+import {
+  findLack,
+  type GuestProcessor,
+  HOST_CPU,
+  isOtherClock,
+  planBootProcessor,
+  planCommonCpu,
+  planContinuedCpu,
+} from "#model/cluster/processor.ts";
 import { isVersionSuitable, minorVersionOf, type SavedMachine } from "#model/image/image.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
 import { type QemuPlan, TCG_CPU } from "./qemu-arguments.ts";
 
-/** The guest's clock runs by this counter. The kernel measures it again at every boot of the host. */
-const TSC_TOLERANCE = 0.001;
 /** Version 7.2 cannot open files for a migration, and version 11 accepts only sockets and pipes as descriptors. */
 const FIRST_VERSION_WITH_STATE_FILES = 10;
+/** Earlier versions of Blixard gave every guest with KVM all of its host's processor, and saved only a description. */
+const DESCRIBED_CPU = / \(features [0-9a-f]{8}\)$/;
 
 export interface MachineHost {
-  readonly capabilities: RuntimeCapabilities & Pick<SavedMachine, "accelerator">;
-  readonly tscKhz: number | undefined;
+  readonly capabilities: Pick<RuntimeCapabilities, "hypervisorVersion" | "processor" | "tscKhz"> &
+    Pick<SavedMachine, "accelerator">;
 }
 
-/** @param machine what the guest is given on this host */
-export function savedMachineOf(
-  { capabilities, tscKhz }: MachineHost,
-  { machineType, machineVersion, hasBaggage }: Pick<QemuPlan, "machineType" | "machineVersion" | "hasBaggage">,
-): SavedMachine {
-  const { accelerator, hypervisorVersion } = capabilities;
-  return {
-    hypervisorVersion: machineVersion ?? minorVersionOf(hypervisorVersion),
-    accelerator,
-    machineType,
-    cpu: accelerator === "kvm" ? describeHostCpu(readFileSync("/proc/cpuinfo", "utf8")) : TCG_CPU,
-    tscKhz: tscKhz ?? 0,
-    hasBaggage,
-  };
+export interface MachineRequest extends Pick<SavedMachine, "machineType" | "hasBaggage"> {
+  /** From the VM's spec. Empty: the user has named none. */
+  readonly cpu: string;
+  readonly commonCpu?: string | undefined;
+}
+
+/** What a guest gets that boots on this host. @throws BlixardError HYPERVISOR_FAILED if it cannot have its processor */
+export function planBootMachine(host: MachineHost, wanted: MachineRequest): SavedMachine {
+  const { accelerator, hypervisorVersion, tscKhz = 0 } = host.capabilities;
+  const { machineType, hasBaggage } = wanted;
+  const version = minorVersionOf(hypervisorVersion);
+  return { hypervisorVersion: version, accelerator, machineType, ...chooseProcessor(host, wanted), tscKhz, hasBaggage };
+}
+
+function chooseProcessor({ capabilities }: MachineHost, { cpu, commonCpu }: MachineRequest): GuestProcessor {
+  const { accelerator, processor } = capabilities;
+  // Every node can emulate it, and guests boot faster than with more features.
+  if (cpu === "" && accelerator === "tcg") return { cpu: TCG_CPU };
+  if (processor === undefined) {
+    throw new BlixardError("HYPERVISOR_FAILED", "the node does not know yet what its processor offers", {
+      hint: "See the node's log for the reason.",
+    });
+  }
+  // The node may have changed since the cluster chose it.
+  const isCommon = commonCpu !== undefined && findLack(processor, { cpu: commonCpu }) === undefined;
+  const chosen = cpu || (isCommon ? commonCpu : (planCommonCpu(processor, []) ?? HOST_CPU));
+  const lack = findLack(processor, { cpu: chosen });
+  if (lack === undefined) return planBootProcessor(processor, chosen);
+  throw new BlixardError("HYPERVISOR_FAILED", `this node ${lack}`, {
+    hint: "`blixard node get NODE` lists its models. Choose one with `blixard vm update NAME --cpu MODEL`.",
+  });
+}
+
+/** What a saved guest has on this host, which must suit it. */
+export function planContinuedMachine({ capabilities }: MachineHost, saved: SavedMachine): SavedMachine {
+  const { processor, tscKhz = 0 } = capabilities;
+  return { ...saved, cpu: processor === undefined ? saved.cpu : planContinuedCpu(processor, saved), tscKhz };
+}
+
+/** The processor for QEMU's command line. */
+export function cpuOf({ cpu }: SavedMachine): string {
+  return DESCRIBED_CPU.test(cpu) ? HOST_CPU : cpu;
 }
 
 /** How this host's QEMU continues a saved guest. */
@@ -54,18 +92,26 @@ export function describeHostCpu(cpuinfo: string): string {
   return `${valueOf("model name").trim()} (features ${features})`;
 }
 
-/** Why the guest cannot continue on this machine. Empty: it can. */
-export function findDifferences(saved: SavedMachine, offered: SavedMachine): readonly string[] {
-  const isOtherClock =
-    saved.tscKhz > 0 && offered.tscKhz > 0 && Math.abs(saved.tscKhz / offered.tscKhz - 1) > TSC_TOLERANCE;
+/** Why the guest cannot continue on this host. Empty: it can. */
+export function findDifferences(saved: SavedMachine, { capabilities }: MachineHost): readonly string[] {
+  const { accelerator, hypervisorVersion, tscKhz = 0 } = capabilities;
+  if (saved.accelerator !== accelerator) return compare("accelerator", saved.accelerator, accelerator);
   return [
-    ...(isVersionSuitable(saved, offered.hypervisorVersion)
+    ...(isVersionSuitable(saved, hypervisorVersion)
       ? []
-      : compare("QEMU", saved.hypervisorVersion, offered.hypervisorVersion)),
-    ...compare("accelerator", saved.accelerator, offered.accelerator),
-    ...compare("processor", saved.cpu, offered.cpu),
-    ...(isOtherClock ? compare("processor clock", `${saved.tscKhz} kHz`, `${offered.tscKhz} kHz`) : []),
+      : compare("QEMU", saved.hypervisorVersion, minorVersionOf(hypervisorVersion))),
+    ...compareProcessors(saved, capabilities),
+    ...(isOtherClock(saved.tscKhz, tscKhz) ? compare("processor clock", `${saved.tscKhz} kHz`, `${tscKhz} kHz`) : []),
   ];
+}
+
+function compareProcessors(saved: SavedMachine, { processor }: MachineHost["capabilities"]): readonly string[] {
+  if (saved.cpu === TCG_CPU && saved.accelerator === "tcg") return [];
+  if (DESCRIBED_CPU.test(saved.cpu)) {
+    return compare("processor", saved.cpu, describeHostCpu(readFileSync("/proc/cpuinfo", "utf8")));
+  }
+  const lack = processor === undefined ? "does not know yet what its processor offers" : findLack(processor, saved);
+  return lack === undefined ? [] : [`this node ${lack}`];
 }
 
 function compare(what: string, saved: string, offered: string): readonly string[] {

@@ -7,6 +7,7 @@
  * Every user of the host can read these arguments with `ps`, so they contain no secrets. QEMU waits for the kernel
  * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
  */
+import { HOST_CPU, isHostCpu } from "#model/cluster/processor.ts";
 import type { DiskFirmware, DiskFormat } from "#model/image/image.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
 
@@ -28,6 +29,8 @@ export interface QemuPlan {
   readonly hostname: string;
   readonly accelerator: "kvm" | "tcg";
   readonly machineType: "q35" | "microvm";
+  /** See `processor.ts`. Absent in plans of older versions, which had one processor for each accelerator. */
+  readonly cpu?: string;
   /** Version of QEMU whose machine a saved guest knows. Undefined: that of this QEMU. */
   readonly machineVersion?: string | undefined;
   /** QEMU opens the file with a saved state by its name. Otherwise, it only accepts the descriptor. */
@@ -95,6 +98,10 @@ export const TCG_CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+cx16,+lahf-lm";
 const TCG_CACHE_MIB = 256;
 const MEBIBYTE = 1024 * 1024;
 const STATE_FILE_SET = 1;
+// With KVM, a microvm has no real-time clock by default, and Linux then waits for one for 5 s.
+const MICROVM = "microvm,pcie=on,rtc=on";
+// Named models have addresses of 40 bits, which must also reach the devices above the memory.
+const MAXIMUM_MEMORY_OF_MODELS = 512 * 1024 * MEBIBYTE;
 
 /** Channels that the guardian holds, in the order of their descriptors. */
 export function planChannels({ hasSeed, hasSsh }: Pick<QemuPlan, "hasSeed" | "hasSsh">): readonly string[] {
@@ -150,12 +157,18 @@ function machineArguments(plan: QemuPlan): string[] {
   // write to the serial console, so the log shows why a disk does not boot.
   const q35 = machineVersion === undefined ? "q35" : `pc-q35-${machineVersion}`;
   const withDisk = usesUefi(plan) ? `${q35},graphics=off,pflash0=uefi,pflash1=uefi-variables` : `${q35},graphics=off`;
-  const type = machineType === "microvm" ? "microvm,pcie=on" : kernel === undefined ? withDisk : q35;
+  const type = machineType === "microvm" ? MICROVM : kernel === undefined ? withDisk : q35;
   const hasFile = plan.memory?.kind === "private" || plan.memory?.kind === "shared";
   const machine = hasFile ? `${type},memory-backend=${memoryNameOf(plan)}` : type;
-  return accelerator === "kvm"
-    ? ["-machine", machine, "-accel", "kvm", "-cpu", "host"]
-    : ["-machine", machine, "-accel", `tcg,tb-size=${TCG_CACHE_MIB}`, "-cpu", TCG_CPU];
+  const accel = accelerator === "kvm" ? "kvm" : `tcg,tb-size=${TCG_CACHE_MIB}`;
+  return ["-machine", machine, "-accel", accel, "-cpu", cpuArgument(plan)];
+}
+
+function cpuArgument({ accelerator, cpu, memoryBytes }: QemuPlan): string {
+  // QEMU's name for all that it can emulate.
+  if (accelerator === "tcg") return cpu?.replace(/^host(?=,|$)/, "max") ?? TCG_CPU;
+  if (cpu === undefined || isHostCpu(cpu)) return cpu ?? HOST_CPU;
+  return memoryBytes > MAXIMUM_MEMORY_OF_MODELS ? `${cpu},host-phys-bits=on` : cpu;
 }
 
 /** QEMU's default name, by which it finds the memory of a saved guest. */

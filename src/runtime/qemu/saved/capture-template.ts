@@ -21,7 +21,7 @@ import type { GuestSave } from "../../runtime.ts";
 import { cancelBlockJob, awaitBlockJob } from "../transfer/block-jobs.ts";
 import { loadState, MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
-import type { LaunchHost } from "../machine/launch-host.ts";
+import type { OfferingHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
 import {
   diskNode,
@@ -34,7 +34,7 @@ import {
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { connectQmp, type Execute } from "../monitor/qmp-client.ts";
 import { untilQuiet } from "../guest/quiet-guest.ts";
-import { findDifferences, planContinuation, savedMachineOf } from "../plan/machine-compatibility.ts";
+import { findDifferences, planContinuation } from "../plan/machine-compatibility.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
 import { createLooseTap } from "../network/vm-network.ts";
@@ -43,7 +43,7 @@ import { query } from "../monitor/qmp-query.ts";
 export interface CaptureOptions {
   readonly machine: QemuMachine;
   readonly directory: VmDirectory;
-  readonly host: LaunchHost;
+  readonly host: OfferingHost;
   readonly signal: AbortSignal;
 }
 
@@ -106,10 +106,14 @@ function requireCapturable({ machine: { note }, host }: CaptureOptions): Instanc
       hint: "Only Blixard's guest agent can give the clones identities of their own. Create the VM with --guest-agent yes.",
     });
   }
-  if (machine === undefined || findDifferences(machine.saved, savedMachineOf(host, machine.saved)).length > 0) {
-    throw new BlixardError("TEMPLATE_UNSUPPORTED", `VM ${vmName} was started by another version of QEMU or Blixard`, {
-      hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
-    });
+  if (machine === undefined || findDifferences(machine.saved, host).length > 0) {
+    throw new BlixardError(
+      "TEMPLATE_UNSUPPORTED",
+      `VM ${vmName} was started by another version of QEMU or Blixard, or before KVM worked`,
+      {
+        hint: `Restart it first: \`blixard vm restart ${vmName}\`.`,
+      },
+    );
   }
   const { disks, kernel, firmware } = machine.plan;
   if (disks.some((disk) => disk.base === undefined) || (kernel === undefined && firmware === "uefi")) {

@@ -2,13 +2,14 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { MaterializedGuest, MaterializedImage, SavedMachine } from "#model/image/image.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { TCG_CPU } from "../plan/qemu-arguments.ts";
 import { type PreparedGuestInput, planPreparedGuest } from "./plan-prepared-guest.ts";
 
 const offered: SavedMachine = {
   hypervisorVersion: "7.2",
   accelerator: "tcg",
   machineType: "q35",
-  cpu: "max",
+  cpu: TCG_CPU,
   tscKhz: 2_000_000,
   hasBaggage: false,
 };
@@ -22,7 +23,14 @@ const image: MaterializedImage = {
 };
 
 const plan = (input: Partial<PreparedGuestInput>, spec: VmSpecInput = {}): string | undefined =>
-  planPreparedGuest({ image, spec: parseVmSpec({ image: "demo", ...spec }), offered, warmStart: true, ...input });
+  planPreparedGuest({
+    image,
+    spec: parseVmSpec({ image: "demo", ...spec }),
+    host: { capabilities: offered },
+    offered,
+    warmStart: true,
+    ...input,
+  });
 
 describe("VMs of an image", () => {
   test("continue from a prepared guest only with warm start", () => {

@@ -7,24 +7,25 @@ import { createHash } from "node:crypto";
 import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
 import { sharedSettings } from "#model/image/template.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
-import { findDifferences } from "../plan/machine-compatibility.ts";
+import { findDifferences, type MachineHost } from "../plan/machine-compatibility.ts";
 
 export interface PreparedGuestInput {
   readonly image: MaterializedImage;
   readonly spec: VmSpec;
-  /** What the VM gets on this node. */
+  readonly host: MachineHost;
+  /** What the VM gets on this node if it boots. */
   readonly offered: SavedMachine;
   readonly warmStart: boolean;
 }
 
 /** The same for all VMs that can continue from the same prepared guest. Undefined: the VM needs none. */
-export function planPreparedGuest({ image, spec, offered, warmStart }: PreparedGuestInput): string | undefined {
+export function planPreparedGuest({ image, spec, host, offered, warmStart }: PreparedGuestInput): string | undefined {
   const { guest } = image;
   const isWanted =
     guest === undefined
       ? // User data may do something different in each VM.
         warmStart && spec.userData === ""
-      : guest.fromImage && findDifferences(guest.machine, offered).length > 0;
+      : guest.fromImage && findDifferences(guest.machine, host).length > 0;
   if (!isWanted || !canBeSaved(image, spec)) return undefined;
   // The clock is compared later, with a tolerance.
   const machine = { ...offered, tscKhz: 0 };

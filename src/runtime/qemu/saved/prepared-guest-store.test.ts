@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import type { SavedMachine } from "#model/image/image.ts";
+import { TCG_CPU } from "../plan/qemu-arguments.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createPreparedGuestStore } from "./prepared-guest-store.ts";
 
@@ -11,10 +12,11 @@ const machine: SavedMachine = {
   hypervisorVersion: "7.2",
   accelerator: "tcg",
   machineType: "microvm",
-  cpu: "a processor",
+  cpu: TCG_CPU,
   tscKhz: 0,
   hasBaggage: false,
 };
+const host = { capabilities: machine };
 
 async function keepGuest(context: TestContext) {
   const directory = await mkdtemp(join(tmpdir(), "blixard-prepared-"));
@@ -33,17 +35,17 @@ async function keepGuest(context: TestContext) {
 
 test("a prepared guest is found by its key, on the same kind of machine", async (context) => {
   const { store } = await keepGuest(context);
-  const found = await store.find("key", machine);
+  const found = await store.find("key", host);
   assert.equal(found?.bootMs, 900);
   assert.equal(await readFile(found.memoryPath, "utf8"), "its memory");
-  assert.equal(await store.find("key", { ...machine, cpu: "another one" }), undefined);
-  assert.equal(await store.find("other", machine), undefined);
+  assert.equal(await store.find("key", { capabilities: { ...machine, accelerator: "kvm" } }), undefined);
+  assert.equal(await store.find("other", host), undefined);
 });
 
 for (const name of ["guest.json", "memory", "devices"]) {
   test(`a VM boots if the file ${name} of its prepared guest is damaged`, async (context) => {
     const { store, folder } = await keepGuest(context);
     await writeFile(join(folder, name), "other data");
-    assert.equal(await store.find("key", machine), undefined);
+    assert.equal(await store.find("key", host), undefined);
   });
 }

@@ -5,11 +5,10 @@
 import { chmod, chown, mkdir, open, readdir, readFile, rename, rm, stat, utimes } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
-import type { SavedMachine } from "#model/image/image.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { isUnchanged, markUnchanged } from "#process/unchanged-file.ts";
 import type { TemplateFiles } from "./capture-template.ts";
-import { findDifferences } from "../plan/machine-compatibility.ts";
+import { findDifferences, type MachineHost } from "../plan/machine-compatibility.ts";
 import type { Suspension } from "./suspended-guest.ts";
 
 const MAXIMUM_PREPARED = 8;
@@ -23,7 +22,7 @@ interface FoundGuest extends Suspension {
 
 export interface PreparedGuestStore {
   /** Undefined if there is none, if its state was changed, or if it cannot continue on this machine. */
-  find(key: string, offered: SavedMachine): Promise<FoundGuest | undefined>;
+  find(key: string, host: MachineHost): Promise<FoundGuest | undefined>;
   /** Takes the files. Those that were not used for the longest time make room for them. */
   keep(key: string, saved: TemplateFiles): Promise<void>;
 }
@@ -41,11 +40,11 @@ export function createPreparedGuestStore(directory: string, clock: Clock): Prepa
   }
 
   return {
-    async find(key, offered) {
+    async find(key, host) {
       const folder = join(directory, key);
       const description = join(folder, DESCRIPTION);
       const guest = await readDescription(description);
-      if (guest === undefined || findDifferences(guest.machine, offered).length > 0) return undefined;
+      if (guest === undefined || findDifferences(guest.machine, host).length > 0) return undefined;
       const pathOf = (role: string): string => join(folder, role);
       if (!(await isIntact(pathOf("memory"))) || !(await isIntact(pathOf("devices")))) return undefined;
       const now = new Date(clock.now());

@@ -6,8 +6,8 @@ import { succeeds } from "#base/waiting.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { GuestState, LaunchRequest } from "../../runtime.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import type { LaunchHost } from "../machine/launch-host.ts";
-import { findDifferences, savedMachineOf } from "../plan/machine-compatibility.ts";
+import type { OfferingHost } from "../machine/launch-host.ts";
+import { findDifferences } from "../plan/machine-compatibility.ts";
 import { forgetSuspension, readSuspension, type Suspension } from "./suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
@@ -22,18 +22,23 @@ export interface ResumeSource extends Suspension {
 export async function findResumeSource(
   request: LaunchRequest,
   directory: VmDirectory,
-  host: LaunchHost,
+  host: OfferingHost,
 ): Promise<ResumeSource | undefined> {
   if (request.arriving !== undefined) return acceptGuest(request.vmName, request.arriving, host);
   const suspension = await readSuspension(directory);
   if (suspension === undefined) return findTemplate(request, directory, host);
-  const differences = findDifferences(suspension.machine, savedMachineOf(host, suspension.machine));
+  const differences = findDifferences(suspension.machine, host);
   if (differences.length === 0) return { ...suspension, memory: "state", devicesPath: directory.memory };
   const { vmName } = request;
+  const waitsForKvm = suspension.machine.accelerator === "kvm" && host.capabilities.lacksKvm === true;
   throw new BlixardError(
     "SAVED_STATE_UNUSABLE",
     `VM ${vmName} was suspended on another machine: ${differences.join("; ")}`,
-    { hint: `\`blixard vm restart ${vmName}\` boots it without the saved memory.` },
+    {
+      hint: waitsForKvm
+        ? "It can continue when KVM works again. `blixard node list` says why it does not."
+        : `\`blixard vm restart ${vmName}\` boots it without the saved memory.`,
+    },
   );
 }
 
@@ -51,14 +56,14 @@ export async function invalidateResumeSource(
 }
 
 /** The guest comes from another host, where it still runs. */
-function acceptGuest(vmName: string, arriving: GuestState, host: LaunchHost): ResumeSource {
-  const differences = findDifferences(arriving.machine, savedMachineOf(host, arriving.machine));
+function acceptGuest(vmName: string, arriving: GuestState, host: OfferingHost): ResumeSource {
+  const differences = findDifferences(arriving.machine, host);
   if (differences.length === 0) return { ...arriving, memory: "arriving", devicesPath: undefined };
   throw new BlixardError(
     "VM_STATE_CONFLICT",
     `VM ${vmName} runs on another kind of machine: ${differences.join("; ")}`,
     {
-      hint: "Move it to a node with the same processor and the same version of QEMU.",
+      hint: "Move it to a node whose processor has these features, and that has the same version of QEMU.",
     },
   );
 }
@@ -67,13 +72,13 @@ function acceptGuest(vmName: string, arriving: GuestState, host: LaunchHost): Re
 async function findTemplate(
   { image, spec, vmId, vmName }: LaunchRequest,
   directory: VmDirectory,
-  host: LaunchHost,
+  host: OfferingHost,
 ): Promise<ResumeSource | undefined> {
   const { guest } = image;
   if (guest === undefined || (await stat(directory.continued).catch(() => undefined)) !== undefined) return undefined;
   // They were changed before the first start, so the VM boots from the template's disk.
   if (findOtherSetting(spec, guest) !== undefined) return undefined;
-  const differences = findDifferences(guest.machine, savedMachineOf(host, guest.machine));
+  const differences = findDifferences(guest.machine, host);
   if (differences.length > 0) {
     const next = guest.fromImage
       ? "The node prepares it again for the next VMs."

@@ -1,0 +1,136 @@
+/**
+ * What the processors of nodes offer, and which of it guests get. Pure.
+ *
+ * A guest's processor (`cpu`) is written as for QEMU: a model, then features that are added or removed, as in
+ * `EPYC-v2,+amd-ssbd`. A model with a version is the same on every node. The model `host` has all features of its node,
+ * so another node continues such a guest only if it has them too, and hides the others.
+ */
+
+export interface Processor {
+  readonly vendor: string;
+  /** Features that guests can have, with QEMU's names. Sorted. */
+  readonly features: readonly string[];
+  /** The models that the node's QEMU knows, the best first. */
+  readonly models: readonly ProcessorModel[];
+}
+
+export interface ProcessorModel {
+  /** With its version, for example "EPYC-v2". */
+  readonly name: string;
+  /** Names without a version. What they mean depends on the machine type, so guests never get them. */
+  readonly aliases: readonly string[];
+  /** Features that the node lacks for it, at most `MAXIMUM_NAMED_FEATURES`. Empty: it can run the model. */
+  readonly missing: readonly string[];
+}
+
+/** The processor of a guest that has booted. */
+export interface GuestProcessor {
+  readonly cpu: string;
+  /** With KVM, a guest sees the vendor of its host, whatever its model is. Absent: unknown. */
+  readonly cpuVendor?: string | undefined;
+  /** All its features, if its model is `host`. */
+  readonly cpuFeatures?: readonly string[] | undefined;
+}
+
+export const HOST_CPU = "host";
+export const MAXIMUM_NAMED_FEATURES = 12;
+
+/**
+ * Guests need these to protect themselves against side channels, and for large pages, but most models lack them.
+ * Source: QEMU's documentation, "Important CPU features" for Intel and AMD.
+ */
+const IMPORTANT_FEATURES = [
+  ...["pcid", "spec-ctrl", "stibp", "ssbd", "md-clear"],
+  ...["ibpb", "amd-stibp", "amd-ssbd", "virt-ssbd", "pdpe1gb"],
+];
+
+/** With these, a guest can run guests of its own. QEMU removes their details together with them. */
+const NESTING: Readonly<Record<string, RegExp>> = {
+  vmx: /^vmx-/,
+  svm: /^(?:npt|lbrv|svm-lock|nrip-save|tsc-scale|vmcb-clean|flushbyasid|decodeassists|pause-filter|pfthreshold|avic|v-vmsave-vmload|vgif|vnmi|svme-addr-chk)$/,
+};
+
+function parseCpu(cpu: string) {
+  const [model = "", ...changes] = cpu.split(",");
+  const withSign = (sign: string): string[] => changes.flatMap((text) => (text.startsWith(sign) ? text.slice(1) : []));
+  return { model, added: withSign("+"), removed: withSign("-") };
+}
+
+function findModel({ models }: Processor, wanted: string): ProcessorModel | undefined {
+  return models.find(({ name, aliases }) => name === wanted || aliases.includes(wanted));
+}
+
+export function isHostCpu(cpu: string): boolean {
+  return parseCpu(cpu).model === HOST_CPU;
+}
+
+/** Why the node cannot run a guest with this processor, as the rest of a sentence about the node. Undefined: it can. */
+export function findLack(offered: Processor, { cpu, cpuVendor, cpuFeatures = [] }: GuestProcessor): string | undefined {
+  if (cpuVendor !== undefined && cpuVendor !== offered.vendor) {
+    return `has a processor of ${offered.vendor}, not ${cpuVendor}`;
+  }
+  const { model, added } = parseCpu(cpu);
+  const missingForModel = model === HOST_CPU ? [] : findModel(offered, model)?.missing;
+  if (missingForModel === undefined) return `does not know the processor model ${model}`;
+  const lacking = [...added, ...cpuFeatures].filter((feature) => !offered.features.includes(feature));
+  const missing = [...new Set([...missingForModel, ...lacking])];
+  return missing.length === 0 ? undefined : `lacks ${listFeatures(missing)} for the processor ${model}`;
+}
+
+export function listFeatures(features: readonly string[]): string {
+  const named = features.slice(0, MAXIMUM_NAMED_FEATURES);
+  return [...named, ...(named.length === MAXIMUM_NAMED_FEATURES ? ["…"] : [])].join(", ");
+}
+
+/** What a guest gets that boots with this processor. The node must be able to run it. */
+export function planBootProcessor(offered: Processor, wanted: string): GuestProcessor {
+  const { model, added } = parseCpu(wanted);
+  if (model !== HOST_CPU) {
+    const name = findModel(offered, model)?.name ?? model;
+    return { cpu: `${name}${wanted.slice(model.length)}`, cpuVendor: offered.vendor };
+  }
+  // Nested guests widen the attack surface of the host's kernel, so a user must ask for them.
+  const hidden = Object.keys(NESTING).filter(
+    (feature) => offered.features.includes(feature) && !added.includes(feature),
+  );
+  return processorOfGuest(offered, [HOST_CPU, ...hidden.map((feature) => `-${feature}`)].join(","));
+}
+
+/** What a guest sees that runs on this node. */
+export function processorOfGuest(offered: Processor, cpu: string): GuestProcessor {
+  const { model, removed } = parseCpu(cpu);
+  if (model !== HOST_CPU) return { cpu, cpuVendor: offered.vendor };
+  const cpuFeatures = offered.features.filter((feature) => !removed.includes(feature) && !goesWith(feature, removed));
+  return { cpu, cpuVendor: offered.vendor, cpuFeatures };
+}
+
+function goesWith(feature: string, removed: readonly string[]): boolean {
+  return Object.entries(NESTING).some(([parent, details]) => removed.includes(parent) && details.test(feature));
+}
+
+/** The processor with which a saved guest sees on this node exactly what it saw before. */
+export function planContinuedCpu(offered: Processor, { cpu, cpuFeatures }: GuestProcessor): string {
+  if (cpuFeatures === undefined) return cpu;
+  const unseen = offered.features.filter((feature) => !cpuFeatures.includes(feature));
+  const hidden = unseen.filter((feature) => !goesWith(feature, unseen));
+  return [HOST_CPU, ...hidden.map((feature) => `-${feature}`)].join(",");
+}
+
+/**
+ * The best processor of a node that the others can run too. Guests never move to another vendor, so such nodes do not
+ * count. Undefined: they have no model in common.
+ */
+export function planCommonCpu(own: Processor, others: Iterable<Processor>): string | undefined {
+  const all = [own, ...others].filter(({ vendor }) => vendor === own.vendor);
+  const best = own.models.find(({ name }) => all.every((each) => findModel(each, name)?.missing.length === 0));
+  const added = IMPORTANT_FEATURES.filter((feature) => all.every(({ features }) => features.includes(feature)));
+  return best && [best.name, ...added.map((feature) => `+${feature}`)].join(",");
+}
+
+/** A guest's clock runs by its host's counter if it is emulated. The kernel measures it again at every boot of the host. */
+const TSC_TOLERANCE = 0.001;
+
+/** @param savedKhz 0: unknown, like `offeredKhz` */
+export function isOtherClock(savedKhz: number, offeredKhz: number): boolean {
+  return savedKhz > 0 && offeredKhz > 0 && Math.abs(savedKhz / offeredKhz - 1) > TSC_TOLERANCE;
+}

@@ -1,0 +1,56 @@
+/** Asks QEMU what this host's processor offers to guests. Source: QEMU's QMP reference, "Machines". */
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { parseValue } from "#base/json.ts";
+import { MAXIMUM_NAMED_FEATURES, type Processor } from "#model/cluster/processor.ts";
+
+/** Sends a command to the monitor of a QEMU without a machine. */
+type Ask = (command: string, args?: Readonly<Record<string, unknown>>) => Promise<unknown>;
+
+const definitionsSchema = z.array(
+  z.object({
+    name: z.string(),
+    "alias-of": z.optional(z.string()),
+    "unavailable-features": z.array(z.string()),
+    deprecated: z.optional(z.boolean()),
+  }),
+);
+const expansionSchema = z.object({ model: z.object({ props: z.record(z.string(), z.unknown()) }) });
+
+/** The monitor is descriptor 3. */
+export function processorQueryArguments(accelerator: "kvm" | "tcg"): readonly string[] {
+  const machine = `-machine none -accel ${accelerator} -nodefaults -no-user-config -display none`;
+  return `${machine} -chardev socket,id=qmp,fd=3 -qmp chardev:qmp`.split(" ");
+}
+
+/** @throws BlixardError HYPERVISOR_FAILED; errors of `ask` */
+export async function readProcessor(ask: Ask): Promise<Processor> {
+  async function expand(name: string) {
+    const reply = await ask("query-cpu-model-expansion", { type: "static", model: { name } });
+    const { props } = parseValue(expansionSchema, reply, unreadable).model;
+    return { vendor: String(props["vendor"]), features: Object.keys(props).filter((key) => props[key] === true) };
+  }
+
+  const definitions = parseValue(definitionsSchema, await ask("query-cpu-definitions"), unreadable);
+  const models = [];
+  for (const { name, "unavailable-features": missing, deprecated } of definitions) {
+    if (!/-v\d+$/.test(name) || deprecated === true) continue;
+    const features = missing.length === 0 ? (await expand(name)).features : undefined;
+    // Guests have 64 bits.
+    if (features?.includes("lm") === false) continue;
+    const aliases = definitions.flatMap((each) => (each["alias-of"] === name ? each.name : []));
+    const model = { name, aliases, missing: missing.slice(0, MAXIMUM_NAMED_FEATURES) };
+    models.push({ model, featureCount: features?.length ?? 0 });
+  }
+  // Of equal models, the later version has QEMU's corrections.
+  models.sort((a, b) => b.featureCount - a.featureCount || b.model.name.localeCompare(a.model.name, "en"));
+  // With KVM, `max` is the same as `host`.
+  const { vendor, features } = await expand("max");
+  return { vendor, features: features.toSorted(), models: models.map(({ model }) => model) };
+}
+
+function unreadable(problem: string): BlixardError {
+  return new BlixardError("HYPERVISOR_FAILED", `QEMU's description of the processor cannot be read: ${problem}`, {
+    hint: "Check that Blixard supports this version of QEMU.",
+  });
+}

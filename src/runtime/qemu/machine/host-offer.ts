@@ -1,0 +1,130 @@
+/**
+ * What this host offers to new guests: accelerator, version of QEMU, machine type and processor. It changes while the
+ * node runs, when KVM becomes usable or QEMU is upgraded. QEMU is asked about the processor once for each version.
+ */
+import { readFileSync } from "node:fs";
+import { BlixardError, causeChain } from "#base/errors.ts";
+import { pause, succeeds } from "#base/waiting.ts";
+import type { Processor } from "#model/cluster/processor.ts";
+import { readUptimeSeconds } from "#process/identity.ts";
+import { judgeProbe, type KvmVerdict, runProbeGuest } from "../host/accelerator-probe.ts";
+import { type AcceleratorChoice, chooseAccelerator, retryKvm } from "../host/choose-accelerator.ts";
+import type { RunProbe } from "../host/guardian-probes.ts";
+import { planMachineType, readHostTscKhz } from "../host/host-tsc.ts";
+import { processorQueryArguments, readProcessor } from "../host/read-processor.ts";
+import { connectQmp } from "../monitor/qmp-client.ts";
+import type { HostOffer, HostOptions, LaunchHost } from "./launch-host.ts";
+
+export interface HostOffers {
+  /** Resolves with an object that stays up to date. @throws BlixardError CONFIG_INVALID */
+  start(): Promise<HostOffer["capabilities"]>;
+  /** Running guests keep their QEMU, and new ones get the installed one. */
+  current(): Promise<HostOffer>;
+  /** For a guest that was saved without KVM, which it cannot get before it boots. */
+  emulated(): Promise<HostOffer>;
+  stop(): Promise<void>;
+}
+
+const QUERY_TIMEOUT_MS = 30_000;
+const UPGRADE_CHECK_MS = 60_000;
+const BOOT_SECONDS = 180;
+
+export function createHostOffers(options: HostOptions, host: LaunchHost, run: RunProbe): HostOffers {
+  const { clock, qemuPath, confinement, readVersion } = host;
+  const { logger } = host.telemetry;
+  const stopped = new AbortController();
+  const { signal } = stopped;
+  // Early, because the kernel's log forgets it.
+  const hostTscKhz = readHostTscKhz();
+  const processors = new Map<string, Promise<Processor>>();
+  let choice: AcceleratorChoice;
+  let capabilities: HostOffer["capabilities"] | undefined;
+  let background: Promise<unknown> | undefined;
+
+  /** The group of the device may change when it appears. */
+  const wrapper = (): readonly string[] => confinement.wrapperFor("probe", { needsHostNetwork: false });
+
+  async function askQemu(accelerator: "kvm" | "tcg"): Promise<Processor> {
+    const [command = qemuPath, ...args] = [...wrapper(), qemuPath, ...processorQueryArguments(accelerator)];
+    let answer: Promise<Processor> | undefined;
+    const { stderr } = await run({
+      command,
+      args,
+      timeoutMs: QUERY_TIMEOUT_MS,
+      signal,
+      async talk(stream) {
+        const { execute } = await connectQmp({ stream, session: "probe", onEvent: () => undefined });
+        await (answer = readProcessor(execute));
+        await execute("quit");
+      },
+    });
+    if (answer !== undefined) return answer;
+    throw new BlixardError("HYPERVISOR_FAILED", `QEMU did not describe the processor: ${stderr.trim() || "no answer"}`);
+  }
+
+  function processorOf(accelerator: "kvm" | "tcg", version: string): Promise<Processor> {
+    const key = `${accelerator} ${version}`;
+    const processor = processors.get(key) ?? askQemu(accelerator);
+    processors.set(key, processor);
+    processor.catch(() => processors.delete(key));
+    return processor;
+  }
+
+  async function probe(timeoutMs: number): Promise<KvmVerdict> {
+    try {
+      const guest = { qemuPath, directory: options.runDir, wrapper: wrapper(), run, timeoutMs, clock, signal };
+      return judgeProbe(await runProbeGuest("kvm", guest));
+    } catch (error) {
+      return {
+        usable: false,
+        problem: "no_answer",
+        reason: `KVM could not be tested: ${causeChain(error).join(": ")}`,
+      };
+    }
+  }
+
+  async function offerOf(chosen: AcceleratorChoice): Promise<HostOffer> {
+    const { accelerator } = chosen;
+    const hypervisorVersion = await readVersion();
+    const { machineType, tscKhz } = planMachineType({ configured: options.machine, accelerator, tscKhz: hostTscKhz });
+    const processor = await processorOf(accelerator, hypervisorVersion).catch((error: unknown) => {
+      if (!signal.aborted) logger.warn("could not find out what the processor offers; retrying later", {}, error);
+      return undefined;
+    });
+    return { capabilities: { driver: "qemu", ...chosen, hypervisorVersion, machineType, processor, tscKhz } };
+  }
+
+  async function current(): Promise<HostOffer> {
+    const offer = await offerOf(choice);
+    // KVM may have become usable in the meantime.
+    if (offer.capabilities.accelerator !== choice.accelerator) return current();
+    capabilities = Object.assign(capabilities ?? {}, offer.capabilities);
+    return offer;
+  }
+
+  async function followUpgrades(): Promise<void> {
+    while (await pause(clock, UPGRADE_CHECK_MS, signal)) await succeeds(current());
+  }
+
+  return {
+    async start() {
+      const hasVirtualization = /^flags.* (?:vmx|svm)\b/m.test(readFileSync("/proc/cpuinfo", "utf8"));
+      const isHostBooting = host.isRoot && readUptimeSeconds() < BOOT_SECONDS;
+      const testing = { configured: options.accelerator, probe, hasVirtualization, isHostBooting, clock, logger };
+      choice = await chooseAccelerator(testing);
+      const live = { ...(await offerOf(choice)).capabilities };
+      capabilities = live;
+      const followKvm = async (): Promise<void> => {
+        for await (choice of retryKvm(testing, choice, signal)) await succeeds(current());
+      };
+      background = host.telemetry.tracing.run(undefined, () => Promise.all([followKvm(), followUpgrades()]));
+      return live;
+    },
+    current,
+    emulated: () => offerOf({ ...choice, accelerator: "tcg" }),
+    async stop() {
+      stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
+      await Promise.allSettled([background, ...processors.values()]);
+    },
+  };
+}
