@@ -12,6 +12,7 @@ import type { ConnectChannel, GuestState } from "#runtime/runtime.ts";
 import type { LogDestination, LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import type { VmAssignment, VmMigration, VmStatus } from "#model/vm/vm.ts";
+import type { ObjectUpdate } from "#kinds/delivered-object.ts";
 
 /** Last confirmed heartbeat. */
 export interface Heartbeat extends ConfirmedHeartbeat {
@@ -68,6 +69,8 @@ export interface ControlPlane {
   listImages(): Promise<readonly ImageManifest[]>;
   /** Images that were deleted, so that the node can delete its files. */
   listImageDeletions(): Promise<readonly ImageReference[]>;
+  /** The objects that this node needs: a snapshot, then every change. */
+  watchObjects(signal: AbortSignal): AsyncIterable<ObjectUpdate>;
   /** Destinations of published ports on all nodes: all of them at once, and again after each change. */
   watchPortRoutes(signal: AbortSignal): AsyncIterable<readonly PortRoute[]>;
 }

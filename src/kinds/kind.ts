@@ -11,6 +11,7 @@ import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Right } from "#model/access/principal.ts";
 import type { Usage } from "#model/quota.ts";
+import type { Node } from "#model/cluster/node.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type {
   ChoiceField,
@@ -134,7 +135,7 @@ interface KindRules<T extends KindMessage> {
   warnings?(object: ObjectOf<T>): readonly string[];
   /** Nodes get the object, without its status, if they need its group. */
   readonly delivery?: {
-    /** An object in the same project, which may be this one. A node needs the groups that its VMs use. */
+    /** An object in the same project, which may be this one, and whose kind is delivered, too. A node needs the groups that its VMs use. */
     group(object: ObjectOf<T>): Pick<ObjectName, "kind" | "name">;
     /** If true, every node needs the whole group. */
     isEverywhere?(object: ObjectOf<T>): boolean;
@@ -194,12 +195,14 @@ export function defineKind<T extends KindMessage>(declaration: KindDeclaration<T
   };
 }
 
-/** Facts about VMs that nodes get like objects, but that are not stored. Each has the ID of its VM. */
+/** Facts about VMs or nodes that nodes get like objects, but that are not stored. Each has the ID of its VM or node. */
 export interface DerivedKind<T extends Message = Message> {
   readonly name: string;
   readonly schema: GenMessage<T>;
-  /** Called when the VM, its placement or its status changes. Undefined: there is nothing to deliver about this VM. */
-  derive(vm: Vm, view: KindView): { readonly group: ObjectName; readonly message: T } | undefined;
+  /** Called when the VM, its node or what it uses changes. Undefined: there is nothing to deliver about this VM. */
+  derive?(vm: Vm, view: KindView): { readonly group: ObjectName; readonly message: T } | undefined;
+  /** Instead of `derive`. Called when the node changes. Every node that needs any group gets the result. */
+  deriveFromNode?(node: Node): T | undefined;
 }
 
 /** `kind/project/name`. It identifies an object as long as it exists. */

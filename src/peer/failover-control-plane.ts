@@ -95,6 +95,8 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     listImages: () => read((controlPlane) => controlPlane.listImages()),
     // A server of the previous version does not know these calls but works otherwise, so do not switch.
     findLogDestination: (vmId) => controlPlaneOf(servers.current).findLogDestination(vmId),
+    watchObjects: (signal) =>
+      controlPlaneOf(servers.current).watchObjects(AbortSignal.any([signal, servers.whileCurrent])),
     watchPortRoutes: (signal) =>
       controlPlaneOf(servers.current).watchPortRoutes(AbortSignal.any([signal, servers.whileCurrent])),
   };

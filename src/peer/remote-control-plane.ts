@@ -17,6 +17,7 @@ import { registrationToMessage } from "#wire/node-codec.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
 import { streamRequests } from "./request-stream.ts";
+import type { DeliveredObject } from "#kinds/delivered-object.ts";
 
 export interface RemoteControlPlaneOptions {
   readonly client: Client<typeof ControlPlaneService>;
@@ -97,6 +98,21 @@ export function createRemoteControlPlane({ client, instanceId, tracing }: Remote
         }
         return images;
       }),
+    async *watchObjects(signal) {
+      let isSnapshot = true;
+      let parts: DeliveredObject[] = [];
+      try {
+        for await (const { objects, complete } of client.watchObjects({}, { signal, timeoutMs: 0 })) {
+          // A copy, because the value would keep its whole message in memory.
+          for (const { kind, id, value } of objects) parts.push({ kind, id, value: value && Uint8Array.from(value) });
+          if (!complete) continue;
+          yield { isSnapshot, objects: parts };
+          [isSnapshot, parts] = [false, []];
+        }
+      } catch (error) {
+        throw fromRpcError(error);
+      }
+    },
     async *watchPortRoutes(signal) {
       try {
         for await (const { routes } of client.watchPortRoutes({}, { signal, timeoutMs: 0 })) {

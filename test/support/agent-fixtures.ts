@@ -112,6 +112,7 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
     findLogDestination: async () => ({ kind: "discard" }),
     listImageDeletions: async () => [],
     listImages: async () => [image],
+    async *watchObjects() {},
     async *watchPortRoutes() {},
     async resolveImage() {
       check("resolveImage");

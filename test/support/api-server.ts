@@ -67,6 +67,7 @@ import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
+import { createObjectDelivery, type ObjectDelivery } from "#control/objects/object-delivery.ts";
 
 export interface ApiFixture {
   readonly directory: string;
@@ -224,10 +225,11 @@ export async function startApi(
   const fixture = { directory, telemetry, store, cache, vms, nodes, manifests, images, traces };
   const { tls, ...trust } = await createTrust(store, cache, clock, options);
   const ownAddress = (): string => addresses.tcp ?? "";
+  const delivery = createObjectDelivery({ store, cache, clock });
   const server = createApiServer({
     socketPath: join(directory, "run", "api.sock"),
     tcp: { host: "127.0.0.1", port: 0, tokenFile: join(directory, "token"), ...(tls === undefined ? {} : { tls }) },
-    services: createServices({ ...fixture, ...trust, clock, ownAddress, withinQuota }, options),
+    services: createServices({ ...fixture, ...trust, clock, ownAddress, withinQuota, delivery }, options),
     telemetry,
     clock,
     projects: () => projectDirectoryOf(cache.snapshot()),
@@ -238,7 +240,10 @@ export async function startApi(
   const addresses = await server.start();
   server.setServing(true);
   const following = new AbortController();
-  const followed = followAccess(cache, () => server.recheckCallers(), following.signal);
+  const followed = Promise.all([
+    followAccess(cache, () => server.recheckCallers(), following.signal),
+    delivery.follow(following.signal),
+  ]);
   context.after(async () => {
     following.abort();
     await followed;
@@ -257,6 +262,7 @@ export async function startApi(
 }
 
 interface ServiceParts extends Omit<ApiFixture, "server" | "addresses" | "token"> {
+  readonly delivery: ObjectDelivery;
   readonly access: Access;
   readonly membership: Membership;
   readonly clock: Clock;
@@ -303,6 +309,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
         migrations,
         diskCopies: createDiskCopyRepository(store),
         clock,
+        objects: parts.delivery,
         portRoutes: createPortRoutes({ cache, clock }),
         cache,
       }),

@@ -27,6 +27,7 @@ import { registrationFromMessage } from "#wire/node-codec.ts";
 import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-status-codec.ts";
 import { callingNode, callKey } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
+import type { DeliveredObject } from "#kinds/delivered-object.ts";
 
 export interface ControlPlaneHandlerOptions {
   /** The same port that this node's own agent uses. */
@@ -37,6 +38,7 @@ export interface ControlPlaneHandlerOptions {
 
 /** Keeps each message of a snapshot well below the clients' limit. */
 const RECORDS_PER_MESSAGE = 500;
+const BYTES_PER_MESSAGE = 2 ** 20;
 /** Of one node. */
 const CONCURRENT_REPORTS = 8;
 const INSTANCE_ID = /^[\w-]{1,64}$/;
@@ -133,6 +135,9 @@ export function createControlPlaneHandler({
     async *listImages(_request, context) {
       for (const image of await portOf(context).listImages()) yield { image: imageRecordToMessage(image) };
     },
+    async *watchObjects(_request, context) {
+      for await (const { objects } of portOf(context).watchObjects(context.signal)) yield* toParts(objects);
+    },
     async *watchPortRoutes(_request, context) {
       for await (const routes of portOf(context).watchPortRoutes(context.signal)) {
         yield { routes: routes.map((route) => ({ ...route, epoch: BigInt(route.epoch) })) };
@@ -158,6 +163,20 @@ function checkNode(context: HandlerContext, nodeId: string, field: string): void
       field,
     },
   );
+}
+
+function* toParts(objects: readonly DeliveredObject[]): Generator<{ objects: DeliveredObject[]; complete: boolean }> {
+  let part: DeliveredObject[] = [];
+  let bytes = 0;
+  for (const object of objects) {
+    if (part.length === RECORDS_PER_MESSAGE || bytes > BYTES_PER_MESSAGE) {
+      yield { objects: part, complete: false };
+      [part, bytes] = [[], 0];
+    }
+    part.push(object);
+    bytes += object.value?.length ?? 0;
+  }
+  yield { objects: part, complete: true };
 }
 
 function* toMessages(event: AssignmentEvent): Generator<WatchAssignmentsResponse> {

@@ -24,6 +24,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { createNodeGateway } from "./node-gateway.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { createPortRoutes } from "./port-routes.ts";
+import { createObjectDelivery } from "../objects/object-delivery.ts";
 
 /** @param arrival changes reach the cache only afterwards */
 async function aStore(context: TestContext, arrival?: Promise<void>) {
@@ -57,6 +58,7 @@ async function aStore(context: TestContext, arrival?: Promise<void>) {
       migrations: createMigrationRepository(store),
       diskCopies: createDiskCopyRepository(store),
       clock,
+      objects: createObjectDelivery({ store, cache, clock }),
       portRoutes: createPortRoutes({ cache, clock }),
       cache,
     });

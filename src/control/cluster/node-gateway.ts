@@ -27,6 +27,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { PortRoutes } from "./port-routes.ts";
+import type { ObjectDelivery } from "../objects/object-delivery.ts";
 
 export interface NodeGatewayOptions {
   readonly nodeId: string;
@@ -38,6 +39,7 @@ export interface NodeGatewayOptions {
   readonly images: Pick<ImageRepository, "get" | "list" | "deletions">;
   readonly migrations: Pick<MigrationRepository, "end">;
   readonly diskCopies: Pick<DiskCopyRepository, "change">;
+  readonly objects: Pick<ObjectDelivery, "watch">;
   readonly portRoutes: Pick<PortRoutes, "watch">;
   readonly clock: Pick<Clock, "now">;
   /** Of all nodes together: after a restart of this server, they ask for their VMs at the same time. */
@@ -174,6 +176,7 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     },
     listImageDeletions: () => images.deletions(),
     listImages: async () => (await images.list()).map(({ value }) => value),
+    watchObjects: (signal) => options.objects.watch(nodeId, signal),
     watchPortRoutes: (signal) => options.portRoutes.watch(signal),
   };
 }

@@ -108,7 +108,7 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
   async function pass(run: Run, term: LeaderTerm): Promise<PassOutcome> {
     const { reconciler, turns } = run;
     const scope = run.takeScope(() => cache.snapshot());
-    if (scope.vmIds?.size === 0 && !scope.nodesChanged) return nothingDone;
+    if (scope.vmIds?.size === 0 && scope.objectIds?.size === 0 && !scope.nodesChanged) return nothingDone;
     const start = momentOf(clock);
     try {
       const outcome = await reconciler.reconcile({ term, view: () => cache.snapshot(), turns, ...scope });
@@ -148,13 +148,14 @@ interface Run {
   noteEverything(): void;
   /** The next pass looks at everything. */
   isFull(): boolean;
-  takeScope(view: () => StoreView): Pick<ReconcilePass, "vmIds" | "nodesChanged">;
+  takeScope(view: () => StoreView): Pick<ReconcilePass, "vmIds" | "objectIds" | "nodesChanged">;
 }
 
 function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run {
   let everything = true;
   const vmIds = new Set<string>();
   const nodeIds = new Set<string>();
+  const objectIds = new Set<string>();
   return {
     reconciler,
     wake,
@@ -163,7 +164,8 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
       if (change.everything) everything = true;
       for (const vmId of change.vmIds) vmIds.add(vmId);
       for (const nodeId of change.nodeIds) nodeIds.add(nodeId);
-      if (everything || vmIds.size > 0 || nodeIds.size > 0) wake.wake();
+      for (const kind of reconciler.kinds ?? []) for (const id of change.objectIds.get(kind) ?? []) objectIds.add(id);
+      if (everything || vmIds.size + nodeIds.size + objectIds.size > 0) wake.wake();
     },
     noteEverything() {
       everything = true;
@@ -173,10 +175,15 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
       const affected = everything
         ? undefined
         : new Set([...vmIds, ...[...nodeIds].flatMap((id) => vmIdsOf(view(), id))]);
-      const scope = { vmIds: affected, nodesChanged: everything || nodeIds.size > 0 };
+      const scope = {
+        vmIds: affected,
+        objectIds: everything ? undefined : new Set(objectIds),
+        nodesChanged: everything || nodeIds.size > 0,
+      };
       everything = false;
       vmIds.clear();
       nodeIds.clear();
+      objectIds.clear();
       return scope;
     },
   };

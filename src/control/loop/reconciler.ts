@@ -8,6 +8,8 @@ import type { StoreView } from "#store/cache/store-view.ts";
 export interface Reconciler {
   /** In lower case, for metrics and logs. */
   readonly name: string;
+  /** Names of the kinds whose objects wake it. Changes of VMs and nodes always do. */
+  readonly kinds?: readonly string[];
   /**
    * One pass: reads, decides, and writes within the term. Never retries by itself.
    * @throws BlixardError NOT_LEADER if the term has ended; STORE_*, then the loop retries
@@ -50,6 +52,8 @@ export interface ReconcilePass {
   readonly view: () => StoreView;
   /** VMs to check: those that changed, and those of nodes that changed. Undefined: all. */
   readonly vmIds: ReadonlySet<string> | undefined;
+  /** IDs of changed and deleted objects of its `kinds`. Undefined: check all. */
+  readonly objectIds?: ReadonlySet<string> | undefined;
   /** Whether nodes may have changed. */
   readonly nodesChanged: boolean;
   /** Of all reconcilers together. End it between two of many objects, for example with `flatMapInTurns`. */

@@ -8,12 +8,13 @@ import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
-import { createNodeGateway } from "#control/cluster/node-gateway.ts";
+import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/node-gateway.ts";
 import { createMigrations } from "#control/moves/migrations.ts";
 import { createObjectAdmission } from "#control/objects/object-admission.ts";
+import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import { createObjectRepository } from "#store/repositories/object-repository.ts";
 import { createOrphans } from "#control/vm/orphans.ts";
-import { createPortRoutes, type PortRoutes } from "#control/cluster/port-routes.ts";
+import { createPortRoutes } from "#control/cluster/port-routes.ts";
 import { restoreImages } from "#control/restore-images.ts";
 import { watchSilentServers } from "#control/cluster/silent-servers.ts";
 import { createServerAdmission } from "#control/cluster/server-admission.ts";
@@ -92,9 +93,10 @@ export async function startServer(
 
   const view = (): StoreView => cache.snapshot();
   const portRoutes = createPortRoutes({ cache, clock });
+  const objects = createObjectDelivery({ store, cache, clock });
   // Users' requests and nodes' reports can arrive by the thousand.
   const requestStore = joinTransactions(store, telemetry.tracing);
-  const controlPlaneFor = createControlPlanes(nodeStore, requestStore, portRoutes, clock);
+  const controlPlaneFor = createControlPlanes(nodeStore, requestStore, { portRoutes, objects }, clock);
   const controlLoops = startControl(environment, nodeStore, link.peers, duties);
   const silence = watchSilentServers({ nodeId, nodes: createNodeRepository(store), view, clock, logger });
   telemetry.tracing.run(undefined, () => silence.start());
@@ -106,6 +108,7 @@ export async function startServer(
     { name: "access", follow: (until) => followAccess(cache, link.callers.announceChange, until) },
     { name: "trace rules", follow: (until) => followTraceRules({ cache, recorder: telemetry.recorder }, until) },
     { name: "published ports", follow: (until) => portRoutes.follow(until) },
+    { name: "objects", follow: (until) => objects.follow(until) },
     { name: "images", follow: (until) => replicateImages({ cache, images, clock, logger }, until) },
   ];
   for (const follower of followers) startFollower(environment, duties, follower);
@@ -134,7 +137,7 @@ async function followServers(cache: WatchCache, nodeId: string, link: ClusterLin
 function createControlPlanes(
   { store, heartbeatStore, cache }: NodeStore,
   requestStore: KeyValueStore,
-  portRoutes: PortRoutes,
+  streams: Pick<NodeGatewayOptions, "portRoutes" | "objects">,
   clock: Clock,
 ): (nodeId: string, instanceId: string) => ControlPlane {
   const repositories = {
@@ -145,7 +148,7 @@ function createControlPlanes(
     migrations: createMigrationRepository(store),
     diskCopies: createDiskCopyRepository(store),
   };
-  const shared = { ...repositories, portRoutes, clock, cache, turns: createTurns(clock) };
+  const shared = { ...repositories, ...streams, clock, cache, turns: createTurns(clock) };
   return (nodeId, instanceId) => createNodeGateway({ ...shared, nodeId, instanceId });
 }
 

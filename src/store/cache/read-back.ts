@@ -2,6 +2,8 @@
 import type { Clock } from "#base/clock.ts";
 import { withDeadline } from "#base/waiting.ts";
 import type { WatchCache } from "./watch-cache.ts";
+import { clusterKey } from "../kv/keys.ts";
+import type { KeyValueStore } from "../kv/key-value-store.ts";
 
 const TIMEOUT_MS = 1000;
 
@@ -18,4 +20,15 @@ export async function readBack(
   await withDeadline(clock, TIMEOUT_MS, signal, (until) => cache.waitForRevision(revision, until)).catch(
     () => undefined,
   );
+}
+
+/** Like `readBack`, for everything that any server has written so far. @throws BlixardError STORE_* */
+export async function catchUp(
+  store: Pick<KeyValueStore, "transact">,
+  cache: Pick<WatchCache, "waitForRevision">,
+  clock: Clock,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { revision } = await store.transact({ compare: [], success: [{ kind: "get", key: clusterKey }] }, { signal });
+  await readBack(cache, clock, revision, signal);
 }

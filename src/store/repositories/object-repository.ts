@@ -12,10 +12,10 @@ import { type Kind, type KindMessage, nameOf, type ObjectOf } from "#kinds/kind.
 import { linksOf } from "#kinds/links.ts";
 import type { ObjectPlan } from "#kinds/plan-object.ts";
 import { withoutSecrets } from "#kinds/spec.ts";
-import { readBack } from "../cache/read-back.ts";
+import { catchUp, readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
 import type { WatchCache } from "../cache/watch-cache.ts";
-import { clusterKey, objectKey, usePrefix } from "../kv/keys.ts";
+import { objectKey, usePrefix } from "../kv/keys.ts";
 import type { KeyValueStore, Transaction } from "../kv/key-value-store.ts";
 import { objectCodec } from "../records/object-codec.ts";
 import { planLinks } from "../writes/link-writes.ts";
@@ -54,12 +54,6 @@ export function createObjectRepository(
     { what, operation, plan }: ObjectWrite<T>,
     signal = new AbortController().signal,
   ): Promise<ObjectWritten<T>> {
-    const transact = async (transaction: Transaction) => {
-      const result = await store.transact(transaction, { signal });
-      await readBack(cache, clock, result.revision, signal);
-      return result;
-    };
-
     async function attempt(once: OncePart<ObjectOf<T>>): Promise<{ value: ObjectWritten<T> } | undefined> {
       const decide = () => toTransaction(cache.snapshot(), kind, plan(cache.snapshot()), once);
       let decided;
@@ -68,10 +62,11 @@ export function createObjectRepository(
       } catch (error) {
         if (!(error instanceof BlixardError)) throw error;
         // The cache may lack what another server has just written, so only a current view may refuse.
-        await transact({ compare: [], success: [{ kind: "get", key: clusterKey }] });
+        await catchUp(store, cache, clock, signal);
         decided = decide();
       }
-      const { succeeded, revision } = await transact(decided.transaction);
+      const { succeeded, revision } = await store.transact(decided.transaction, { signal });
+      await readBack(cache, clock, revision, signal);
       return succeeded ? { value: { object: decided.answer, revision } } : undefined;
     }
 

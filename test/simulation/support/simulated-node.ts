@@ -31,6 +31,7 @@ import { noPeerNodes } from "#test/support/agent-fixtures.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { createOlderDisksRequests, type OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
+import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 
 export interface SimulatedNodeOptions {
   readonly nodeId: string;
@@ -110,6 +111,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
       images,
       migrations,
       diskCopies: createDiskCopyRepository(store),
+      objects: createObjectDelivery({ store, cache, clock }),
       portRoutes: createPortRoutes({ cache, clock }),
       clock,
       cache,
