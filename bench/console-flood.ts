@@ -83,7 +83,7 @@ async function spawnGuest(client: GuardianClient, root: string, vmId: string, sc
   await mkdir(dir, { recursive: true });
   await client.spawn({
     ...{ vmId, instanceId: vmId, workingDir: dir, logDir: dir, argv: ["/bin/sh", "-c", script] },
-    ...{ channels: [], companion: undefined, files: [], fenced: false, metadata: null },
+    ...{ channels: [], files: [], fenced: false, metadata: null },
   });
 }
 

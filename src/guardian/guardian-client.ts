@@ -63,7 +63,6 @@ export interface SerialStream {
 export interface GuardianClientOptions {
   readonly state: GuardianState;
   readonly onExited: (guest: GuestReport) => void;
-  readonly onHelperOutput?: ((guest: GuestReport) => void) | undefined;
   /** Timeout of one request. Default 10 s. */
   readonly requestTimeoutMs?: number;
 }
@@ -133,7 +132,6 @@ async function openConnection(options: GuardianClientOptions): Promise<Connectio
         const message = parseObject(line);
         const { event, guest } = message as unknown as GuardianEvent;
         if (event === "exited") options.onExited(guest);
-        else if (event === "helper_output") options.onHelperOutput?.(guest);
         else waiting.get(Number(message["id"]))?.resolve(message);
       } catch (error) {
         // A guardian never sends this, so the connection is closed.

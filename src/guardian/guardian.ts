@@ -89,7 +89,6 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
       server.broadcast({ event: "exited", guest });
       watchIdleness();
     },
-    onHelperOutput: (guest) => server.broadcast({ event: "helper_output", guest }),
     onTrouble: (message, error) => log.write(message, {}, error),
   });
   const fence = createFence({

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -20,7 +20,6 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
       workingDir: stateDir,
       logDir: stateDir,
       channels: ["qmp"],
-      companion: ["/bin/true"],
       files: ["/dev/null"],
       fenced: false,
       metadata: null,
@@ -30,7 +29,6 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
     hub,
     consoleBuffer: Buffer.alloc(1),
     now: () => 0,
-    onHelperOutput: () => undefined,
     onTrouble: () => undefined,
   });
   const countFiles = (): number => readdirSync("/proc/self/fd").length;
@@ -39,9 +37,5 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
 
   const before = countFiles();
   await assert.rejects(startGuest(missing), { code: "TOOL_MISSING" });
-  assert.equal(countFiles(), before);
-  // Its socket has this name.
-  await writeFile(join(stateDir, "companion-instance-1"), "");
-  await assert.rejects(startGuest(options({})), { code: "INTERNAL" });
   assert.equal(countFiles(), before);
 });

@@ -1,14 +1,12 @@
-/** One guest process with its console, its channels and its helper process, from the start to the exit report. */
+/** One guest process with its console and its channels, from the start to the exit report. */
 import { closeSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { BlixardError } from "#base/errors.ts";
-import { type ChildListener, listenInChild } from "#process/child-listener.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { makePipe } from "#process/make-pipe.ts";
-import { type ChildHandle, type SpawnOptions, spawnProcess } from "#process/spawn.ts";
-import { type Companion, keepCompanion } from "./companion.ts";
+import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { type ConsoleOutput, openConsoleOutput } from "./console-output.ts";
 import { createGuestChannel, type GuestChannel } from "./guest-channel.ts";
 import { guestEnvironment } from "./orphan-sweep.ts";
@@ -17,12 +15,11 @@ import type { SerialHub } from "./serial-hub.ts";
 
 export interface Guest {
   readonly identity: ProcessIdentity;
-  /** Resolves when the guest and its helper have ended and their last output has been read. */
+  /** Resolves when the guest has ended and its last output has been read. */
   readonly exited: Promise<GuestExit>;
   /** Resolves when the console's output is in the log: at the exit or shortly after. */
   readonly drained: Promise<void>;
   channel(name: string): GuestChannel | undefined;
-  helperOutput(): string | undefined;
   /** Ends the guest. The first reason is reported. */
   end(reason: ExitReason, patience: Patience): void;
 }
@@ -42,14 +39,11 @@ export interface StartGuestOptions {
   /** Buffer for reading consoles, shared by all guests. */
   readonly consoleBuffer: Buffer;
   readonly now: () => number;
-  /** Called at most once a second. */
-  readonly onHelperOutput: () => void;
   readonly onTrouble: (message: string, error: unknown) => void;
 }
 
 // If the log is on a disk that hangs, the exit must still be reported.
 const LAST_WORDS_WAIT_MS = 3_000;
-const HELPER_REPORT_MS = 1_000;
 
 /** @throws BlixardError TOOL_MISSING, INTERNAL; then no process is left */
 export async function startGuest(options: StartGuestOptions): Promise<Guest> {
@@ -59,57 +53,25 @@ export async function startGuest(options: StartGuestOptions): Promise<Guest> {
   for (const path of command.files) files.push(opened.use(await open(path, "r")).fd);
   const { readEnd, writeEnd } = await makePipe(stateDir, `console-${command.instanceId}`);
   opened.defer(() => closeSync(writeEnd));
-  const start = (...listener: number[]): Promise<ChildHandle> =>
-    spawnMember(command.argv, options, {
-      stdin: "pipe",
-      stdout: writeEnd,
-      extra: [...command.channels.map(() => "pipe" as const), ...listener, ...files],
-    });
-  const { child, listener } = await launch(options, start).catch((error: unknown) => {
+  const [program = "", ...args] = command.argv;
+  const child = await spawnProcess({
+    command: program,
+    args,
+    cwd: command.workingDir,
+    environment: guestEnvironment(stateDir),
+    stdin: "pipe",
+    stdout: writeEnd,
+    extra: [...command.channels.map(() => "pipe" as const), ...files],
+    umask: 0o077,
+    parentDeathSignal: "KILL",
+  }).catch((error: unknown) => {
     closeSync(readEnd);
     throw error;
   });
-  return superviseGuest(child, listener, openConsoleOutput(readEnd, options.consoleBuffer), options);
+  return superviseGuest(child, openConsoleOutput(readEnd, options.consoleBuffer), options);
 }
 
-/** With a helper, the guest listens for it. */
-async function launch(
-  { command, stateDir }: StartGuestOptions,
-  start: (...listener: number[]) => Promise<ChildHandle>,
-) {
-  if (command.companion === undefined) return { child: await start(), listener: undefined };
-  const { started, listener } = listenInChild(stateDir, `companion-${command.instanceId}`, start);
-  try {
-    return { child: await started, listener };
-  } catch (error) {
-    listener.close();
-    throw error;
-  }
-}
-
-function spawnMember(
-  argv: readonly string[],
-  options: StartGuestOptions,
-  descriptors: Pick<SpawnOptions, "stdin" | "stdout" | "extra" | "onStderr">,
-): Promise<ChildHandle> {
-  const [command = "", ...args] = argv;
-  return spawnProcess({
-    command,
-    args,
-    cwd: options.command.workingDir,
-    environment: guestEnvironment(options.stateDir),
-    ...descriptors,
-    umask: 0o077,
-    parentDeathSignal: "KILL",
-  });
-}
-
-function superviseGuest(
-  child: ChildHandle,
-  listener: ChildListener | undefined,
-  output: ConsoleOutput,
-  options: StartGuestOptions,
-): Guest {
+function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: StartGuestOptions): Guest {
   const { command, hub } = options;
   const channels = new Map<string, GuestChannel>();
   for (const [index, name] of command.channels.entries()) {
@@ -134,13 +96,11 @@ function superviseGuest(
     await Promise.race([child.ended, delay(Math.min(timeoutMs, ownMs), undefined, { ref: false })]);
   }
 
-  const companion = startCompanion(listener, options, () => end("start_failed", { graceMs: 0 }));
-
   async function watchExit(): Promise<GuestExit> {
     const status = await child.ended;
     const timeMs = options.now();
     for (const channel of channels.values()) channel.finish();
-    await Promise.all([child.exited, companion?.end()]);
+    await child.exited;
     hub.detachGuest(command.instanceId);
     await Promise.race([serial.drained, delay(LAST_WORDS_WAIT_MS, undefined, { ref: false })]);
     return {
@@ -148,7 +108,7 @@ function superviseGuest(
       signal: status.signal,
       timeMs,
       reason,
-      stderrTail: `${child.stderrTail()}${companion?.stderrTail() ?? ""}`.slice(-4096),
+      stderrTail: child.stderrTail(),
       channelTails: {
         ...Object.fromEntries([...channels].map(([name, channel]) => [name, channel.tail()])),
         serial: serial.tail(),
@@ -161,30 +121,6 @@ function superviseGuest(
     exited: watchExit(),
     drained: serial.drained,
     channel: (name) => channels.get(name),
-    helperOutput: () => companion?.stderrTail() || undefined,
     end,
   };
-}
-
-function startCompanion(
-  listener: ChildListener | undefined,
-  options: StartGuestOptions,
-  onRefused: () => void,
-): Companion | undefined {
-  const argv = options.command.companion;
-  if (argv === undefined || listener === undefined) return undefined;
-  let report: NodeJS.Timeout | undefined;
-  const onStderr = (): void => {
-    report ??= setTimeout(() => {
-      report = undefined;
-      options.onHelperOutput();
-    }, HELPER_REPORT_MS).unref();
-  };
-  return keepCompanion({
-    listener,
-    start: (link) => spawnMember(argv, options, { extra: [link], onStderr }),
-    onRefused,
-    onEnded: (lastWords) =>
-      options.onTrouble(`the helper of guest ${options.command.instanceId} ended`, new Error(lastWords)),
-  });
 }

@@ -39,7 +39,6 @@ export interface GuestsOptions {
   readonly now: () => number;
   readonly readUptimeSeconds: () => number;
   readonly onExited: (report: GuestReport) => void;
-  readonly onHelperOutput: (report: GuestReport) => void;
   readonly onTrouble: (message: string, error: unknown) => void;
 }
 
@@ -73,9 +72,8 @@ export function createGuests(options: GuestsOptions): Guests {
       const lease = await options.hubs.lease(command.vmId, command.logDir);
       release = () => lease.release();
       const { stateDir, now, onTrouble } = options;
-      const onHelperOutput = (): void => options.onHelperOutput(toReport(entry));
       const { hub } = lease;
-      entry.guest = await startGuest({ command, stateDir, hub, consoleBuffer, now, onHelperOutput, onTrouble });
+      entry.guest = await startGuest({ command, stateDir, hub, consoleBuffer, now, onTrouble });
       void entry.guest.drained.finally(release);
     } catch (error) {
       release?.();
@@ -206,6 +204,5 @@ function toEndedEntry(report: GuestReport): Entry {
 function toReport(entry: Entry): GuestReport {
   const { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds } = entry.record;
   const identity = entry.guest?.identity;
-  const helperOutput = entry.guest?.helperOutput();
-  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity, exit: entry.exit, helperOutput };
+  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity, exit: entry.exit };
 }

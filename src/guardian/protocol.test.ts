@@ -11,7 +11,6 @@ const guest: GuestCommand = {
   workingDir: "/",
   logDir: "/tmp",
   channels: ["qmp"],
-  companion: ["/bin/cat"],
   powerOff: { channel: "qmp", line: "off" },
   files: ["/dev/null"],
   fenced: true,

@@ -40,8 +40,8 @@ export const exitReasons = [
 export type ExitReason = (typeof exitReasons)[number];
 
 /**
- * A guest to start. Descriptors 0 and 1 are the serial console. From 3 on come the channels, the socket for the
- * helper and the opened files, in this order.
+ * A guest to start. Descriptors 0 and 1 are the serial console. From 3 on come the channels, and then the opened
+ * files.
  */
 export interface GuestCommand {
   readonly vmId: string;
@@ -53,11 +53,6 @@ export interface GuestCommand {
   /** Directory of the serial log. It must exist. */
   readonly logDir: string;
   readonly channels: readonly string[];
-  /**
-   * Command line of a helper process, if the guest needs one. The guest listens on its socket for the helper, which has
-   * the connection as descriptor 3. A helper that ends while the guest runs is started again.
-   */
-  readonly companion: readonly string[] | undefined;
   /** Asks the guest to shut down, when it is written to a channel. Undefined: the guest is ended without a question. */
   readonly powerOff?: PowerOff | undefined;
   /** Absolute paths of files to open for reading. The guest itself may have no access to them. */
@@ -97,14 +92,12 @@ export interface GuestReport {
   readonly identity: ProcessIdentity | undefined;
   /** Undefined while the guest runs. Kept until it is acknowledged. */
   readonly exit: GuestExit | undefined;
-  /** What the helper of a running guest wrote to stderr, at most 4 KiB. */
-  readonly helperOutput?: string | undefined;
 }
 
 export interface HelloReply {
   readonly protocol: number;
   readonly identity: ProcessIdentity;
-  /** Guests and their helpers run in it. See `readNetworkNamespace`. */
+  /** Guests run in it. See `readNetworkNamespace`. */
   readonly networkNamespace: string;
 }
 
@@ -133,7 +126,7 @@ export type GuardianRequest =
   | { readonly op: "shutdown"; readonly force: boolean };
 
 export interface GuardianEvent {
-  readonly event: "exited" | "helper_output";
+  readonly event: "exited";
   readonly guest: GuestReport;
 }
 
@@ -222,7 +215,6 @@ function parseGuestCommand(value: Readonly<Record<string, unknown>>): GuestComma
     workingDir: asAbsolutePath(value["workingDir"], "workingDir"),
     logDir: asAbsolutePath(value["logDir"], "logDir"),
     channels,
-    companion: value["companion"] === undefined ? undefined : asCommand(value["companion"], "companion"),
     powerOff: value["powerOff"] === undefined ? undefined : parsePowerOff(asObject(value["powerOff"], "powerOff")),
     files: asList(value["files"], "files", MAXIMUM_FILES).map((path) => asAbsolutePath(path, "files")),
     fenced: value["fenced"] === true,

@@ -19,6 +19,8 @@ export interface DropRightsOptions {
   /** The only additional groups of that user. */
   readonly groups?: readonly number[];
   readonly hasNetwork: boolean;
+  /** It keeps the one capability to listen on ports below 1024. */
+  readonly hasLowPorts?: boolean;
   /** Default: it is killed when its parent ends. */
   readonly outlivesParent?: boolean;
   readonly tools: FindToolOptions;
@@ -29,11 +31,13 @@ export function dropRights({
   user,
   groups = [],
   hasNetwork,
+  hasLowPorts = false,
   outlivesParent = false,
   tools,
 }: DropRightsOptions): readonly string[] {
   const setpriv = findTool("setpriv", tools);
   if (user === undefined) return [setpriv, "--no-new-privs", "--"];
+  const kept = hasLowPorts ? ",+net_bind_service" : "";
   return [
     findTool("unshare", tools),
     "--ipc",
@@ -45,8 +49,9 @@ export function dropRights({
     `--regid=${user.gid}`,
     groups.length === 0 ? "--clear-groups" : `--groups=${groups.join(",")}`,
     "--no-new-privs",
-    "--bounding-set=-all",
-    "--inh-caps=-all",
+    `--bounding-set=-all${kept}`,
+    `--inh-caps=-all${kept}`,
+    ...(hasLowPorts ? [`--ambient-caps=-all${kept}`] : []),
     // Changing the user clears the parent-death signal, so it must be set afterwards.
     ...(outlivesParent ? [] : ["--pdeathsig=KILL"]),
     "--",

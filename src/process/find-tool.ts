@@ -25,7 +25,6 @@ const packages: Readonly<Record<string, string>> = {
   nft: "nftables",
   nice: "coreutils",
   nsenter: "util-linux",
-  passt: "passt",
   prlimit: "util-linux",
   "qemu-img": "qemu-utils",
   "qemu-storage-daemon": "qemu-system-common",

@@ -16,7 +16,7 @@ import {
 } from "#test/support/qemu-scene.ts";
 
 const PORT = 81;
-/** Longer than passt and QEMU need to accept a connection that the guest refuses. */
+/** Longer than QEMU needs to accept a connection that the guest refuses. */
 const LOOK_MS = 3_000;
 
 interface Seen {
@@ -59,7 +59,7 @@ if (isInPrivateHost) {
     assertTruthful(await watchPort(false));
   });
 
-  test("the same with egress, where another program forwards the port", async (context) => {
+  test("the same with egress", async (context) => {
     if (!hasCapability(context, "root", isRoot)) return;
     assertTruthful(await runInPrivateHost<Seen>(import.meta.filename));
   });

@@ -182,7 +182,6 @@ describe("the QEMU runtime", () => {
         workingDir: vmDir,
         logDir: vmDir,
         channels: planChannels(plan),
-        companion: undefined,
         fenced: false,
       },
       argv: [findTool("qemu-system-x86_64", testTools), ...planQemuArguments(plan)],

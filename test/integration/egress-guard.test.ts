@@ -8,7 +8,7 @@ import { toBlixardError } from "#base/errors.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import { createConfinement } from "#runtime/qemu/host/confinement.ts";
+import { egressUserOf } from "#network/egress/egress-users.ts";
 import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { hasCapability } from "#test/support/capability.ts";
@@ -49,8 +49,8 @@ async function findOut(): Promise<Findings> {
   const { logger } = createMemoryTelemetry();
   const options = { tools: testTools, isRoot, clock: createSystemClock(), logger, resolverPath, intervalMs: 50 };
   const guard = createEgressGuard(options);
-  const user = createConfinement({ tools: testTools, isRoot, user: undefined }).egressUserOf("vm-1");
-  const asGuest = <T>(work: () => Promise<T>): Promise<T> => asUser(user?.uid ?? assert.fail(), work);
+  const user = egressUserOf("vm-1");
+  const asGuest = <T>(work: () => Promise<T>): Promise<T> => asGroup(user.gid, work);
   const before = await reachableBy(network, asGuest);
   const elsewhere = await guard.close("net:[1]").catch((error: unknown) => toBlixardError(error).code);
   await guard.close(readNetworkNamespace());
@@ -86,13 +86,13 @@ async function findOut(): Promise<Findings> {
 }
 
 /**
- * The kernel assigns a socket to the user that created it. Node.js creates it before the next turn of the event loop.
+ * The kernel assigns a socket to the group that created it. Node.js creates it before the next turn of the event loop.
  */
-async function asUser<T>(uid: number, work: () => Promise<T>): Promise<T> {
-  process.seteuid?.(uid);
+async function asGroup<T>(gid: number, work: () => Promise<T>): Promise<T> {
+  process.setegid?.(gid);
   const result = work();
   await new Promise((resolve) => setImmediate(resolve));
-  process.seteuid?.(0);
+  process.setegid?.(0);
   return await result;
 }
 

@@ -5,16 +5,8 @@ import { readFile, readdir, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { endOffsetOf, listSegments } from "#guardian/serial-log.ts";
-import { pidsWithState, useGuardianBench } from "#test/support/guardian-bench.ts";
+import { useGuardianBench } from "#test/support/guardian-bench.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-
-/** Descriptor 3 is a channel, so the socket for the helper is the next one. */
-const PRINT_WHAT_CONNECTIONS_SEND = `
-  const server = require("net").createServer((socket) => {
-    socket.on("data", (data) => process.stdout.write(data)).on("error", () => {});
-  });
-  server.listen({ fd: 4 });
-`;
 
 describe("under a guardian", () => {
   const bench = useGuardianBench();
@@ -141,29 +133,6 @@ describe("under a guardian", () => {
       assert.equal((await exitOf("vm-a-1")).exit?.channelTails["agent"]?.slice(-4), "y\ny\n");
     });
 
-    it("connect a helper to its guest, and the next helper after its end", async () => {
-      const { client } = await ensure();
-      const companion = ["/bin/sh", "-c", "echo helper $$ >&3; exec sleep 600"];
-      const command = await guest("vm-a", "", { channels: ["qmp"], companion });
-      await client.spawn({ ...command, argv: [process.execPath, "--eval", PRINT_WHAT_CONNECTIONS_SEND] });
-      const helpers = async (): Promise<string[]> => [...(await logText("vm-a")).matchAll(/\d+/g)].map(String);
-      const [first] = await waitFor("a helper", async () => ((await helpers()).length > 0 ? helpers() : undefined));
-      process.kill(Number(first), "SIGKILL");
-      await waitFor("the next helper", async () => (await helpers()).length === 2);
-      assert.match(await readFile(join(bench.root, "state/guardian.log"), "utf8"), /the helper of guest vm-a-1 ended/);
-      await client.kill("vm-a-1", { reason: "forced", graceMs: 0 });
-      await exitOf("vm-a-1");
-      assert.deepEqual(await pidsWithState(join(bench.root, "state")), []);
-    });
-
-    it("end a guest whose helper fails, and report the helper's output", async () => {
-      const { client } = await ensure();
-      const companion = ["/bin/sh", "-c", "echo no such port >&2; exit 1"];
-      await client.spawn(await guest("vm-a", "exec sleep 600", { companion }));
-      const { exit } = await exitOf("vm-a-1");
-      assert.deepEqual([exit?.reason, exit?.stderrTail], ["start_failed", "no such port\n"]);
-    });
-
     it("have lower descriptor numbers than the files that are opened for the guest", async () => {
       const { client } = await ensure();
       const secret = join(bench.root, "secret");
@@ -173,16 +142,6 @@ describe("under a guardian", () => {
       assert.equal(await logText("vm-a"), "content\n");
       const missing = await guest("vm-b", "cat <&3", { files: [join(bench.root, "none")] });
       await assert.rejects(client.spawn(missing), { code: "INTERNAL", message: /none/ });
-    });
-
-    it("leave nothing open when a guest that needs a helper cannot start", async () => {
-      const { client } = await ensure();
-      const countOpen = async (): Promise<number> => (await readdir(`/proc/${client.hello.identity.pid}/fd`)).length;
-      const command = { ...(await guest("vm-a", "", { companion: ["/bin/cat"] })), argv: ["/nonexistent"] };
-      await assert.rejects(client.spawn(command), { code: "TOOL_MISSING" });
-      const before = await countOpen();
-      for (let attempt = 0; attempt < 5; attempt++) await assert.rejects(client.spawn(command));
-      await waitFor("the guardian to close everything", async () => (await countOpen()) <= before);
     });
 
     it("are refused for guests that do not exist", async () => {

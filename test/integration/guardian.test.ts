@@ -98,9 +98,9 @@ describe("the guardian", () => {
     assert.deepEqual(fields.slice(2, 4), [String(pid), String(pid)], "leads its own group and session");
   });
 
-  it("ends together with its guests and helpers when it is killed, which the next one reports", async () => {
+  it("ends together with its guests when it is killed, which the next one reports", async () => {
     const { client } = await ensure();
-    const report = await client.spawn(await guest("vm-a", "exec sleep 600", { companion: ["/bin/sleep", "601"] }));
+    const report = await client.spawn(await guest("vm-a", "exec sleep 600"));
     const guestIdentity = identityOf(report);
     await waitFor("the program", async () => (await readFile(`/proc/${guestIdentity.pid}/comm`, "utf8")) === "sleep\n");
     process.kill(client.hello.identity.pid, "SIGKILL");

@@ -175,12 +175,11 @@ describe("under systemd", { skip: missing ?? false }, () => {
     assert.equal(await property(NODE, "ActiveState"), "active");
   });
 
-  test("a guest with egress uses passt in the same sandbox", async (context) => {
+  test("a guest with egress runs in the same sandbox", async (context) => {
     context.after(() => machine.tryRun("blixard", "vm", "delete", "out", "--force", "--wait"));
     await blixard("vm", "create", "out", "--image", "demo", "--egress", "--publish", "18081:80", "--wait");
     const vm = await getVm("out");
     assert.ok(await guestOf(vm));
-    assert.ok(await pidOf(GUARDIAN, /\bpasst\b/));
     await waitUntilAnswering(18081);
     const rules = await machine.run("nft", "list", "table", "inet", "blixard_egress");
     assert.match(rules, /fib daddr type .*local.* reject/, "the kernel keeps it away from this host");
@@ -273,7 +272,7 @@ async function followRunbooks(
   return problems;
 }
 
-/** Installs the npm package and the units, with this machine's QEMU, etcd and passt. */
+/** Installs the npm package and the units, with this machine's QEMU and etcd. */
 async function install(machine: SystemdMachine): Promise<void> {
   const modules = machine.path("/usr/local/lib/node_modules");
   await mkdir(join(modules, "blixard"), { recursive: true });
@@ -283,7 +282,7 @@ async function install(machine: SystemdMachine): Promise<void> {
   await cp(nodePackage, join(modules, `node-linux-${process.arch}`), { recursive: true });
   await symlink("../local/lib/node_modules/blixard/bin/blixard", machine.path("/usr/bin/blixard"));
   const debian = join(findCacheDir(process.env), "root/usr");
-  for (const tool of ["bin/etcd", "bin/passt", "bin/umoci", "sbin/nft"])
+  for (const tool of ["bin/etcd", "bin/umoci", "sbin/nft"])
     await copyFile(join(debian, tool), machine.path(`/usr/local/${tool}`));
   for (const libraries of globSync("lib/*-linux-gnu", { cwd: debian }))
     await cp(join(debian, libraries), machine.path(`/usr/${libraries}`), { recursive: true, verbatimSymlinks: true });

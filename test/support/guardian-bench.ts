@@ -58,7 +58,6 @@ export function useGuardianBench() {
       workingDir: logDir,
       logDir,
       channels: [],
-      companion: undefined,
       files: [],
       fenced: false,
       metadata: { note: vmId },

@@ -1,10 +1,10 @@
 /**
  * Blocks connections of guests with egress to this machine and to the metadata service of its cloud.
  *
- * Guests connect through a helper, which is an ordinary process of this host and could reach all its services, even on
- * the loopback interface. So it has a dedicated user, and nftables rejects forbidden connections of this user:
+ * Guests connect through QEMU's user network. QEMU is an ordinary process of this host and could reach all its services,
+ * even on the loopback interface. So it runs in a dedicated group, whose forbidden connections nftables rejects:
  *
- *   guest → helper (user of `egressUsers`) → connect() → hook "output" → rejected or allowed
+ *   guest → QEMU (group of `egressUsers`) → connect() → hook "output" → rejected or allowed
  *
  * Replies to incoming connections are allowed, because published ports need them. The rules are the same for all nodes
  * of this host, so any node can install them. Other programs may remove them (many firewall configurations contain
@@ -142,7 +142,7 @@ table inet ${TABLE} {
   set tunnel_ports { type inet_service; ${ports} }
   chain output {
     type filter hook output priority mangle; policy accept;
-    meta skuid { ${users} } jump guests
+    meta skgid { ${users} } jump guests
   }
   chain guests {
     ${rules.join("\n    ")}

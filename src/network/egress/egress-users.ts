@@ -1,4 +1,4 @@
-/** Users of the programs that open connections for guests, or read what they send. The egress guard recognizes them. */
+/** Users and groups of the programs that open connections for guests, or read what they send. The egress guard recognizes them. */
 import { readFileSync } from "node:fs";
 import type { UnprivilegedUser } from "#process/drop-rights.ts";
 import { vmDigest } from "#process/vm-digest.ts";

@@ -12,7 +12,6 @@ import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { GuestUser } from "./host/confinement.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
-import { findComplaints } from "./network/helper-complaints.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { planVmExit } from "./machine/exit-cause.ts";
 import { type InstanceNote, parseInstanceNote } from "./plan/instance-note.ts";
@@ -38,7 +37,6 @@ export interface QemuMachines {
   /** What earlier daemons left. */
   recover(client: GuardianClient, reports: readonly GuestReport[]): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
-  onHelperOutput(report: GuestReport): void;
   /** Connected again, perhaps to another guardian, which also reports guests of the previous one. */
   onReconnected(client: GuardianClient, reports: readonly GuestReport[]): void;
   /** @throws BlixardError HYPERVISOR_FAILED if the VM has a machine; errors of `launch` */
@@ -77,15 +75,10 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       telemetry,
     });
     machines.set(report.instanceId, machine);
-    onHelperOutput(report);
     const early = earlyEnds.get(report.vmId);
     const exit = report.exit ?? (early?.instanceId === report.instanceId ? early.exit : undefined);
     if (exit !== undefined) endMachine(report.instanceId, exit);
     return machine;
-  }
-
-  function onHelperOutput({ instanceId, helperOutput = "" }: GuestReport): void {
-    for (const message of findComplaints(helperOutput)) machines.get(instanceId)?.warn(message);
   }
 
   function endMachine(instanceId: string, exit: GuestExit): void {
@@ -151,7 +144,6 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       earlyEnds.set(vmId, report);
       ended.addReplaced(report);
     },
-    onHelperOutput,
     onReconnected,
     async whileLaunching({ vmId, vmName }, launch) {
       if (launching.has(vmId) || find(vmId) !== undefined) {

@@ -170,9 +170,8 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   const machines = createQemuMachines({ vmsDir, ended, egressGuard, userOf, client, clock, telemetry });
   const guardian = { stateDir: join(dataDir, "guardian"), socketPath: join(runDir, "guardian.sock") };
   const probes = createGuardianProbes({ runDir, client, clock });
-  const { onHelperOutput } = machines;
   const link = createGuardianLink({
-    ensure: (onExited) => ensureGuardian({ ...guardian, program: options.guardianProgram, onExited, onHelperOutput }),
+    ensure: (onExited) => ensureGuardian({ ...guardian, program: options.guardianProgram, onExited }),
     onExited: (report) => (isProbe(report) ? probes : machines).onExited(report),
     onReconnected: (next, reports) => machines.onReconnected(next, probes.takeOut(reports)),
     clock,

@@ -18,8 +18,6 @@ export type GuestUser = UnprivilegedUser;
 export interface Confinement {
   /** User of the VM's QEMU, who also owns its disks. Undefined: the node's own user. */
   userOf(vmId: string): GuestUser | undefined;
-  /** User of the VM's egress helper, if the VM must not reach this host. Undefined: the node's own user. */
-  egressUserOf(vmId: string): GuestUser | undefined;
   /** Group of a template's memory file, which the QEMU of each of its VMs opens for writing. Undefined: the node's own. */
   templateGroupOf(digest: string): number | undefined;
   /** Beginning of QEMU's command line. */
@@ -28,6 +26,10 @@ export interface Confinement {
 
 export interface WrapperOptions {
   readonly needsHostNetwork: boolean;
+  /** It runs in a group whose connections the egress guard checks. */
+  readonly isKeptFromHost?: boolean;
+  /** It publishes ports below 1024. */
+  readonly hasLowPorts?: boolean;
   /** Of the template that the guest continues from. */
   readonly templateGroup?: number | undefined;
 }
@@ -55,7 +57,6 @@ export function createConfinement(options: ConfinementOptions): Confinement {
     const ownUser = [...dropRights({ user: undefined, hasNetwork: true, tools }), ...nice];
     return {
       userOf: () => undefined,
-      egressUserOf: () => undefined,
       templateGroupOf: () => undefined,
       wrapperFor: () => ownUser,
     };
@@ -73,12 +74,15 @@ export function createConfinement(options: ConfinementOptions): Confinement {
 
   return {
     userOf,
-    egressUserOf,
     templateGroupOf: (digest) =>
       hasOwnUsers && shared === undefined ? ownUser(FIRST_TEMPLATE_GID, digest).gid : userOf("").gid,
-    wrapperFor(vmId, { needsHostNetwork, templateGroup }) {
-      const groups = [readKvmGroup(), templateGroup].filter((group) => group !== undefined);
-      const rights = dropRights({ user: userOf(vmId), groups, hasNetwork: needsHostNetwork, tools });
+    wrapperFor(vmId, { needsHostNetwork, isKeptFromHost = false, hasLowPorts = false, templateGroup }) {
+      const own = userOf(vmId);
+      const user = isKeptFromHost ? { ...own, gid: egressUserOf(vmId).gid } : own;
+      const groups = [readKvmGroup(), templateGroup, isKeptFromHost ? own.gid : undefined].filter(
+        (group) => group !== undefined,
+      );
+      const rights = dropRights({ user, groups, hasNetwork: needsHostNetwork, hasLowPorts, tools });
       return [...rights, ...nice];
     },
   };

@@ -69,7 +69,7 @@ export function createGuardianProbes({ runDir, client, clock }: GuardianProbesOp
       try {
         await mkdir(logDir, { mode: 0o700 });
         const place = { vmId: id, instanceId: id, workingDir: "/", logDir };
-        const rest = { companion: undefined, files, fenced: false, metadata: null };
+        const rest = { files, fenced: false, metadata: null };
         await guardian.spawn({ ...place, ...rest, argv: [command, ...args], channels: talk ? ["probe"] : [] });
         const kill = async (): Promise<void> => guardian.kill(id, { reason: "forced", graceMs: 0 });
         // If this fails, the program's own output says why.

@@ -53,16 +53,20 @@ describe("the data for cloud-init", () => {
   });
 
   it("contains the addresses of the guest's network and a name server only with egress, or enables DHCP on a bridge", () => {
-    const configOf = (kind: "user" | "companion" | "tap"): unknown => {
-      const { files } = readVolume(buildCloudInitSeed({ ...vm, network: { kind, macAddress: "52:54:00:00:00:01" } }));
+    const configOf = (kind: "user" | "tap", egress = false): unknown => {
+      const network = { kind, macAddress: "52:54:00:00:00:01", egress, forwards: [], interfaceName: "" };
+      const { files } = readVolume(buildCloudInitSeed({ ...vm, network }));
       return JSON.parse(files.get("NETWORK-CONFIG.;1") ?? "");
     };
     const match = { macaddress: "52:54:00:00:00:01" };
     const settings = { match, addresses: ["10.0.2.15/24"], routes: [{ to: "0.0.0.0/0", via: "10.0.2.2" }] };
     const nameservers = { addresses: ["10.0.2.3"] };
     assert.deepEqual(configOf("user"), { version: 2, ethernets: { eth0: settings } });
-    assert.deepEqual(configOf("companion"), { version: 2, ethernets: { eth0: { ...settings, nameservers } } });
-    assert.deepEqual(configOf("tap"), { version: 2, ethernets: { eth0: { match, dhcp4: true } } });
+    assert.deepEqual(configOf("user", true), { version: 2, ethernets: { eth0: { ...settings, nameservers } } });
+    assert.deepEqual(configOf("tap"), {
+      version: 2,
+      ethernets: { eth0: { match, dhcp4: true, "dhcp4-overrides": { "use-domains": true } } },
+    });
   });
 
   it("contains scripts for any shell, with the agent only for guests that should run it", () => {

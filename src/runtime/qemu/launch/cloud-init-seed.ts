@@ -15,7 +15,7 @@ export interface SeedOptions {
   readonly sshKeys: readonly string[];
   /** "": no user data. */
   readonly userData: string;
-  readonly network: Pick<QemuNetwork, "kind" | "macAddress"> | undefined;
+  readonly network: QemuNetwork | undefined;
   /** Script of Blixard's agent, if the guest should run it. */
   readonly agent: string | undefined;
 }
@@ -42,15 +42,17 @@ export function buildCloudInitSeed(options: SeedOptions): Buffer {
  * Version 2, which the images of all distributions read. The user network gives every guest the same addresses, so these
  * guests need no DHCP client. The interface keeps the name that the guest gave it.
  */
-function planNetworkConfig({ kind, macAddress }: Pick<QemuNetwork, "kind" | "macAddress">) {
+function planNetworkConfig(network: QemuNetwork) {
+  const { kind, macAddress } = network;
   const { guest, gateway, nameServer } = userNetworkAddresses;
   const fixed = {
     addresses: [`${guest}/24`],
     // Other networks can reach published ports, also without egress.
     routes: [{ to: "0.0.0.0/0", via: gateway }],
     // Without egress, nobody would answer, and a name takes 10 seconds to fail. sshd and sudo look up names by themselves.
-    ...(kind === "companion" ? { nameservers: { addresses: [nameServer] } } : {}),
+    ...(network.kind === "user" && network.egress === true ? { nameservers: { addresses: [nameServer] } } : {}),
   };
-  const settings = kind === "tap" ? { dhcp4: true } : fixed;
+  // Without `use-domains`, Debian ignores the search domain, and short names fail.
+  const settings = kind === "user" ? fixed : { dhcp4: true, "dhcp4-overrides": { "use-domains": true } };
   return { version: 2, ethernets: { eth0: { match: { macaddress: macAddress }, ...settings } } };
 }

@@ -151,10 +151,6 @@ async function makeNetwork(request: LaunchRequest, host: OfferingHost): Promise<
       tools: host.tools,
       isRoot: host.isRoot,
       user: confinement.userOf(vmId),
-      egress:
-        egressGuard === undefined
-          ? { user: confinement.userOf(vmId), reachesHost: true }
-          : { user: confinement.egressUserOf(vmId), reachesHost: false },
     });
   };
   if (spec.network.kind === "none") return ensure();

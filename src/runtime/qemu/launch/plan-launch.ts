@@ -161,6 +161,8 @@ function planCommand(
   };
   const wrapper = host.confinement.wrapperFor(vmId, {
     needsHostNetwork: network.needsHostNetwork,
+    isKeptFromHost: note.isKeptFromHost,
+    hasLowPorts: note.isKeptFromHost && network.publishedPorts.some(({ hostPort }) => hostPort < 1024),
     templateGroup: saved?.memory !== "private" ? undefined : host.confinement.templateGroupOf(image.digest),
   });
   // It only matters whether the image has a disk.
@@ -172,7 +174,6 @@ function planCommand(
     workingDir: directory.guest,
     logDir: directory.root,
     channels: planChannels(plan),
-    companion: network.companion,
     powerOff: { ...planPowerOff(note), timeoutMs: stopTimeoutOf(guest, plan.accelerator) },
     files: planOpenedFiles(plan).flatMap((file) => paths[file] ?? []),
     fenced: mayStartElsewhere(spec),

@@ -9,14 +9,13 @@ import { ensureNetwork, type VmNetworkPlan } from "./vm-network.ts";
 
 const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
 
-function publish(ports: readonly PublishedPort[], egress = false, reachesHost = false): Promise<VmNetworkPlan> {
+function publish(ports: readonly PublishedPort[]): Promise<VmNetworkPlan> {
   return ensureNetwork({
     vmId: "vm-1",
-    spec: { kind: "user", ports, egress },
+    spec: { kind: "user", ports, egress: false },
     tools,
     isRoot: true,
     user: { uid: 7, gid: 8 },
-    egress: { user: { uid: 9, gid: 10 }, reachesHost },
   });
 }
 
@@ -66,22 +65,9 @@ describe("a VM's network", () => {
     assert.equal(network?.kind, "user");
   });
 
-  it("reaches other machines through a helper that blocks the host's loopback", async () => {
-    const { companion, network } = await publish([anyPort("tcp")], true);
-    assert.equal(network?.kind, "companion");
-    const line = companion?.join(" ") ?? "";
-    assert.match(line, /passt .*--fd=3 .*--no-map-gw .*--runas 9:10 --tcp-ports 127\.0\.0\.1\/\d+:80/);
-  });
-
-  it("reaches the host's loopback through the gateway only if that is allowed", async () => {
-    const { companion } = await publish([], true, true);
-    assert.equal(companion?.includes("--no-map-gw"), false);
-  });
-
   it("cannot use a bridge without root", async () => {
-    const egress = { user: undefined, reachesHost: false };
     const spec = { kind: "bridge", bridge: "br0", macAddress: undefined } as const;
-    const refused = ensureNetwork({ vmId: "vm-1", spec, tools, isRoot: false, user: undefined, egress });
+    const refused = ensureNetwork({ vmId: "vm-1", spec, tools, isRoot: false, user: undefined });
     await assert.rejects(refused, { code: "HYPERVISOR_FAILED", message: /only root/ });
   });
 });

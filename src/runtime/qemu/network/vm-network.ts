@@ -1,4 +1,4 @@
-/** Prepares a VM's network on the host: published ports, the tap interface of a bridge, and the helper for egress. */
+/** Prepares a VM's network on the host: published ports, and the tap interface of a bridge. */
 import { createSocket } from "node:dgram";
 import { existsSync, statSync } from "node:fs";
 import { createServer } from "node:net";
@@ -14,8 +14,6 @@ export interface VmNetworkPlan {
   readonly network: QemuNetwork | undefined;
   /** Includes the chosen ports. */
   readonly publishedPorts: readonly PublishedPort[];
-  /** Command line of the helper. */
-  readonly companion: readonly string[] | undefined;
   /** Removed after the VM has ended. */
   readonly tapName: string | undefined;
   /** QEMU opens ports or interfaces of the host itself. */
@@ -30,22 +28,14 @@ export interface EnsureNetworkOptions {
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly user: GuestUser | undefined;
-  readonly egress: EgressOptions;
 }
 
-export interface EgressOptions {
-  /** User of the helper. Undefined: the user of the node. */
-  readonly user: GuestUser | undefined;
-  /** Guests would reach the host's loopback interface through the gateway's address. */
-  readonly reachesHost: boolean;
-}
-
-// What slirp gives guests, so that a guest finds the same addresses with and without egress.
+// What QEMU's user network gives every guest.
 export const userNetworkAddresses = { guest: "10.0.2.15", gateway: "10.0.2.2", nameServer: "10.0.2.3" };
 const TUN_DEVICE = "/dev/net/tun";
 const IP_TIMEOUT_MS = 10_000;
 
-const none = { companion: undefined, tapName: undefined, publishedPorts: [] };
+const none = { tapName: undefined, publishedPorts: [] };
 
 /** @throws BlixardError PORT_TAKEN, TOOL_MISSING, HYPERVISOR_FAILED if the bridge does not exist */
 export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNetworkPlan> {
@@ -57,14 +47,9 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
       const macAddress = guestMacAddress(vmId);
       const publishedPorts =
         options.isArriving === true ? await chooseFreePorts(spec.ports) : await choosePorts(spec.ports);
-      if (spec.egress) {
-        const companion = planPasst(findTool("passt", options.tools), publishedPorts, options.egress);
-        const network = { kind: "companion", macAddress } as const;
-        return { ...none, network, publishedPorts, companion, needsHostNetwork: false };
-      }
       const forwards = options.isArriving === true ? [] : publishedPorts;
-      const network = { kind: "user", macAddress, forwards } as const;
-      return { ...none, network, publishedPorts, needsHostNetwork: publishedPorts.length > 0 };
+      const network = { kind: "user", macAddress, forwards, egress: spec.egress } as const;
+      return { ...none, network, publishedPorts, needsHostNetwork: spec.egress || publishedPorts.length > 0 };
     }
     case "private":
       throw new BlixardError("UNIMPLEMENTED", "this node cannot attach guests to private networks");
@@ -139,33 +124,6 @@ function holdUdpPort(wanted: PublishedPort): Promise<{ port: number; release: ()
       resolve({ port, release: () => new Promise((released) => socket.close(() => released())) });
     });
   });
-}
-
-/**
- * Descriptor 3 is connected to QEMU. passt drops its own privileges and ends with this connection. See egress-guard.ts.
- */
-function planPasst(
-  passt: string,
-  ports: readonly PublishedPort[],
-  { user, reachesHost }: EgressOptions,
-): readonly string[] {
-  return [
-    passt,
-    "--foreground",
-    "--quiet",
-    "--fd=3",
-    "--ipv4-only",
-    ...(reachesHost ? [] : ["--no-map-gw"]),
-    `--address=${userNetworkAddresses.guest}`,
-    "--netmask=24",
-    `--gateway=${userNetworkAddresses.gateway}`,
-    `--dns-forward=${userNetworkAddresses.nameServer}`,
-    ...(user !== undefined ? ["--runas", `${user.uid}:${user.gid}`] : []),
-    ...ports.flatMap((port) => [
-      port.protocol === "tcp" ? "--tcp-ports" : "--udp-ports",
-      `${port.hostAddress}/${port.hostPort}:${port.guestPort}`,
-    ]),
-  ];
 }
 
 async function ensureTap(name: string, bridge: string, options: EnsureNetworkOptions): Promise<void> {

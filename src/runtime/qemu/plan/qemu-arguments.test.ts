@@ -86,17 +86,16 @@ describe("QEMU's command line", () => {
     ]);
   });
 
-  it("numbers file descriptors in the order in which the guardian passes them: channels, companions, files", () => {
-    const network = { kind: "companion", macAddress: "52:54:00:00:00:01" } as const;
+  it("numbers file descriptors in the order in which the guardian passes them: channels, files", () => {
     const base = { format: "qcow2" } as const;
     const disks = [{ name: "root", fileName: "root.qcow2", format: "qcow2", base }] as const;
-    const whole: QemuPlan = { ...plan, network, disks };
+    const whole: QemuPlan = { ...plan, disks };
     const argv = planQemuArguments(whole);
     assert.deepEqual(planOpenedFiles(whole), ["kernel", "initrd", "disk"]);
-    assert.match(argv.join(" "), /socket,id=qmp,fd=3 .*socket,id=agent,fd=4 .*addr\.type=fd,addr\.str=5/);
-    assert.deepEqual(valuesOf(argv, "-kernel"), ["/proc/self/fd/6"]);
-    assert.deepEqual(valuesOf(argv, "-initrd"), ["/proc/self/fd/7"]);
-    assert.match(valuesOf(argv, "-blockdev")[0] ?? "", /"\/proc\/self\/fd\/8"/);
+    assert.match(argv.join(" "), /socket,id=qmp,fd=3 .*socket,id=agent,fd=4/);
+    assert.deepEqual(valuesOf(argv, "-kernel"), ["/proc/self/fd/5"]);
+    assert.deepEqual(valuesOf(argv, "-initrd"), ["/proc/self/fd/6"]);
+    assert.match(valuesOf(argv, "-blockdev")[0] ?? "", /"\/proc\/self\/fd\/7"/);
     assert.deepEqual(planOpenedFiles({ ...plan, kernel: undefined, disks }), ["disk"]);
   });
 

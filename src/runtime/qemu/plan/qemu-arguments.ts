@@ -2,7 +2,7 @@
  * Creates QEMU's command line for a VM. Pure.
  *
  * Only the VM's own disks have paths, which are relative to its working directory. Everything else is passed as open
- * descriptors, in the order that the guardian guarantees: channels, helpers, files.
+ * descriptors, in the order that the guardian guarantees: channels, files.
  *
  * Every user of the host can read these arguments with `ps`, so they contain no secrets. QEMU waits for the kernel
  * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
@@ -80,9 +80,12 @@ export interface QemuDisk {
 }
 
 export type QemuNetwork =
-  | { readonly kind: "user"; readonly macAddress: string; readonly forwards: readonly PortForward[] }
-  /** Through the socket of a helper. */
-  | { readonly kind: "companion"; readonly macAddress: string }
+  | {
+      readonly kind: "user";
+      readonly macAddress: string;
+      readonly forwards: readonly PortForward[];
+      readonly egress?: boolean;
+    }
   | { readonly kind: "tap"; readonly macAddress: string; readonly interfaceName: string };
 
 export interface PortForward {
@@ -221,12 +224,12 @@ function networkArguments(plan: QemuPlan): string[] {
         ({ protocol, hostAddress, hostPort, guestPort }) =>
           `,hostfwd=${protocol}:${hostAddress}:${hostPort}-:${guestPort}`,
       );
-      // Without `restrict`, the guest could connect to the host's loopback interface.
-      return ["-netdev", `user,id=net0,restrict=on,ipv6=off${forwards.join("")}`, ...device];
-    }
-    case "companion": {
-      const descriptor = FIRST_DESCRIPTOR + planChannels(plan).length;
-      return ["-netdev", `stream,id=net0,server=on,addr.type=fd,addr.str=${descriptor}`, ...device];
+      // With egress, only the egress guard keeps the guest from the host's loopback interface.
+      return [
+        "-netdev",
+        `user,id=net0,restrict=${network.egress === true ? "off" : "on"},ipv6=off${forwards.join("")}`,
+        ...device,
+      ];
     }
     case "tap":
       return ["-netdev", `tap,id=net0,ifname=${network.interfaceName},script=no,downscript=no`, ...device];
@@ -372,6 +375,5 @@ function openedFile(plan: QemuPlan, file: OpenedFile): string {
 
 /** Refers to one of the opened files. */
 function descriptorOf(plan: QemuPlan, file: OpenedFile): number {
-  const companions = plan.network?.kind === "companion" ? 1 : 0;
-  return FIRST_DESCRIPTOR + planChannels(plan).length + companions + planOpenedFiles(plan).indexOf(file);
+  return FIRST_DESCRIPTOR + planChannels(plan).length + planOpenedFiles(plan).indexOf(file);
 }

@@ -68,7 +68,6 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
       });
     },
     async publishPorts() {
-      // With passt, the helper has opened them already.
       if (machine?.plan.network?.kind !== "user") return;
       for (const { protocol, hostAddress, hostPort, guestPort } of publishedPorts) {
         const rule = `hostfwd_add net0 ${protocol}:${hostAddress}:${hostPort}-:${guestPort}`;

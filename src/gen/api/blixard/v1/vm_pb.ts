@@ -342,7 +342,7 @@ export type UserNetwork = Message<"blixard.v1.UserNetwork"> & {
   ports: PublishedPort[];
 
   /**
-   * Allow outgoing connections (through passt). The host's loopback interface stays unreachable.
+   * Allow outgoing connections. The host's loopback interface stays unreachable.
    *
    * @generated from field: bool egress = 2;
    */
