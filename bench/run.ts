@@ -8,6 +8,7 @@ import { benchConsoleFlood } from "./console-flood.ts";
 import { benchCreateVms } from "./create-vms.ts";
 import { benchDaemonMemory } from "./daemon-memory.ts";
 import { benchFailover } from "./failover.ts";
+import { benchFreedMemory } from "./freed-memory.ts";
 import { benchHostileCalls } from "./hostile-calls.ts";
 import { benchLargeCluster } from "./large-cluster.ts";
 import { benchRecordCell } from "./record-cell.ts";
@@ -26,6 +27,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   "vm-list": benchVmList,
   "daemon-memory": benchDaemonMemory,
   templates: benchTemplates,
+  "freed-memory": benchFreedMemory,
   failover: benchFailover,
   "create-vms": benchCreateVms,
   "large-cluster": benchLargeCluster,

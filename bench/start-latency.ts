@@ -138,6 +138,7 @@ function bareArguments(image: DemoImage, socketPath: string): string[] {
     ...["-device", "virtio-serial-pci,max_ports=4", "-chardev", `socket,id=agent,path=${socketPath}`],
     ...["-device", "virtserialport,chardev=agent,name=org.blixard.agent", "-device", "pvpanic-pci"],
     ...["-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"],
+    ...["-device", "vmgenid", "-device", "virtio-balloon-pci,free-page-reporting=on"],
     ...["-kernel", image.kernelPath, "-initrd", image.initrdPath, "-append", image.commandLine],
   ];
 }

@@ -53,6 +53,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   ],
   daemon: [
     "gen",
+    "guardian",
     "model",
     "kinds",
     "process",
@@ -87,7 +88,14 @@ const layers: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** These commands load the daemon, and only when they run. */
-const commandsWithDaemon = ["cluster/recover", "guardian/run", "node/join", "node/run", "telemetry/doctor"];
+const commandsWithDaemon = [
+  "cluster/recover",
+  "guardian/run",
+  "node/doctor",
+  "node/join",
+  "node/run",
+  "telemetry/doctor",
+];
 
 const folders = readdirSync(join(repositoryDir, "src"), { withFileTypes: true })
   .filter((entry) => entry.isDirectory())

@@ -222,7 +222,15 @@ function nodes(): Row {
 function broken(): Row {
   const how = ["blixard.vm.exit_cause", "blixard.vm.exit_code", "blixard.vm.exit_signal"] as const;
   const failures = {
-    "blixard.vm.exit_cause": ["program_failed", "out_of_memory", "panic", "boot_panic", "crash"],
+    "blixard.vm.exit_cause": [
+      "program_failed",
+      "out_of_memory",
+      "panic",
+      "boot_panic",
+      "crash",
+      "watchdog",
+      "host_out_of_memory",
+    ],
   } as const;
   return {
     question: "What broke?",

@@ -21,6 +21,7 @@ import {
   guestBecameReady,
   launchBegan,
   machineLaunched,
+  machineLimited,
   machinePaused,
   machineResumed,
   machineStopped,
@@ -117,6 +118,8 @@ function act(world: World, name: "a" | "b"): World | undefined {
       return next({ guest: "none", observed: machineStopped(stopBegan(observed, assignment, step.purpose, 0), exit) });
     case "remove":
       return next({ observed: settle(vmRemoved(observed), assignment) });
+    case "limit":
+      return next({ observed: machineLimited(observed, assignment.spec) });
     case "settle":
       return next({ observed: settle(observed, assignment) });
     case "launch": {

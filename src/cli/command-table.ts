@@ -192,6 +192,10 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         summary: "Makes the stopped node of this machine a node of another cluster.",
         load: async () => (await import("./commands/node/join.ts")).nodeJoin,
       },
+      doctor: {
+        summary: "Checks this machine before its first VM.",
+        load: async () => (await import("./commands/node/doctor.ts")).nodeDoctor,
+      },
       list: { summary: "Lists nodes.", load: async () => (await import("./commands/node/list.ts")).nodeList },
       get: { summary: "Shows a node.", load: async () => (await import("./commands/node/get.ts")).nodeGet },
       cordon: {

@@ -12,6 +12,7 @@ import {
   fromReplyError,
   type GuardianEvent,
   type GuardianRequest,
+  type GroupLimits,
   type GuestCommand,
   type GuestReport,
   type HelloReply,
@@ -31,6 +32,8 @@ export interface GuardianClient {
   spawn(guest: GuestCommand): Promise<GuestReport>;
   /** Returns at once. An event reports the exit. Does nothing if the guest does not exist. */
   kill(instanceId: string, options: { readonly reason: ExitReason; readonly graceMs: number }): Promise<void>;
+  /** Does nothing if the guest has no control group. */
+  limit(instanceId: string, limits: GroupLimits): Promise<void>;
   /** Confirms that the exit of this instance is stored, so that the guardian can forget it. */
   acknowledge(instanceId: string): Promise<void>;
   /** @param deadlineUptimeSeconds in seconds of the host's uptime; undefined removes the deadline */
@@ -92,6 +95,7 @@ export async function connectGuardian(options: GuardianClientOptions): Promise<G
     list: async () => (await main.request({ op: "list" })) as readonly GuestReport[],
     spawn: async (guest) => (await main.request({ op: "spawn", guest })) as GuestReport,
     kill: (instanceId, { reason, graceMs }) => request({ op: "kill", instanceId, reason, graceMs }),
+    limit: (instanceId, limits) => request({ op: "limit", instanceId, limits }),
     acknowledge: (instanceId) => request({ op: "acknowledge", instanceId }),
     fence: (deadline) => request({ op: "fence", deadlineUptimeSeconds: deadline ?? null }),
     async openChannel(instanceId, channel) {

@@ -3,7 +3,7 @@
  * lease.
  *
  * There is one small process per data directory. The daemon starts it in a separate session, or a service manager runs
- * it; its state file tells where it is. It starts QEMU, holds the connections to consoles, monitors and agents, writes
+ * it; its state file tells where it is. It starts QEMU in a control group, holds the connections to consoles, monitors and agents, writes
  * the limited serial logs, reports exits until they are acknowledged, and kills guests that may run elsewhere at the
  * fencing deadline. It decides nothing else, imports only Node.js modules, and must not crash, because its guests end
  * with it.
@@ -14,11 +14,12 @@
  * (but not as a service), and on SIGTERM, which also ends its guests, because it means a shutdown or an explicit
  * request. As a service, it first asks them to shut down.
  */
-import { mkdir, unlink } from "node:fs/promises";
+import { mkdir, readFile, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import { acquireLock } from "#process/lock-file.ts";
+import { CGROUP_ROOT, openControlGroups } from "./control-groups.ts";
 import { createFence } from "./fence.ts";
 import { claimFolder, refuseCopyInUse } from "./folder-record.ts";
 import { loadReports } from "./guest-records.ts";
@@ -72,6 +73,9 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
   const log = createOwnLog(join(stateDir, "guardian.log"), now);
   const orphans = await sweepOrphans(stateDir);
   const reports = await loadReports({ stateDir, bootId, nowMs: now() });
+  const membership = await readFile("/proc/self/cgroup", "utf8").catch(() => "");
+  const groups = await openControlGroups({ root: CGROUP_ROOT, membership, pid: identity.pid });
+  await Promise.all(reports.map(groups.remove));
   // Left by a guardian that was killed. We hold the lock, so nobody listens on it.
   await unlink(socketPath).catch(() => {});
 
@@ -81,6 +85,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
     stateDir,
     bootId,
     hubs,
+    groups,
     reports,
     now,
     readUptimeSeconds,

@@ -13,6 +13,7 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
   context.after(() => rm(stateDir, { recursive: true }));
   const hub = await openSerialHub(stateDir, serialLogLimits);
   const options = (failure: Partial<StartGuestOptions["command"]>): StartGuestOptions => ({
+    group: undefined,
     command: {
       vmId: "vm-1",
       instanceId: "instance-1",

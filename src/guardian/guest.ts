@@ -1,13 +1,15 @@
 /** One guest process with its console and its channels, from the start to the exit report. */
 import { closeSync } from "node:fs";
-import { open } from "node:fs/promises";
+import { open, writeFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { makePipe } from "#process/make-pipe.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { type ConsoleOutput, openConsoleOutput } from "./console-output.ts";
+import type { ControlGroup } from "./control-groups.ts";
 import { createGuestChannel, type GuestChannel } from "./guest-channel.ts";
 import { guestEnvironment } from "./orphan-sweep.ts";
 import type { ExitReason, GuestCommand, GuestExit } from "./protocol.ts";
@@ -15,6 +17,7 @@ import type { SerialHub } from "./serial-hub.ts";
 
 export interface Guest {
   readonly identity: ProcessIdentity;
+  readonly group: ControlGroup | undefined;
   /** Resolves when the guest has ended and its last output has been read. */
   readonly exited: Promise<GuestExit>;
   /** Resolves when the console's output is in the log: at the exit or shortly after. */
@@ -34,6 +37,7 @@ export interface Patience {
 
 export interface StartGuestOptions {
   readonly command: GuestCommand;
+  readonly group: ControlGroup | undefined;
   readonly stateDir: string;
   readonly hub: SerialHub;
   /** Buffer for reading consoles, shared by all guests. */
@@ -44,6 +48,8 @@ export interface StartGuestOptions {
 
 // If the log is on a disk that hangs, the exit must still be reported.
 const LAST_WORDS_WAIT_MS = 3_000;
+/** If the host has no memory left, the kernel kills a guest, and not the node. The range is -1,000 to 1,000. */
+const OOM_SCORE_ADJUSTMENT = "500";
 
 /** @throws BlixardError TOOL_MISSING, INTERNAL; then no process is left */
 export async function startGuest(options: StartGuestOptions): Promise<Guest> {
@@ -68,7 +74,24 @@ export async function startGuest(options: StartGuestOptions): Promise<Guest> {
     closeSync(readEnd);
     throw error;
   });
-  return superviseGuest(child, openConsoleOutput(readEnd, options.consoleBuffer), options);
+  const guest = superviseGuest(child, openConsoleOutput(readEnd, options.consoleBuffer), options);
+  if (!(await limitProcess(child, options))) guest.end("start_failed", { graceMs: 0 });
+  return guest;
+}
+
+/**
+ * Returns whether it has worked. The kernel needs milliseconds for it, so the program starts meanwhile. QEMU creates its
+ * machine only when the daemon asks for that.
+ */
+async function limitProcess({ pid }: ChildHandle, { group, command, onTrouble }: StartGuestOptions): Promise<boolean> {
+  await succeeds(writeFile(`/proc/${pid}/oom_score_adj`, OOM_SCORE_ADJUSTMENT));
+  try {
+    await group?.add(pid);
+    return true;
+  } catch (error) {
+    onTrouble(`cannot move guest ${command.instanceId} into its control group`, error);
+    return false;
+  }
 }
 
 function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: StartGuestOptions): Guest {
@@ -108,6 +131,7 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
       signal: status.signal,
       timeMs,
       reason,
+      memoryKill: status.signal === "SIGKILL" ? await options.group?.readMemoryKill() : undefined,
       stderrTail: child.stderrTail(),
       channelTails: {
         ...Object.fromEntries([...channels].map(([name, channel]) => [name, channel.tail()])),
@@ -118,6 +142,7 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
 
   return {
     identity: child.identity,
+    group: options.group,
     exited: watchExit(),
     drained: serial.drained,
     channel: (name) => channels.get(name),

@@ -6,14 +6,16 @@
  */
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { CONSOLE_BLOCK_BYTES } from "./console-output.ts";
+import type { ControlGroups } from "./control-groups.ts";
 import { type Guest, type Patience, startGuest } from "./guest.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import { createGuestRecords, type GuestRecord } from "./guest-records.ts";
-import type { ExitReason, GuestCommand, GuestExit, GuestReport } from "./protocol.ts";
+import type { ExitReason, GroupLimits, GroupSupport, GuestCommand, GuestExit, GuestReport } from "./protocol.ts";
 import type { SerialHubs } from "./serial-hub.ts";
 
 export interface Guests {
   readonly runningCount: number;
+  readonly groupSupport: GroupSupport;
   list(): readonly GuestReport[];
   /**
    * @throws BlixardError VM_STATE_CONFLICT if another instance of the VM runs; GUARDIAN_UNAVAILABLE after `endAll`;
@@ -21,6 +23,7 @@ export interface Guests {
    */
   spawn(command: GuestCommand): Promise<GuestReport>;
   end(instanceId: string, reason: ExitReason, graceMs: number): void;
+  limit(instanceId: string, limits: GroupLimits): Promise<void>;
   /** Kills all guests that may start on other nodes. Returns their number. */
   endFenced(): number;
   /** Ends all guests and waits for their exit. Starts no others from then on. */
@@ -34,6 +37,7 @@ export interface GuestsOptions {
   readonly stateDir: string;
   readonly bootId: string;
   readonly hubs: SerialHubs;
+  readonly groups: ControlGroups;
   /** Exits of earlier guardians' guests. */
   readonly reports: readonly GuestReport[];
   readonly now: () => number;
@@ -73,11 +77,13 @@ export function createGuests(options: GuestsOptions): Guests {
       release = () => lease.release();
       const { stateDir, now, onTrouble } = options;
       const { hub } = lease;
-      entry.guest = await startGuest({ command, stateDir, hub, consoleBuffer, now, onTrouble });
+      const group = command.limits && (await options.groups.create(command, command.limits));
+      entry.guest = await startGuest({ command, group, stateDir, hub, consoleBuffer, now, onTrouble });
       void entry.guest.drained.finally(release);
     } catch (error) {
       release?.();
       entries.delete(command.instanceId);
+      await options.groups.remove(command);
       await records.remove(command.instanceId).catch(() => {});
       throw error;
     }
@@ -88,6 +94,7 @@ export function createGuests(options: GuestsOptions): Guests {
 
   async function watch(entry: Entry, guest: Guest): Promise<void> {
     const exit = await guest.exited;
+    await options.groups.remove(entry.record);
     entry.guest = undefined;
     entry.exit = exit;
     await writeEnd(entry, exit);
@@ -120,6 +127,7 @@ export function createGuests(options: GuestsOptions): Guests {
     get runningCount() {
       return running().length;
     },
+    groupSupport: options.groups.support,
     list: () => [...entries.values()].map(toReport),
     async spawn(command) {
       const existing = entries.get(command.instanceId);
@@ -148,6 +156,7 @@ export function createGuests(options: GuestsOptions): Guests {
       const entry = entries.get(instanceId);
       if (entry !== undefined && entry.exit === undefined) endEntry(entry, reason, { graceMs });
     },
+    limit: async (instanceId, limits) => entries.get(instanceId)?.guest?.group?.setLimits(limits),
     endFenced() {
       const fenced = running().filter((entry) => entry.fenced);
       for (const entry of fenced) endEntry(entry, "fenced", { graceMs: 0 });

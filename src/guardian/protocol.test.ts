@@ -14,6 +14,7 @@ const guest: GuestCommand = {
   powerOff: { channel: "qmp", line: "off" },
   files: ["/dev/null"],
   fenced: true,
+  limits: { memoryBytes: 1024, cpuWeight: 100, cpuLimit: 0.5, reservedMemoryBytes: 0 },
   metadata: { any: ["thing"] },
 };
 

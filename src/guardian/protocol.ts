@@ -59,6 +59,8 @@ export interface GuestCommand {
   readonly files: readonly string[];
   /** The VM may start on another node if this one is lost, so the guest is killed at the fencing deadline. */
   readonly fenced: boolean;
+  /** Undefined: the guest gets no control group. */
+  readonly limits?: GroupLimits | undefined;
   /** Metadata of the daemon, returned unchanged. At most 32 KiB as JSON. */
   readonly metadata: unknown;
 }
@@ -70,11 +72,37 @@ export interface PowerOff {
   readonly timeoutMs?: number | undefined;
 }
 
+/** Limits of a guest's process. */
+export interface GroupLimits {
+  readonly memoryBytes: number;
+  /** From 1 to 10,000. Busy guests share the processors in proportion to it. */
+  readonly cpuWeight: number;
+  /** In CPUs. */
+  readonly cpuLimit: number | undefined;
+  /** Memory of the host that all guests together must leave to others. */
+  readonly reservedMemoryBytes: number;
+}
+
+export const controllers = ["cpu", "memory"] as const;
+export type Controller = (typeof controllers)[number];
+
+/** Which limits a guardian can enforce. */
+export interface GroupSupport {
+  readonly controllers: readonly Controller[];
+  /** Why others are missing. */
+  readonly reason: string;
+}
+
+/** Where memory was short: in the guest's own control group, or on the host. */
+export type MemoryKill = "own_limit" | "host";
+
 export interface GuestExit {
   readonly code: number | undefined;
   readonly signal: string | undefined;
   readonly timeMs: number;
   readonly reason: ExitReason;
+  /** The kernel killed it for memory. Only known for guests with a control group. */
+  readonly memoryKill?: MemoryKill | undefined;
   /** At most 4 KiB. */
   readonly stderrTail: string;
   /** Last output on each channel, at most 4 KiB, and on the console (`serial`), at most 8 KiB. */
@@ -99,6 +127,10 @@ export interface HelloReply {
   readonly identity: ProcessIdentity;
   /** Guests run in it. See `readNetworkNamespace`. */
   readonly networkNamespace: string;
+  /** Undefined in older versions, like the next one. */
+  readonly groups?: GroupSupport;
+  /** The guardian's sandbox lets guests use /dev/vhost-net. */
+  readonly opensVhostNet?: boolean;
 }
 
 export interface SerialOpened {
@@ -111,6 +143,7 @@ export type GuardianRequest =
   | { readonly op: "list" }
   | { readonly op: "spawn"; readonly guest: GuestCommand }
   | { readonly op: "kill"; readonly instanceId: string; readonly graceMs: number; readonly reason: ExitReason }
+  | { readonly op: "limit"; readonly instanceId: string; readonly limits: GroupLimits }
   | { readonly op: "acknowledge"; readonly instanceId: string }
   /** Seconds of the host's uptime. Null removes the deadline. */
   | { readonly op: "fence"; readonly deadlineUptimeSeconds: number | null }
@@ -177,6 +210,8 @@ function parseOperation(value: Readonly<Record<string, unknown>>): GuardianReque
         graceMs: asNumber(value["graceMs"], "graceMs"),
         reason: exitReasons.find((reason) => reason === value["reason"]) ?? "forced",
       };
+    case "limit":
+      return { op: "limit", instanceId: asId(value["instanceId"], "instanceId"), limits: parseLimits(value["limits"]) };
     case "acknowledge":
       return { op: "acknowledge", instanceId: asId(value["instanceId"], "instanceId") };
     case "fence": {
@@ -218,7 +253,18 @@ function parseGuestCommand(value: Readonly<Record<string, unknown>>): GuestComma
     powerOff: value["powerOff"] === undefined ? undefined : parsePowerOff(asObject(value["powerOff"], "powerOff")),
     files: asList(value["files"], "files", MAXIMUM_FILES).map((path) => asAbsolutePath(path, "files")),
     fenced: value["fenced"] === true,
+    limits: value["limits"] === undefined ? undefined : parseLimits(value["limits"]),
     metadata,
+  };
+}
+
+function parseLimits(limits: unknown): GroupLimits {
+  const value = asObject(limits, "limits");
+  return {
+    memoryBytes: asNumber(value["memoryBytes"], "memoryBytes"),
+    cpuWeight: asNumber(value["cpuWeight"], "cpuWeight"),
+    cpuLimit: value["cpuLimit"] === undefined ? undefined : asNumber(value["cpuLimit"], "cpuLimit"),
+    reservedMemoryBytes: asNumber(value["reservedMemoryBytes"], "reservedMemoryBytes"),
   };
 }
 

@@ -1,10 +1,11 @@
 /**
  * The guardian's socket: dispatches requests, sends events to clients, and connects streams between guests and daemons.
  */
-import { chmod, mkdir, stat } from "node:fs/promises";
+import { chmod, mkdir, open as openFile, stat } from "node:fs/promises";
 import { createServer, type Server, type Socket } from "node:net";
 import { dirname } from "node:path";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import { type ProcessIdentity, readNetworkNamespace } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import type { Fence } from "./fence.ts";
@@ -178,6 +179,8 @@ async function perform(request: GuardianRequest, options: GuardianServerOptions)
         protocol: PROTOCOL_VERSION,
         identity,
         networkNamespace: readNetworkNamespace(),
+        groups: guests.groupSupport,
+        opensVhostNet: await succeeds(openFile("/dev/vhost-net", "r+").then((device) => device.close())),
       };
       return reply;
     }
@@ -196,6 +199,9 @@ async function perform(request: GuardianRequest, options: GuardianServerOptions)
       return guests.spawn(request.guest);
     case "kill":
       guests.end(request.instanceId, request.reason, request.graceMs);
+      return null;
+    case "limit":
+      await guests.limit(request.instanceId, request.limits);
       return null;
     case "acknowledge":
       await guests.acknowledge(request.instanceId);

@@ -12,6 +12,7 @@ import type { Duplex } from "node:stream";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { ImageFileRole, MaterializedImage, SavedGuest, SavedMachine } from "#model/image/image.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import type {
@@ -34,6 +35,8 @@ export interface RuntimeCapabilities {
   readonly kvmUsable: boolean | undefined;
   /** The host could have KVM, but guests are emulated. */
   readonly lacksKvm?: boolean;
+  /** Which limits of guests do not apply, and why. Absent or empty: all apply. */
+  readonly missingLimits?: string | undefined;
   readonly hypervisorVersion: string;
   /** Absent: unknown. */
   readonly processor?: Processor | undefined;
@@ -206,6 +209,8 @@ export interface Machine {
   shutdown(options: { readonly timeoutMs: number; readonly force: boolean }): Promise<MachineShutdown>;
   /** Kills a guest that was not ready in time, which becomes the cause of its exit. Resolves after the exit. */
   kill(cause: "boot_timeout"): Promise<VmExit>;
+  /** Takes effect at once. Idempotent. If this host cannot enforce the CPU limit, it resolves with the reason. */
+  setLimits(limits: VmLimits): Promise<string | undefined>;
   usage(): Promise<MachineUsage>;
   /** Attaches to the serial console. Several clients may be attached. */
   console(signal: AbortSignal): Promise<MachineConsole>;

@@ -19,7 +19,7 @@ export function healthOf(node: Node): "good" | "limited" | "lost" {
 
 /** Why it is down, or else why it runs guests as it does. */
 export function whyInState(node: Node): string {
-  if (isUp(node)) return node.acceleratorReason;
+  if (isUp(node)) return [node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
   if (node.state === NodeState.STOPPED) return "its daemon was stopped, and is expected back within a minute";
   return node.removed ? "" : `it does not respond; see \`blixard explain node ${node.id}\``;
 }

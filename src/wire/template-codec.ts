@@ -2,20 +2,24 @@
 import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import {
+  type GuestDevices as GuestDevicesMessage,
+  GuestDevicesSchema,
   type SavedMachine as SavedMachineMessage,
   SavedMachineSchema,
   type Template,
   TemplateSchema,
 } from "#gen/api/blixard/v1/template_pb.ts";
 import { type SavedGuestRecord, SavedGuestRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { ImageManifest, SavedGuest, SavedMachine } from "#model/image/image.ts";
+import type { GuestDevices, ImageManifest, SavedGuest, SavedMachine } from "#model/image/image.ts";
 import { timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { vmSpecFromMessage, vmSpecToMessage, vmSpecToReply } from "./vm-spec-codec.ts";
 
-export function savedMachineToMessage({ hasBaggage, ...machine }: SavedMachine): SavedMachineMessage {
+export function savedMachineToMessage({ hasBaggage, devices, ...machine }: SavedMachine): SavedMachineMessage {
   const processor = { cpuVendor: machine.cpuVendor ?? "", cpuFeatures: [...(machine.cpuFeatures ?? [])] };
-  return restoreUnknown(machine, create(SavedMachineSchema, { ...machine, ...processor, baggage: hasBaggage }));
+  const message = create(SavedMachineSchema, { ...machine, ...processor, baggage: hasBaggage });
+  if (devices !== undefined) message.devices = restoreUnknown(devices, create(GuestDevicesSchema, devices));
+  return restoreUnknown(machine, message);
 }
 
 export function savedMachineFromMessage(message = create(SavedMachineSchema)): SavedMachine {
@@ -29,8 +33,14 @@ export function savedMachineFromMessage(message = create(SavedMachineSchema)): S
     ...(cpuFeatures.length === 0 ? {} : { cpuFeatures }),
     tscKhz,
     hasBaggage: baggage,
+    ...(message.devices && { devices: devicesFromMessage(message.devices) }),
   };
   return keepUnknown(machine, message);
+}
+
+function devicesFromMessage(message: GuestDevicesMessage): GuestDevices {
+  const { balloon, generationId, watchdog, networkQueues, vhost } = message;
+  return keepUnknown({ balloon, generationId, watchdog, networkQueues, vhost }, message);
 }
 
 export function savedGuestToRecord(guest: SavedGuest): SavedGuestRecord {

@@ -330,3 +330,22 @@ test("a VM with a port at one machine's address runs only there, and says why it
   const view = cluster.serving()?.cache.snapshot() ?? assert.fail();
   assert.match(explainDrain(view, "node-3", 1000)[0]?.refusals.join() ?? "", why);
 });
+
+test("a limit that changes while a VM moves reaches its new node, and neither restarts nor ends anything", async (t) => {
+  const cluster = await startCluster(t);
+  const before = await createVm(cluster, "web", { diskIops: 100 });
+  await migrate(cluster, "web");
+  const change = { vm: "web", spec: { cpuLimit: 0.5, diskIops: 0 }, removedLabels: [] };
+  const updated = ask(cluster, ({ admission }) => admission.updateVm(change));
+  await cluster.pass(15_000);
+  await updated;
+  const { intent, status } = vmOf(cluster, "web");
+  const { spec } =
+    cluster
+      .serving()
+      ?.cache.snapshot()
+      .assignment(status.nodeId ?? "", intent.id)?.value ?? {};
+  assert.notEqual(status.nodeId, before.status.nodeId);
+  assert.deepEqual([spec?.cpuLimit, spec?.diskIops, status.state, status.restarts], [0.5, undefined, "running", 0]);
+  assert.deepEqual([intent.generation, intent.pending], [before.intent.generation, undefined]);
+});

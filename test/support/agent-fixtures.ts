@@ -157,6 +157,7 @@ export interface MachineScript {
   /** The guest ignores requests to shut down. */
   readonly stubborn?: boolean;
   readonly onShutdown?: (force: boolean) => void;
+  readonly setLimits?: Machine["setLimits"];
   readonly usage?: () => Promise<MachineUsage>;
 }
 
@@ -202,6 +203,7 @@ export function aMachine(script: MachineScript): Machine {
     kill: end,
     mustReport: script.mustReport ?? true,
     readinessSoFar: "qemu_agent",
+    setLimits: script.setLimits ?? (async () => undefined),
     usage: script.usage ?? (() => Promise.reject(new Error("not asked for here"))),
     console: () => Promise.reject(new Error("not asked for here")),
     ssh: () => Promise.reject(new Error("not asked for here")),

@@ -176,6 +176,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 }
 
 /** The rest of what a node offers follows from these. */
-function changingPartOf({ server, acceleratorReason, hypervisorVersion, processor }: AgentRegistration): string {
-  return JSON.stringify([server, acceleratorReason, hypervisorVersion, processor === undefined]);
+function changingPartOf(registration: AgentRegistration): string {
+  const { server, acceleratorReason, hypervisorVersion, processor, missingLimits } = registration;
+  return JSON.stringify([server, acceleratorReason, hypervisorVersion, processor === undefined, missingLimits]);
 }

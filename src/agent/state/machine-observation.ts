@@ -1,6 +1,7 @@
 /** How the state of a VM changes with its machine: from its launch to its stop, by steps and by events. Pure. */
 import type { Moment } from "#base/clock.ts";
 import { exitMeanings, isPlannedExit } from "#model/vm/vm-exit.ts";
+import { limitsOf, type VmLimits } from "#model/vm/vm-limits.ts";
 import type { ReadinessSource, VmAssignment, VmExit } from "#model/vm/vm.ts";
 import type { DiskFault, MachineEvent } from "#runtime/runtime.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
@@ -190,4 +191,22 @@ export function stopBegan(
 /** The node ended the machine on purpose. */
 export function machineStopped(observed: VmObservation, exit: VmExit): VmObservation {
   return { ...observed, machine: undefined, rest: undefined, lastExit: exit, retryAtMs: undefined, failedSteps: 0 };
+}
+
+const NO_CPU_LIMIT = "the CPU limit does not apply: ";
+
+/** @param whyNoCpuLimit undefined: all limits apply */
+export function machineLimited(observed: VmObservation, limits: VmLimits, whyNoCpuLimit?: string): VmObservation {
+  const { machine, failedSteps } = observed;
+  if (machine === undefined) return observed;
+  const errorCode = failedSteps > 0 ? undefined : observed.errorCode;
+  const others = machine.warnings?.filter((warning) => !warning.startsWith(NO_CPU_LIMIT));
+  const warnings = whyNoCpuLimit === undefined ? others : [...(others ?? []), NO_CPU_LIMIT + whyNoCpuLimit];
+  return {
+    ...observed,
+    machine: { ...machine, limits: limitsOf(limits), warnings },
+    errorCode,
+    retryAtMs: undefined,
+    failedSteps: 0,
+  };
 }

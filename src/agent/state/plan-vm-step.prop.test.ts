@@ -13,6 +13,7 @@ import {
   launchBegan,
   machineBlocked,
   machineLaunched,
+  machineLimited,
   machinePaused,
   machineResumed,
   machineStopped,
@@ -104,6 +105,9 @@ function play(goal: VmGoal, world: World): boolean {
       return true;
     case "resume":
       world.observed = machineResumed(acknowledge(observed, wanted), at(nowMs));
+      return true;
+    case "limit":
+      world.observed = machineLimited(observed, wanted.spec);
       return true;
     case "keep_copy":
     case "delete_older_disks":
@@ -253,6 +257,8 @@ describe("a VM's plan", () => {
   test("ends a guest that is not ready in time, and restarts it after a delay", () => {
     const goal: VmGoal = { kind: "assigned", assignment: assignment() };
     const world: World = { observed: newObservation(0), nowMs: 1000, launches: 0 };
+    play(goal, world);
+    assert.deepEqual(planVmStep(goal, world.observed, 1000), { kind: "limit" });
     play(goal, world);
     assert.deepEqual(planVmStep(goal, world.observed, 10_999), {
       kind: "wait",

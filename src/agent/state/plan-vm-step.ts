@@ -16,6 +16,7 @@
  */
 import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
+import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
 import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type VmObservation } from "./vm-observation.ts";
@@ -54,6 +55,8 @@ export type VmAction =
   | { readonly kind: "settle"; readonly state: "stopped" | undefined }
   /** Deletes the VM, or sets its disks aside if it only leaves this node. */
   | { readonly kind: "remove" }
+  /** Gives the machine the VM's limits: when it is new or was adopted, and when they have changed. */
+  | { readonly kind: "limit" }
   | { readonly kind: "delete_older_disks" }
   /** Finds out what data the node has of an orphan, and reports it. */
   | { readonly kind: "keep" };
@@ -88,12 +91,18 @@ function planOrphan(observed: VmObservation): VmStep {
   return isKept(observed) ? { kind: "none", reason: "kept until a user adopts or deletes it" } : { kind: "keep" };
 }
 
-/** Obsolete disks are deleted when there is nothing else to do. */
+/** Limits are applied, and obsolete disks are deleted, when there is nothing else to do. */
 function planAssigned(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
   const step = planAssignment(assignment, observed, nowMs);
-  const isIdle = step.kind === "none" || step.kind === "wait";
+  if (step.kind !== "none" && step.kind !== "wait") return step;
+  if (needsLimits(assignment, observed)) return { kind: "limit" };
   const hasObsolete = observed.setAsideDisks.some(({ epoch }) => assignment.obsoleteDisks?.includes(epoch) === true);
-  return isIdle && hasObsolete ? { kind: "delete_older_disks" } : step;
+  return hasObsolete ? { kind: "delete_older_disks" } : step;
+}
+
+function needsLimits({ spec }: VmAssignment, { machine }: VmObservation): boolean {
+  if (machine === undefined || machine.phase === "arriving") return false;
+  return machine.limits === undefined || !haveSameLimits(machine.limits, spec);
 }
 
 function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import type { VmAssignment, VmExit, VmStatus } from "#model/vm/vm.ts";
+import { machineLimited } from "./machine-observation.ts";
 import { planVmStep } from "./plan-vm-step.ts";
 import { type FoundOnHost, restoreObservation } from "./restore-observation.ts";
 
@@ -62,7 +63,9 @@ const machine = (startTimeMs = START): FoundOnHost => ({
 const panic: VmExit = { cause: "panic", exitCode: 0, signal: undefined, timeMs: 90_000, detail: "" };
 const nextStep = (known: VmStatus | undefined, found: FoundOnHost, overrides: Partial<VmAssignment> = {}) => {
   const assignment = { ...assigned, ...overrides };
-  return planVmStep({ kind: "assigned", assignment }, restoreObservation(assignment, known, found, now), NOW).kind;
+  // Every machine that is found gets its limits again.
+  const restored = machineLimited(restoreObservation(assignment, known, found, now), assignment.spec);
+  return planVmStep({ kind: "assigned", assignment }, restored, NOW).kind;
 };
 
 describe("a restarted daemon", () => {

@@ -11,6 +11,7 @@
  */
 import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
+import type { VmLimits } from "#model/vm/vm-limits.ts";
 import { transition } from "#model/vm/vm-transitions.ts";
 import {
   type ReadinessSource,
@@ -32,6 +33,8 @@ export interface MachineObservation {
   readonly readyAtMs: number | undefined;
   readonly bootTimeoutMs: number;
   readonly bootUntilMs: number;
+  /** Undefined: this daemon has not applied them yet. */
+  readonly limits?: VmLimits | undefined;
   readonly readiness: ReadinessSource | undefined;
   readonly publishedPorts: readonly PublishedPort[];
   readonly hardware?: SavedMachine | undefined;

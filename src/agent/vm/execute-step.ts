@@ -8,6 +8,7 @@ import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import {
   launchBegan,
   machineLaunched,
+  machineLimited,
   machinePaused,
   machineResumed,
   stopBegan,
@@ -61,6 +62,8 @@ export async function executeStep(
       return removeVm(context, order);
     case "delete_older_disks":
       return deleteOlderDisks(context, order);
+    case "limit":
+      return limit(context, order);
     case "settle":
       return settleVm(context, order, step.state);
   }
@@ -157,6 +160,17 @@ async function resume({ vm, environment }: StepContext, order: StepOrder): Promi
   const { observed } = vm.life;
   // The guest may have been halted again by a disk fault.
   if (observed.machine?.phase === "paused") vm.observe(machineResumed(observed, momentOf(environment.clock)));
+}
+
+async function limit({ vm }: StepContext, { assignment }: StepOrder): Promise<void> {
+  const target = machineOf(vm);
+  try {
+    const whyNoCpuLimit = await unlessStopped(vm, target.setLimits(assignment.spec));
+    vm.observe(machineLimited(vm.life.observed, assignment.spec, whyNoCpuLimit));
+  } catch (error) {
+    // A guest that has ended needs no limits, and its next start must not wait for a retry.
+    if (vm.machine === target) throw error;
+  }
 }
 
 async function settleVm(

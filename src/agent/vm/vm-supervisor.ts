@@ -13,6 +13,7 @@ import { type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { VmAssignment, VmExit, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
+import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
@@ -352,9 +353,10 @@ function isOlder(assignment: VmAssignment, known: VmAssignment): boolean {
   return assignment.generation < known.generation && !isAnotherLife(assignment, known);
 }
 
-/** Another node can get a part in the VM, or lose it, without a new generation. */
+/** Limits change without a new generation, and another node can get a part in the VM, or lose it. */
 function isNews(assignment: VmAssignment, before: VmAssignment): boolean {
   if (assignment.generation === before.generation) {
+    if (!haveSameLimits(assignment.spec, before.spec)) return true;
     if (!isDeepStrictEqual(assignment.migration, before.migration)) return true;
     if (!isDeepStrictEqual(assignment.diskCopy, before.diskCopy)) return true;
     if (!isDeepStrictEqual(assignment.obsoleteDisks, before.obsoleteDisks)) return true;

@@ -12,6 +12,7 @@ import type { Clock } from "#base/clock.ts";
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
+import { haveSameLimits, limitsOf } from "#model/vm/vm-limits.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { expectsDisks, hasLastingData } from "#model/vm/older-disks.ts";
 import type {
@@ -97,11 +98,18 @@ function planRewrite(view: StoreView, vmId: string): readonly AssignmentWrite[] 
   const previous = view.assignment(nodeId, vmId);
   // The VM is leaving this node. Its next node gets the current request.
   if (previous?.value.desiredState === "deleted" && view.node(nodeId)?.draining === true) return [];
-  if (previous !== undefined && !isBehind(previous, vm)) return [];
+  if (previous !== undefined && !isBehind(previous, vm)) return planNewLimits(nodeId, vm, previous);
   const assignment = planAssignment(vm.value, newestOperation(vm.value).trace, placement.epoch);
   const { diskCopy, restoredEpoch } = placement;
   const cpu = commonCpuOf(view, vm.value.spec, nodeId);
   return [{ nodeId, vm, previous, assignment: { ...assignment, ...cpu, diskCopy, restoredEpoch } }];
+}
+
+/** Limits change without a new generation. The rest stays, so that the node completes the operation that it has. */
+function planNewLimits(nodeId: string, vm: Versioned<VmIntent>, previous: Versioned<VmAssignment>): AssignmentWrite[] {
+  const { spec } = previous.value;
+  if (haveSameLimits(spec, vm.value.spec)) return [];
+  return [{ nodeId, vm, previous, assignment: { ...previous.value, spec: { ...spec, ...limitsOf(vm.value.spec) } } }];
 }
 
 function isBehind({ value }: Versioned<VmAssignment>, vm: Versioned<VmIntent>): boolean {

@@ -7,13 +7,19 @@ import { trustFilesIn } from "#trust/trust-material.ts";
 import { advertisedHostOf, type MachineAddresses } from "./advertised-address.ts";
 
 /** Undefined if the port changes with every start, because other members could not find it. */
+export function peerBindOf({ node, store }: Pick<Config, "node" | "store">): Config["node"]["bind"] | undefined {
+  if (store.endpoints !== undefined) return undefined;
+  const bind = store.peerBind ?? { ...node.bind, port: node.bind.port === 0 ? 0 : node.bind.port + 1 };
+  return bind.port === 0 || bind.port > 65_535 ? undefined : bind;
+}
+
 export async function planPeerListener(
   { node, store }: Pick<Config, "node" | "store">,
   machine: MachineAddresses,
 ): Promise<PeerListener | undefined> {
-  if (store.endpoints !== undefined) return undefined;
-  const { host, port } = store.peerBind ?? { ...node.bind, port: node.bind.port === 0 ? 0 : node.bind.port + 1 };
-  if (port === 0 || port > 65_535) return undefined;
+  const bind = peerBindOf({ node, store });
+  if (bind === undefined) return undefined;
+  const { host, port } = bind;
   const { identityFile, authoritiesFile } = trustFilesIn(join(node.dataDir, "trust"), "peer");
   // etcd can only listen on IP addresses. The API's listener reports a name that does not resolve.
   const listening = await lookup(host).catch(() => undefined);

@@ -109,6 +109,9 @@ async function registrationOf(
     get lacksKvm() {
       return capabilities.lacksKvm;
     },
+    get missingLimits() {
+      return capabilities.missingLimits;
+    },
     get hypervisorVersion() {
       return capabilities.hypervisorVersion;
     },

@@ -46,6 +46,7 @@ function createRuntime({ config, clock, telemetry, tools, runDirectory }: Runtim
     user,
     egressToHost,
     tunnelPorts: Object.values(tunnelPortsOf(config)),
+    reservedMemoryBytes: config.node.reserved.memoryBytes,
     isRoot: currentUserId() === 0,
     clock,
     telemetry,

@@ -42,6 +42,8 @@ export interface NodeRegistration {
   readonly acceleratorReason: string;
   /** The host could have KVM, but guests are emulated. */
   readonly lacksKvm?: boolean | undefined;
+  /** Which limits of guests do not apply, and why. Absent or empty: all apply. */
+  readonly missingLimits?: string | undefined;
   readonly hypervisorVersion: string;
   /** Absent: unknown. The node still refuses guests that it cannot run. */
   readonly processor?: Processor | undefined;

@@ -63,6 +63,21 @@ export interface SavedMachine extends GuestProcessor {
   readonly tscKhz: number;
   /** The guest was given baggage. Its firmware must then have the same entries. */
   readonly hasBaggage: boolean;
+  /** Undefined: an earlier version started the guest, without any of them. */
+  readonly devices?: GuestDevices | undefined;
+}
+
+/** The devices that not every guest has. */
+export interface GuestDevices {
+  /** It returns the memory that the guest frees to the host. */
+  readonly balloon: boolean;
+  /** Value of its VM generation ID, a UUID. Empty: it has no such device. */
+  readonly generationId: string;
+  readonly watchdog: boolean;
+  /** Pairs of queues of its network interface. */
+  readonly networkQueues: number;
+  /** The host's kernel serves these queues, with fewer features than QEMU. */
+  readonly vhost: boolean;
 }
 
 const MACHINE_LIFETIME_YEARS = 6;

@@ -42,6 +42,16 @@ export const exitMeanings: Readonly<Record<VmExitCause, ExitMeaning>> = {
   },
   crash: { reason: "hypervisor_crashed", message: "the hypervisor crashed", errorCode: "HYPERVISOR_FAILED" },
   killed: { reason: "hypervisor_killed", message: "the hypervisor was killed", errorCode: "HYPERVISOR_FAILED" },
+  host_out_of_memory: {
+    reason: "host_out_of_memory",
+    message: "the host's kernel killed the guest for lack of memory",
+    errorCode: "RESOURCES_EXHAUSTED",
+  },
+  watchdog: {
+    reason: "watchdog_expired",
+    message: "the guest hung, and its watchdog expired",
+    errorCode: "GUEST_PANICKED",
+  },
   boot_timeout: {
     reason: "boot_timeout",
     message: "the guest was not ready in time",

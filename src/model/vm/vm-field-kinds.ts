@@ -14,8 +14,8 @@ export interface FieldWords {
   /** Label in `vm get`. */
   readonly title: string;
   /**
-   * Every field of a VM has it. "at-once" is only for those that no node reads, because a node gets the spec with the
-   * next operation.
+   * Every field of a VM has it. "at-once" is only for limits, and for those that no node reads, because a node gets the
+   * rest of the spec with the next operation.
    */
   readonly change?: ChangeCost;
   /** Description without the final period. */

@@ -53,7 +53,7 @@ export const vmFields = {
   }),
   cpuLimit: limitField({
     title: "CPU limit",
-    change: "next-start",
+    change: "at-once",
     summary: "Maximum processor time in CPUs, such as 0.5 or 2, or none",
     placeholder: "CPUS",
     unit: "cpus",
@@ -62,7 +62,7 @@ export const vmFields = {
   }),
   diskIops: limitField({
     title: "Disk IOPS",
-    change: "next-start",
+    change: "at-once",
     summary: "Maximum reads and writes per second, of all disks together, or none",
     placeholder: "N",
     unit: "operations",
@@ -71,7 +71,7 @@ export const vmFields = {
   }),
   diskBandwidthBytes: limitField({
     title: "Disk bandwidth",
-    change: "next-start",
+    change: "at-once",
     summary: "Maximum data that is read and written per second, of all disks together, such as 50MiB, or none",
     placeholder: "SIZE",
     unit: "bytes",

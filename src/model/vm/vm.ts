@@ -296,6 +296,8 @@ export const vmExitCauses = [
   "no_bootable_device",
   "crash",
   "killed",
+  "host_out_of_memory",
+  "watchdog",
   "boot_timeout",
   "guardian_lost",
   /** An operator stopped the guardian, which shut its guests down. */

@@ -39,6 +39,7 @@ import { discardCapture, type TemplateFiles, captureTemplate } from "./saved/cap
 import { openSnapshotDisks, readSnapshotRecord } from "./saved/snapshot-disks.ts";
 import { stayConnected } from "./monitor/stay-connected.ts";
 import { isSuspended, readSuspension, suspendGuest } from "./saved/suspended-guest.ts";
+import { type DiskAccess, probeDiskAccess } from "./host/host-io.ts";
 import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
@@ -59,6 +60,8 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly egressToHost?: boolean;
   /** UDP ports that guests with egress may not reach on any machine. */
   readonly tunnelPorts?: readonly number[];
+  /** Memory that guests must leave to the node and the system. Default 0. */
+  readonly reservedMemoryBytes?: number;
   readonly telemetry: Telemetry;
 }
 
@@ -178,7 +181,21 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     telemetry,
   });
   const renewals = createRenewalQueue(availableParallelism(), clock);
-  const host = { ...prepared, guestAgentPath, telemetry, egressGuard, renewals, client, addMachine: machines.add };
+  const probeQemu = [...prepared.confinement.wrapperFor("probe", { needsHostNetwork: false }), prepared.qemuPath];
+  let probed: Promise<DiskAccess> | undefined;
+  const diskAccess = (): Promise<DiskAccess> => (probed ??= probeDiskAccess(vmsDir, probeQemu));
+  const reservedMemoryBytes = options.reservedMemoryBytes ?? 0;
+  const host = {
+    ...prepared,
+    diskAccess,
+    reservedMemoryBytes,
+    guestAgentPath,
+    telemetry,
+    egressGuard,
+    renewals,
+    client,
+    addMachine: machines.add,
+  };
   const copies = createCopyServer(vmsDir, () => host);
   const bridges = watchBridges({ guests: machines.bridged, tools, clock, logger });
   return {

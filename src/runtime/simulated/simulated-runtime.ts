@@ -356,6 +356,10 @@ class SimulatedMachine implements Machine {
     return this.exited;
   }
 
+  async setLimits(): Promise<undefined> {
+    return undefined;
+  }
+
   async usage(): Promise<MachineUsage> {
     this.#refuseWhenGone();
     return {

@@ -24,6 +24,14 @@ export const doctorSteps = [
 ] as const;
 export type DoctorStep = (typeof doctorSteps)[number];
 
+/** What every doctor reports. */
+export interface Check extends Omit<Verdict, "finding"> {
+  readonly target: string;
+  readonly step: string;
+  readonly finding?: string;
+  readonly durationMs: number;
+}
+
 export interface DoctorCheck extends Verdict {
   /** A destination without its credentials, a backend, `scrape` or `node`. */
   readonly target: string;
@@ -57,7 +65,7 @@ export function skipped(message: string): Verdict {
 }
 
 /** The worst outcome; `ok` if there were no checks. */
-export function summarize(checks: readonly DoctorCheck[], traceId: string): DoctorSummary {
+export function summarize(checks: readonly Check[], traceId: string): DoctorSummary {
   const count = (outcome: CheckOutcome): number => checks.filter((check) => check.outcome === outcome).length;
   const [failed, warnings, okCount, skippedCount] = [count("failed"), count("warning"), count("ok"), count("skipped")];
   const worst = failed > 0 ? "failed" : warnings > 0 ? "warning" : okCount > 0 ? "ok" : "skipped";

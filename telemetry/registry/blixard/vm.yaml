@@ -127,6 +127,8 @@ groups:
             - { id: no_bootable_device, value: no_bootable_device, brief: The firmware found nothing to boot., stability: development }
             - { id: crash, value: crash, brief: The hypervisor ended by itself with an error., stability: development }
             - { id: killed, value: killed, brief: A signal ended the hypervisor., stability: development }
+            - { id: host_out_of_memory, value: host_out_of_memory, brief: The host's kernel killed the hypervisor for lack of memory., stability: development }
+            - { id: watchdog, value: watchdog, brief: The guest's watchdog expired., stability: development }
             - { id: boot_timeout, value: boot_timeout, brief: The guest was not ready in time., stability: development }
             - { id: guardian_lost, value: guardian_lost, brief: The guardian died and its guests with it., stability: development }
             - { id: guardian_stopped, value: guardian_stopped, brief: The guardian was stopped and shut its guests down., stability: development }

@@ -62,6 +62,7 @@ export function machineOf(guest: HostGuest, world: World, life: Life): Machine {
       guest.end(cause);
       return life.settle(guest.exit);
     },
+    setLimits: async () => undefined,
     usage: async () => usage,
     console: notSimulated,
     ssh: notSimulated,

@@ -2,13 +2,10 @@
 import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import {
-  CheckOutcome,
   DiagnoseTelemetryRequestSchema,
-  DiagnoseTelemetryResponseSchema,
   TelemetryService,
   type DiagnoseTelemetryResponse,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { BlixardError } from "#base/errors.ts";
 import { anyText, defineCommand, option } from "../../command.ts";
 import { type ConfigFlags, loadNodeConfig } from "../../config-sources.ts";
 import type { CommandContext } from "../../context.ts";
@@ -17,7 +14,7 @@ import { nodeOptions } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { durationMs } from "../../values.ts";
 import { version } from "../../version.ts";
-import { DoctorView } from "./doctor-view.ts";
+import { DoctorView, showDiagnosis } from "../../output/doctor-view.ts";
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 /** The node enforces the timeout itself. This is for a node that no longer responds. */
@@ -58,7 +55,7 @@ export const telemetryDoctor = defineCommand({
       options.config === undefined
         ? diagnoseOnNode(context, timeoutMs)
         : await diagnoseHere(context, options, timeoutMs);
-    return await show(responses, context);
+    return exitCodeOf(await showDiagnosis(responses, new DoctorView(context.printer.layout), context.printer));
   },
 });
 
@@ -87,27 +84,6 @@ async function diagnoseHere(
   for (const warning of warnings) await io.stderr.write(`warning: ${printable(warning)}\n`);
   const { diagnoseConfig } = await import("#daemon/telemetry/telemetry-inspection.ts");
   return diagnoseConfig(config, { version, timeoutMs, signal });
-}
-
-/** Prints everything and returns the exit code. */
-async function show(
-  responses: AsyncIterable<DiagnoseTelemetryResponse>,
-  { printer }: Pick<CommandContext, "printer">,
-): Promise<number> {
-  const view = new DoctorView(printer.layout);
-  const findings: string[] = [];
-  let isDone = false;
-  for await (const response of responses) {
-    const { event } = response;
-    await printer.streamed(DiagnoseTelemetryResponseSchema, response, () => {
-      if (event.case === "check") return view.check(event.value);
-      return event.case === "diagnosis" ? view.diagnosis(event.value) : [];
-    });
-    if (event.case === "check" && event.value.outcome === CheckOutcome.FAILED) findings.push(event.value.finding);
-    isDone ||= event.case === "diagnosis";
-  }
-  if (!isDone) throw new BlixardError("NODE_UNREACHABLE", "the node ended the diagnosis before it was complete");
-  return exitCodeOf(findings);
 }
 
 /** @param findings findings of failed checks */

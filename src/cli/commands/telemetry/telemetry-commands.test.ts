@@ -7,7 +7,7 @@ import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { runCli } from "../../run-cli.ts";
 import { exitCodeOf } from "./doctor.ts";
-import { wrap } from "./doctor-view.ts";
+import { wrap } from "../../output/doctor-view.ts";
 
 interface Check {
   readonly target?: string;

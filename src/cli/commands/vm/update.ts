@@ -13,7 +13,7 @@ import { vmArgument } from "./vm-operation.ts";
 
 export const vmUpdate = defineCommand({
   description:
-    "Labels and rules for the placement change at once. All other settings apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables and disks are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
+    "Labels, limits and rules for the placement change at once. All other settings apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables and disks are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
   arguments: { vm: vmArgument, command: containerCommand },
   options: {
     ...changeableSpecOptions,
@@ -30,6 +30,10 @@ export const vmUpdate = defineCommand({
     {
       command: "blixard vm update web --memory 2GiB --publish 8080:80 && blixard vm restart web",
       explanation: "Give a VM more memory, and publish a port",
+    },
+    {
+      command: "blixard vm update web --cpu-limit 0.5 --disk-iops none",
+      explanation: "Limit a running VM to half a CPU, and remove its limit on disk operations",
     },
     {
       command: "blixard vm update db --image postgres-18 --replace-root-disk && blixard vm restart db --wait",

@@ -24,6 +24,8 @@ import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
 import { forgetSuspension } from "../saved/suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
+import { mayGuestsOpenVhost } from "../host/host-io.ts";
+import { networkQueuesOf } from "../plan/guest-devices.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
 import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
@@ -47,11 +49,14 @@ export async function launchVm(
     const based = await onOwnBase(directory, asked);
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });
+  const saved = await findResumeSource(request, directory, host);
+  const diskAccess = disks.length === 0 ? undefined : await host.diskAccess();
+  const queues = networkQueuesOf({ spec: request.spec, saved });
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted();
-    const network = await timePhase("network", host, () => makeNetwork(request, host));
+    const network = await timePhase("network", host, () => makeNetwork(request, host, queues));
     try {
-      const parts = { disks, network };
+      const parts = { disks, diskAccess, network, saved };
       return await timePhase("vmm_spawn", host, () => startMachine(request, directory, host, parts, signal));
     } catch (error) {
       if (network.tapName !== undefined) await removeTap(network.tapName, host.tools).catch(() => undefined);
@@ -139,7 +144,7 @@ async function describeVm(directory: VmDirectory, request: LaunchRequest): Promi
   await writeVmDescription(directory.description, descriptionOf(request));
 }
 
-async function makeNetwork(request: LaunchRequest, host: OfferingHost): Promise<VmNetworkPlan> {
+async function makeNetwork(request: LaunchRequest, host: OfferingHost, queues: number): Promise<VmNetworkPlan> {
   const { vmId, spec } = request;
   const { confinement, egressGuard } = host;
   const ensure = async (): Promise<VmNetworkPlan> => {
@@ -147,6 +152,7 @@ async function makeNetwork(request: LaunchRequest, host: OfferingHost): Promise<
     return ensureNetwork({
       vmId,
       spec: spec.network,
+      queues,
       isArriving: request.arriving !== undefined,
       tools: host.tools,
       isRoot: host.isRoot,
@@ -173,11 +179,11 @@ async function startMachine(
   signal: AbortSignal,
 ): Promise<QemuMachine> {
   const { tracing } = host.telemetry;
-  const saved = await findResumeSource(request, directory, host);
+  const { saved } = made;
   // It boots from the disks of a template, or arrives with its own. So it will never continue from the template.
   const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
   if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");
-  const { plan, note, command } = planLaunch(request, directory, host, { ...made, saved });
+  const { plan, note, command } = planLaunch(request, directory, host, { ...made, hasVhost: await hasVhost(host) });
   await writeGuestFiles(request, directory, host, made, plan);
   if (request.arriving !== undefined) {
     await makeArrivalDirectory(directory.guest, host.confinement.userOf(request.vmId));
@@ -204,6 +210,11 @@ async function startMachine(
     signal.throwIfAborted();
     throw withContext(error, `cannot start ${request.vmName}`);
   }
+}
+
+/** Without KVM, QEMU would have to pass on every interrupt of vhost. */
+async function hasVhost({ capabilities, client }: OfferingHost): Promise<boolean> {
+  return capabilities.accelerator === "kvm" && (await client()).hello.opensVhostNet === true && mayGuestsOpenVhost();
 }
 
 /** Files for the guest, which only the user of its hypervisor may read. */

@@ -8,6 +8,9 @@ import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import { requireTscFrequency } from "../host/host-tsc.ts";
+import type { DiskAccess } from "../host/host-io.ts";
+import { planGroupLimits } from "../plan/group-limits.ts";
+import { planDevices } from "../plan/guest-devices.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
@@ -27,12 +30,14 @@ import type { VmNetworkPlan } from "../network/vm-network.ts";
 
 export interface MadeParts {
   readonly disks: readonly QemuDisk[];
+  readonly diskAccess: DiskAccess | undefined;
   readonly network: VmNetworkPlan;
+  /** Undefined: the guest boots. */
+  readonly saved: ResumeSource | undefined;
 }
 
 interface MachineParts extends MadeParts {
-  /** Undefined: the guest boots. */
-  readonly saved: ResumeSource | undefined;
+  readonly hasVhost: boolean;
 }
 
 export interface LaunchPlan {
@@ -68,7 +73,7 @@ function planHardware(request: LaunchRequest, host: OfferingHost, saved: SavedMa
 function planMachine(
   request: LaunchRequest,
   host: OfferingHost,
-  { disks, network, saved }: MachineParts,
+  { disks, diskAccess, network, saved, hasVhost }: MachineParts,
   hardware: SavedMachine,
 ): QemuPlan {
   const { vmId, vmName, spec, image, trace } = request;
@@ -89,7 +94,9 @@ function planMachine(
     kernel: hasKernel ? { hasInitrd: image.initrdPath !== undefined } : undefined,
     firmware: image.disk?.firmware ?? "bios",
     disks,
+    diskAccess,
     network: network.network,
+    devices: planDevices({ spec, instanceId: request.instanceId, machineType: hardware.machineType, hasVhost, saved }),
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     hasContainerSettings: containerSettings(spec) !== undefined,
@@ -134,7 +141,8 @@ function planNote(
     tapName: network.tapName,
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
     isKeptFromHost: hasEgress(request) && host.egressGuard !== undefined,
-    machine: { plan, saved: hardware, replacedBootMs: saved?.bootMs },
+    groupLimits: planGroupLimits(plan, { cpuLimit: spec.cpuLimit, reservedMemoryBytes: host.reservedMemoryBytes }),
+    machine: { plan, saved: { ...hardware, devices: plan.devices }, replacedBootMs: saved?.bootMs },
   };
 }
 
@@ -177,6 +185,7 @@ function planCommand(
     powerOff: { ...planPowerOff(note), timeoutMs: stopTimeoutOf(guest, plan.accelerator) },
     files: planOpenedFiles(plan).flatMap((file) => paths[file] ?? []),
     fenced: mayStartElsewhere(spec),
+    limits: note.groupLimits,
     metadata: note,
   };
 }

@@ -43,6 +43,8 @@ describe("the cause of a guest's end", () => {
     ],
     ["was ended by a signal that QEMU obeyed", shutdown("host-signal"), "killed"],
     ["was killed from outside", { code: undefined, signal: "SIGKILL" }, "killed"],
+    ["was killed for memory", { code: undefined, signal: "SIGKILL", memoryKill: "host" }, "host_out_of_memory"],
+    ["hung", saidQmp({ event: "WATCHDOG" }, { event: "SHUTDOWN", data: { reason: "guest-reset" } }), "watchdog"],
     ["lost a crashing hypervisor", { code: undefined, signal: "SIGSEGV" }, "crash"],
     ["lost a hypervisor that gave up", { code: 1 }, "crash"],
     ["ended without a word", {}, "shutdown"],

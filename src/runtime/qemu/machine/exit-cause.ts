@@ -4,7 +4,7 @@
  */
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
-import type { ExitReason, GuestExit } from "#guardian/protocol.ts";
+import type { ExitReason, GuestExit, MemoryKill } from "#guardian/protocol.ts";
 import type { VmExit } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import { findProgramExit } from "./program-exit.ts";
@@ -67,14 +67,22 @@ function judgeGivenReason(reason: Exclude<ExitReason, "">, exit: GuestExit, read
   return { ...verdict, detail: panic === undefined ? missing : `${missing}; ${panic.detail}` };
 }
 
+const memoryKills: Readonly<Record<MemoryKill, string>> = {
+  own_limit: "the hypervisor needed more than the guest's memory and its own allowance",
+  host: "the guests of this node together needed more memory than it has",
+};
+
 /** The guest ended by itself, or another program ended it. */
 function judgeOwnEnd(exit: GuestExit): Verdict {
+  if (exit.memoryKill !== undefined) return { cause: "host_out_of_memory", detail: memoryKills[exit.memoryKill] };
   const program = findProgramExit(exit.channelTails["agent"] ?? "");
   if (program !== undefined) return program;
   // The first line may be truncated.
   const events = (exit.channelTails["qmp"] ?? "").split("\n").flatMap((line) => matchJson(qmpEvent, line) ?? []);
   const unexplained: Verdict = { cause: "panic", detail: "the guest's kernel panicked" };
   if (events.some(({ event }) => event === "GUEST_PANICKED")) return findPanic(exit) ?? unexplained;
+  // After a panic, the guest does not feed its watchdog either.
+  if (events.some(({ event }) => event === "WATCHDOG")) return findPanic(exit) ?? { cause: "watchdog", detail: "" };
   switch (events.findLast(({ event }) => event === "SHUTDOWN")?.data?.reason) {
     case "guest-shutdown":
       return { cause: "shutdown", detail: "" };

@@ -13,6 +13,7 @@ import type { RunProbe } from "../host/guardian-probes.ts";
 import { planMachineType, readHostTscKhz } from "../host/host-tsc.ts";
 import { processorQueryArguments, readProcessor } from "../host/read-processor.ts";
 import { connectQmp } from "../monitor/qmp-client.ts";
+import { describeMissingLimits, groupSupportOf } from "../plan/group-limits.ts";
 import type { HostOffer, HostOptions, LaunchHost } from "./launch-host.ts";
 
 export interface HostOffers {
@@ -40,6 +41,7 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
   let choice: AcceleratorChoice;
   let capabilities: HostOffer["capabilities"] | undefined;
   let background: Promise<unknown> | undefined;
+  let missingLimits = "";
 
   /** The group of the device may change when it appears. */
   const wrapper = (): readonly string[] => confinement.wrapperFor("probe", { needsHostNetwork: false });
@@ -91,7 +93,9 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
       if (!signal.aborted) logger.warn("could not find out what the processor offers; retrying later", {}, error);
       return undefined;
     });
-    return { capabilities: { driver: "qemu", ...chosen, hypervisorVersion, machineType, processor, tscKhz } };
+    return {
+      capabilities: { driver: "qemu", ...chosen, hypervisorVersion, machineType, processor, tscKhz, missingLimits },
+    };
   }
 
   async function current(): Promise<HostOffer> {
@@ -102,8 +106,16 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
     return offer;
   }
 
+  async function askGuardian(): Promise<void> {
+    missingLimits = describeMissingLimits(groupSupportOf((await host.client()).hello));
+  }
+
   async function followUpgrades(): Promise<void> {
-    while (await pause(clock, UPGRADE_CHECK_MS, signal)) await succeeds(current());
+    while (await pause(clock, UPGRADE_CHECK_MS, signal)) {
+      // It may have been replaced. Nothing waits for one that is away.
+      void succeeds(askGuardian());
+      await succeeds(current());
+    }
   }
 
   return {
@@ -111,6 +123,7 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
       const hasVirtualization = /^flags.* (?:vmx|svm)\b/m.test(readFileSync("/proc/cpuinfo", "utf8"));
       const isHostBooting = host.isRoot && readUptimeSeconds() < BOOT_SECONDS;
       const testing = { configured: options.accelerator, probe, hasVirtualization, isHostBooting, clock, logger };
+      await askGuardian();
       choice = await chooseAccelerator(testing);
       const live = { ...(await offerOf(choice)).capabilities };
       capabilities = live;

@@ -9,6 +9,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
 import { type Confinement, createConfinement } from "../host/confinement.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
+import type { DiskAccess } from "../host/host-io.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import type { QemuMachine } from "./qemu-machine.ts";
 import type { RenewalQueue } from "../guest/renewal-queue.ts";
@@ -31,6 +32,10 @@ export interface LaunchHost {
   readonly confinement: Confinement;
   /** Undefined: guests with egress may connect to this host. */
   readonly egressGuard: EgressGuard | undefined;
+  /** Probes the host when the first guest needs it. */
+  readonly diskAccess: () => Promise<DiskAccess>;
+  /** Memory that guests must leave to the node and the system. */
+  readonly reservedMemoryBytes: number;
   readonly renewals: RenewalQueue;
   readonly clock: Clock;
   readonly telemetry: Telemetry;

@@ -40,6 +40,7 @@ import {
   performEffect,
 } from "./machine-effects.ts";
 import { createMachineEnd } from "./machine-end.ts";
+import { applyLimits } from "./machine-limits.ts";
 import { createMachineSnapshots, type MachineSnapshots } from "./machine-snapshots.ts";
 import {
   awaitsChannel,
@@ -198,6 +199,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     resume: pause.resume,
     shutdown: end.shutdown,
     kill: end.kill,
+    setLimits: async (limits) => applyLimits({ instanceId, note, execute, guardian: await client() }, limits),
     async usage() {
       const [guestMemory, usage] = await Promise.all([
         agent.memory(),

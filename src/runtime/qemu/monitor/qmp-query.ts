@@ -15,7 +15,13 @@ export const imageInfo = z.object({
 
 const replies = {
   "human-monitor-command": z.string(),
-  "query-block": z.array(z.object({ "io-status": text, inserted: z.optional(z.object({ "node-name": text })) })),
+  "query-block": z.array(
+    z.object({
+      qdev: text,
+      "io-status": text,
+      inserted: z.optional(z.object({ "node-name": text, iops: count, bps: count })),
+    }),
+  ),
   "query-blockstats": z.array(
     z.object({
       "node-name": text,
@@ -32,6 +38,7 @@ const replies = {
   "query-named-block-nodes": z.array(z.object({ "node-name": z.string(), image: z.optional(imageInfo) })),
   "query-status": z.object({ status: z.string() }),
   "query-version": z.object({ qemu: z.object({ major: z.number() }) }),
+  "x-query-virtio-status": z.object({ started: z.boolean() }),
 };
 
 export type QmpReply<Command extends keyof typeof replies> = z.output<(typeof replies)[Command]>;

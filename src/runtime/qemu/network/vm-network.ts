@@ -23,6 +23,8 @@ export interface VmNetworkPlan {
 export interface EnsureNetworkOptions {
   readonly vmId: string;
   readonly spec: VmNetwork;
+  /** Pairs of queues of a tap interface. Default 1. */
+  readonly queues?: number | undefined;
   /** Its ports are opened after its guest has arrived: until then, they lead to another host. */
   readonly isArriving?: boolean;
   readonly tools: FindToolOptions;
@@ -134,7 +136,7 @@ async function ensureTap(name: string, bridge: string, options: EnsureNetworkOpt
   }
   requireOpenTunDevice();
   const commands = [
-    commandForTap(name, options.user),
+    commandForTap(name, options),
     `link set dev ${name} address ${TAP_ADDRESS}`,
     `link set dev ${name} master ${bridge}`,
     `link set dev ${name} up`,
@@ -155,17 +157,19 @@ async function ensureTap(name: string, bridge: string, options: EnsureNetworkOpt
 /** For a second QEMU with the devices of a guest on a bridge. Nothing is connected to it. Dispose of it when QEMU has ended. */
 export async function createLooseTap(
   vmId: string,
-  { user, tools }: Pick<EnsureNetworkOptions, "user" | "tools">,
+  { tools, ...tap }: Pick<EnsureNetworkOptions, "user" | "queues" | "tools">,
 ): Promise<AsyncDisposable & { readonly name: string }> {
   const name = tapNameOf(`${vmId} copy`);
   await removeTap(name, tools);
-  const { code, stderr } = await runIp(tools, `${commandForTap(name, user)}\n`);
+  const { code, stderr } = await runIp(tools, `${commandForTap(name, tap)}\n`);
   if (code !== 0) throw new BlixardError("HYPERVISOR_FAILED", `cannot create a network interface: ${stderr.trim()}`);
   return { name, [Symbol.asyncDispose]: () => removeTap(name, tools) };
 }
 
-function commandForTap(name: string, user: GuestUser | undefined): string {
-  return `tuntap add dev ${name} mode tap${user === undefined ? "" : ` user ${user.uid}`}`;
+/** The kernel refuses QEMU unless both agree on whether there are several queues. */
+function commandForTap(name: string, { user, queues = 1 }: Pick<EnsureNetworkOptions, "user" | "queues">): string {
+  const owner = user === undefined ? "" : ` user ${user.uid}`;
+  return `tuntap add dev ${name} mode tap${owner}${queues > 1 ? " multi_queue" : ""}`;
 }
 
 /** Each guest has its own user, who may only use the guest's own tap interface, but needs access to the device. */

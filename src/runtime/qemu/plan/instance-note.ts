@@ -1,4 +1,5 @@
 /** Data about an instance that the guardian stores for the next daemon. */
+import type { GroupLimits } from "#guardian/protocol.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { QemuPlan } from "./qemu-arguments.ts";
@@ -29,6 +30,8 @@ export interface InstanceNote {
   readonly bridge: string | undefined;
   /** It has egress, and the kernel blocks its connections to this host. */
   readonly isKeptFromHost: boolean;
+  /** As they were at its start. Undefined in older versions. */
+  readonly groupLimits?: GroupLimits | undefined;
   /** Data for creating a template. Undefined in older versions. */
   readonly machine: InstanceMachine | undefined;
 }
@@ -59,6 +62,7 @@ export function parseInstanceNote(value: unknown): InstanceNote {
     tapName: note.tapName,
     bridge: note.bridge,
     isKeptFromHost: note.isKeptFromHost ?? false,
+    groupLimits: note.groupLimits,
     machine: note.machine,
   };
 }

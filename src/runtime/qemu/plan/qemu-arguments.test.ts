@@ -142,8 +142,8 @@ describe("QEMU's command line", () => {
     assert.deepEqual(
       devices.filter((device) => device.startsWith("virtio-blk")),
       [
-        "virtio-blk-pci,drive=disk0,id=disk0,serial=root,werror=stop,bootindex=0",
-        "virtio-blk-pci,drive=disk1,id=disk1,serial=data,werror=stop",
+        "virtio-blk-pci,drive=disk0,id=disk0,serial=root,werror=stop,iothread=disk-thread,bootindex=0",
+        "virtio-blk-pci,drive=disk1,id=disk1,serial=data,werror=stop,iothread=disk-thread",
       ],
     );
   });

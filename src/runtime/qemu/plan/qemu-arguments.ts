@@ -8,8 +8,10 @@
  * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
  */
 import { HOST_CPU, isHostCpu } from "#model/cluster/processor.ts";
-import type { DiskFirmware, DiskFormat } from "#model/image/image.ts";
+import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
+import type { DiskAccess } from "../host/host-io.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
+import { deviceArguments, noDevices, tapOptions } from "./guest-devices.ts";
 
 /** Each channel has one connection at a time. */
 export const sshChannels = ["ssh0", "ssh1", "ssh2", "ssh3"] as const;
@@ -41,7 +43,11 @@ export interface QemuPlan {
   /** Firmware that boots the first disk if there is no kernel. */
   readonly firmware: DiskFirmware;
   readonly disks: readonly QemuDisk[];
+  /** Undefined: as QEMU does by default. */
+  readonly diskAccess?: DiskAccess | undefined;
   readonly network: QemuNetwork | undefined;
+  /** Undefined: none of them. */
+  readonly devices?: GuestDevices | undefined;
   readonly traceparent: string | undefined;
   /** One of the opened files contains a W3C baggage header. */
   readonly hasBaggage: boolean;
@@ -105,6 +111,8 @@ const STATE_FILE_SET = 1;
 const MICROVM = "microvm,pcie=on,rtc=on";
 // Named models have addresses of 40 bits, which must also reach the devices above the memory.
 const MAXIMUM_MEMORY_OF_MODELS = 512 * 1024 * MEBIBYTE;
+/** Serves the disks, so that they do not wait for the monitor and the other devices. */
+const DISK_THREAD = "disk-thread";
 
 /** Channels that the guardian holds, in the order of their descriptors. */
 export function planChannels({ hasSeed, hasSsh }: Pick<QemuPlan, "hasSeed" | "hasSsh">): readonly string[] {
@@ -129,8 +137,10 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...option("-device", "pvpanic-pci"),
     ...option("-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"),
     ...networkArguments(plan),
+    ...(plan.disks.length === 0 ? [] : option("-object", `iothread,id=${DISK_THREAD}`)),
     ...plan.disks.flatMap((disk, index) => diskArguments(plan, disk, index)),
     ...seedArguments(plan),
+    ...deviceArguments(plan.devices ?? noDevices),
     ...kernelArguments(plan),
     ...firmwareArguments(plan),
     ...option("-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"),
@@ -217,7 +227,8 @@ function uefiArguments(plan: QemuPlan): string[] {
 function networkArguments(plan: QemuPlan): string[] {
   const { network } = plan;
   if (network === undefined) return [];
-  const device = ["-device", `virtio-net-pci,netdev=net0,mac=${network.macAddress},romfile=`];
+  const tap = tapOptions(plan.devices ?? noDevices);
+  const device = ["-device", `virtio-net-pci,netdev=net0,mac=${network.macAddress},romfile=${tap.device}`];
   switch (network.kind) {
     case "user": {
       const forwards = network.forwards.map(
@@ -232,7 +243,7 @@ function networkArguments(plan: QemuPlan): string[] {
       ];
     }
     case "tap":
-      return ["-netdev", `tap,id=net0,ifname=${network.interfaceName},script=no,downscript=no`, ...device];
+      return ["-netdev", `tap,id=net0,ifname=${network.interfaceName},script=no,downscript=no${tap.netdev}`, ...device];
   }
 }
 
@@ -244,11 +255,12 @@ export const diskTables = { "l2-cache-size": 128 * 2 ** 20 } as const;
 
 function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] {
   const id = diskNode(index);
+  const { isDirect = false, aio = "threads" } = plan.diskAccess ?? {};
   const node = {
     driver: disk.format,
     "node-name": id,
     discard: "unmap",
-    file: { driver: "file", filename: disk.fileName },
+    file: { driver: "file", filename: disk.fileName, aio, cache: { direct: isDirect } },
     // Never use the backing file that the header of the disk names.
     ...(disk.format === "raw"
       ? {}
@@ -260,7 +272,7 @@ function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] 
     JSON.stringify(node),
     "-device",
     // After a failed write, the guest is halted until the write can be repeated; see disk-fault.ts.
-    `virtio-blk-pci,drive=${id},id=${id},serial=${disk.name},werror=stop${boot}`,
+    `virtio-blk-pci,drive=${id},id=${id},serial=${disk.name},werror=stop,iothread=${DISK_THREAD}${boot}`,
   ];
 }
 
@@ -307,6 +319,7 @@ export function isDiskNode(node: unknown, index: number): boolean {
   return node === diskNode(index) || node === copiedDiskNode(index);
 }
 
+/** All VMs of the image share its pages in the host's cache. */
 function baseNode(plan: QemuPlan, format: DiskFormat): unknown {
   const filename = openedFile(plan, "disk");
   const file = { driver: "file", filename, "read-only": true };

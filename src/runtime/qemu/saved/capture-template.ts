@@ -8,6 +8,9 @@
  * The detour exists because only memory that was a file from the start can be left out of the state, and files would
  * slow down every guest. The second QEMU never runs the guest. It reads what the first one wrote, which the guest may
  * have taken over, so it is confined in the same way.
+ *
+ * A template has no balloon: QEMU frees a guest's pages by making holes in its memory file, which all clones share. The
+ * guest's agent lets go of the device before it is saved, and the second QEMU removes it from the state.
  */
 import { createReadStream } from "node:fs";
 import { chmod, mkdir, open, rename, rm, stat } from "node:fs/promises";
@@ -20,6 +23,7 @@ import { spawnProcess } from "#process/spawn.ts";
 import type { GuestSave } from "../../runtime.ts";
 import { cancelBlockJob, awaitBlockJob } from "../transfer/block-jobs.ts";
 import { loadState, MAXIMUM_DEVICE_BYTES, saveState } from "../monitor/state-stream.ts";
+import { BALLOON_PATH } from "../plan/guest-devices.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
@@ -76,7 +80,11 @@ export async function captureTemplate(options: CaptureOptions): Promise<Template
       await describeFile("devices", join(directory.save, "devices")),
       ...(saved.plan.disks.length === 0 ? [] : [await describeFile("disk", join(directory.save, COPY))]),
     ];
-    const guest = { machine: saved.saved, bootMs: machine.bootMs };
+    const { devices } = saved.saved;
+    const guest = {
+      machine: { ...saved.saved, devices: devices && { ...devices, balloon: false } },
+      bootMs: machine.bootMs,
+    };
     return { guest, files, data: readFiles(files), [Symbol.asyncDispose]: dispose };
   } catch (error) {
     await dispose();
@@ -141,6 +149,7 @@ async function saveStream(
   const { clock } = host;
   try {
     await machine.whileFrozen(async () => {
+      if (plan.devices?.balloon === true) await requireUnusedBalloon(execute);
       if (hasDisk) {
         // An earlier daemon may have ended while it saved the guest.
         await cancelBlockJob({ execute, clock }, COPY, COPY);
@@ -168,6 +177,12 @@ async function saveStream(
   } finally {
     if (hasDisk) await rm(copyPath, { force: true });
   }
+}
+
+/** The kernel of a clone would wait for the missing device for ever. */
+async function requireUnusedBalloon(execute: Execute): Promise<void> {
+  const { started } = await query(execute, "x-query-virtio-status", { path: `${BALLOON_PATH}/virtio-backend` });
+  if (started) throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the agent refused to remove the guest's balloon");
 }
 
 function explainAgent(vmName: string, error: unknown): unknown {
@@ -213,8 +228,8 @@ async function shareMemory(
   const { baggage, readyCommand, container, seed } = directory;
   const paths = { devices: join(directory.save, "stream"), baggage, readyCommand, container, seed };
   await using files = new AsyncDisposableStack();
-  const { tools } = host;
-  const tap = plan.network?.kind === "tap" ? files.use(await createLooseTap(machine.vmId, { user, tools })) : undefined;
+  const loose = { user, tools: host.tools, queues: plan.devices?.networkQueues };
+  const tap = plan.network?.kind === "tap" ? files.use(await createLooseTap(machine.vmId, loose)) : undefined;
   const copy = { ...planCopy(plan, tap?.name), ...planContinuation(saved, host) };
   const descriptors: number[] = [];
   for (const name of planOpenedFiles(copy)) {
@@ -242,6 +257,9 @@ async function shareMemory(
     await execute("x-exit-preconfig");
     const options = { execute, clock: host.clock, signal };
     await loadState({ ...options, uri: stateAddress(copy), hasMemoryFile: false });
+    // `device_del` would need a bus with hot plugging, and a guest that runs.
+    if (copy.devices?.balloon === true)
+      await execute("qom-set", { path: BALLOON_PATH, property: "realized", value: false });
     await saveState({
       ...options,
       directory: directory.save,
@@ -276,6 +294,8 @@ function planCopy(plan: QemuPlan, tapName: string | undefined): QemuPlan {
   return {
     ...plan,
     memory: { kind: "shared", fileName: MEMORY },
+    diskAccess: undefined,
+    devices: plan.devices && { ...plan.devices, vhost: false },
     network: plan.network && (tapName === undefined ? loose : { kind: "tap", macAddress, interfaceName: tapName }),
     disks: plan.disks.map((disk) => ({ name: disk.name, fileName: COPY, format: "raw", base: undefined })),
   };

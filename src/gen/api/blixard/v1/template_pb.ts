@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/template.proto.
  */
 export const file_blixard_v1_template: GenFile = /*@__PURE__*/
-  fileDesc("ChlibGl4YXJkL3YxL3RlbXBsYXRlLnByb3RvEgpibGl4YXJkLnYxIrICCghUZW1wbGF0ZRIMCgRuYW1lGAEgASgJEg4KBmRpZ2VzdBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgEEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIgCgRzcGVjGAUgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKQoHbWFjaGluZRgGIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEjAKDWJvb3RfZHVyYXRpb24YByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHdXNlZF9ieRgIIAMoCRISCgpmcm9tX2ltYWdlGAkgASgIEg8KB3Byb2plY3QYDiABKAkSDgoGc2hhcmVkGA8gASgIIq4BCgxTYXZlZE1hY2hpbmUSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAEgASgJEhMKC2FjY2VsZXJhdG9yGAIgASgJEhQKDG1hY2hpbmVfdHlwZRgDIAEoCRILCgNjcHUYBCABKAkSDwoHdHNjX2toehgFIAEoDRIPCgdiYWdnYWdlGAYgASgIEhIKCmNwdV92ZW5kb3IYByABKAkSFAoMY3B1X2ZlYXR1cmVzGAggAygJImwKFUNyZWF0ZVRlbXBsYXRlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgoKAnZtGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpmcm9tX2ltYWdlGAQgASgIEg8KB3Byb2plY3QYDyABKAkiQAoWQ3JlYXRlVGVtcGxhdGVSZXNwb25zZRImCgh0ZW1wbGF0ZRgBIAEoCzIULmJsaXhhcmQudjEuVGVtcGxhdGUiMwoSR2V0VGVtcGxhdGVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSI9ChNHZXRUZW1wbGF0ZVJlc3BvbnNlEiYKCHRlbXBsYXRlGAEgASgLMhQuYmxpeGFyZC52MS5UZW1wbGF0ZSJkChRMaXN0VGVtcGxhdGVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIPCgdwcm9qZWN0GA8gASgJEhQKDGFsbF9wcm9qZWN0cxgOIAEoCCJZChVMaXN0VGVtcGxhdGVzUmVzcG9uc2USJwoJdGVtcGxhdGVzGAEgAygLMhQuYmxpeGFyZC52MS5UZW1wbGF0ZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkyrAIKD1RlbXBsYXRlU2VydmljZRJjCg5DcmVhdGVUZW1wbGF0ZRIhLmJsaXhhcmQudjEuQ3JlYXRlVGVtcGxhdGVSZXF1ZXN0GiIuYmxpeGFyZC52MS5DcmVhdGVUZW1wbGF0ZVJlc3BvbnNlIgr6yhgGCAMQASABElYKC0dldFRlbXBsYXRlEh4uYmxpeGFyZC52MS5HZXRUZW1wbGF0ZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkdldFRlbXBsYXRlUmVzcG9uc2UiBvrKGAIIAhJcCg1MaXN0VGVtcGxhdGVzEiAuYmxpeGFyZC52MS5MaXN0VGVtcGxhdGVzUmVxdWVzdBohLmJsaXhhcmQudjEuTGlzdFRlbXBsYXRlc1Jlc3BvbnNlIgb6yhgCCAJiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChlibGl4YXJkL3YxL3RlbXBsYXRlLnByb3RvEgpibGl4YXJkLnYxIrICCghUZW1wbGF0ZRIMCgRuYW1lGAEgASgJEg4KBmRpZ2VzdBgCIAEoCRISCgpzaXplX2J5dGVzGAMgASgEEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIgCgRzcGVjGAUgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSKQoHbWFjaGluZRgGIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEjAKDWJvb3RfZHVyYXRpb24YByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDwoHdXNlZF9ieRgIIAMoCRISCgpmcm9tX2ltYWdlGAkgASgIEg8KB3Byb2plY3QYDiABKAkSDgoGc2hhcmVkGA8gASgIItkBCgxTYXZlZE1hY2hpbmUSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAEgASgJEhMKC2FjY2VsZXJhdG9yGAIgASgJEhQKDG1hY2hpbmVfdHlwZRgDIAEoCRILCgNjcHUYBCABKAkSDwoHdHNjX2toehgFIAEoDRIPCgdiYWdnYWdlGAYgASgIEhIKCmNwdV92ZW5kb3IYByABKAkSFAoMY3B1X2ZlYXR1cmVzGAggAygJEikKB2RldmljZXMYDCABKAsyGC5ibGl4YXJkLnYxLkd1ZXN0RGV2aWNlcyJvCgxHdWVzdERldmljZXMSDwoHYmFsbG9vbhgBIAEoCBIVCg1nZW5lcmF0aW9uX2lkGAIgASgJEhAKCHdhdGNoZG9nGAMgASgIEhYKDm5ldHdvcmtfcXVldWVzGAQgASgNEg0KBXZob3N0GAUgASgIImwKFUNyZWF0ZVRlbXBsYXRlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgoKAnZtGAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRISCgpmcm9tX2ltYWdlGAQgASgIEg8KB3Byb2plY3QYDyABKAkiQAoWQ3JlYXRlVGVtcGxhdGVSZXNwb25zZRImCgh0ZW1wbGF0ZRgBIAEoCzIULmJsaXhhcmQudjEuVGVtcGxhdGUiMwoSR2V0VGVtcGxhdGVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSI9ChNHZXRUZW1wbGF0ZVJlc3BvbnNlEiYKCHRlbXBsYXRlGAEgASgLMhQuYmxpeGFyZC52MS5UZW1wbGF0ZSJkChRMaXN0VGVtcGxhdGVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIPCgdwcm9qZWN0GA8gASgJEhQKDGFsbF9wcm9qZWN0cxgOIAEoCCJZChVMaXN0VGVtcGxhdGVzUmVzcG9uc2USJwoJdGVtcGxhdGVzGAEgAygLMhQuYmxpeGFyZC52MS5UZW1wbGF0ZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkyrAIKD1RlbXBsYXRlU2VydmljZRJjCg5DcmVhdGVUZW1wbGF0ZRIhLmJsaXhhcmQudjEuQ3JlYXRlVGVtcGxhdGVSZXF1ZXN0GiIuYmxpeGFyZC52MS5DcmVhdGVUZW1wbGF0ZVJlc3BvbnNlIgr6yhgGCAMQASABElYKC0dldFRlbXBsYXRlEh4uYmxpeGFyZC52MS5HZXRUZW1wbGF0ZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkdldFRlbXBsYXRlUmVzcG9uc2UiBvrKGAIIAhJcCg1MaXN0VGVtcGxhdGVzEiAuYmxpeGFyZC52MS5MaXN0VGVtcGxhdGVzUmVxdWVzdBohLmJsaXhhcmQudjEuTGlzdFRlbXBsYXRlc1Jlc3BvbnNlIgb6yhgCCAJiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_vm, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Template
@@ -157,6 +157,13 @@ export type SavedMachine = Message<"blixard.v1.SavedMachine"> & {
    * @generated from field: repeated string cpu_features = 8;
    */
   cpuFeatures: string[];
+
+  /**
+   * Absent: an earlier version started the guest, without any of them.
+   *
+   * @generated from field: blixard.v1.GuestDevices devices = 12;
+   */
+  devices?: GuestDevices | undefined;
 };
 
 /**
@@ -165,6 +172,51 @@ export type SavedMachine = Message<"blixard.v1.SavedMachine"> & {
  */
 export const SavedMachineSchema: GenMessage<SavedMachine> = /*@__PURE__*/
   messageDesc(file_blixard_v1_template, 1);
+
+/**
+ * The devices that not every guest has.
+ *
+ * @generated from message blixard.v1.GuestDevices
+ */
+export type GuestDevices = Message<"blixard.v1.GuestDevices"> & {
+  /**
+   * @generated from field: bool balloon = 1;
+   */
+  balloon: boolean;
+
+  /**
+   * Value of its VM generation ID. Empty: it has no such device.
+   *
+   * @generated from field: string generation_id = 2;
+   */
+  generationId: string;
+
+  /**
+   * @generated from field: bool watchdog = 3;
+   */
+  watchdog: boolean;
+
+  /**
+   * Pairs of queues of its network interface.
+   *
+   * @generated from field: uint32 network_queues = 4;
+   */
+  networkQueues: number;
+
+  /**
+   * The host's kernel serves these queues.
+   *
+   * @generated from field: bool vhost = 5;
+   */
+  vhost: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.GuestDevices.
+ * Use `create(GuestDevicesSchema)` to create a new message.
+ */
+export const GuestDevicesSchema: GenMessage<GuestDevices> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_template, 2);
 
 /**
  * @generated from message blixard.v1.CreateTemplateRequest
@@ -209,7 +261,7 @@ export type CreateTemplateRequest = Message<"blixard.v1.CreateTemplateRequest"> 
  * Use `create(CreateTemplateRequestSchema)` to create a new message.
  */
 export const CreateTemplateRequestSchema: GenMessage<CreateTemplateRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_template, 2);
+  messageDesc(file_blixard_v1_template, 3);
 
 /**
  * @generated from message blixard.v1.CreateTemplateResponse
@@ -226,7 +278,7 @@ export type CreateTemplateResponse = Message<"blixard.v1.CreateTemplateResponse"
  * Use `create(CreateTemplateResponseSchema)` to create a new message.
  */
 export const CreateTemplateResponseSchema: GenMessage<CreateTemplateResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_template, 3);
+  messageDesc(file_blixard_v1_template, 4);
 
 /**
  * @generated from message blixard.v1.GetTemplateRequest
@@ -250,7 +302,7 @@ export type GetTemplateRequest = Message<"blixard.v1.GetTemplateRequest"> & {
  * Use `create(GetTemplateRequestSchema)` to create a new message.
  */
 export const GetTemplateRequestSchema: GenMessage<GetTemplateRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_template, 4);
+  messageDesc(file_blixard_v1_template, 5);
 
 /**
  * @generated from message blixard.v1.GetTemplateResponse
@@ -267,7 +319,7 @@ export type GetTemplateResponse = Message<"blixard.v1.GetTemplateResponse"> & {
  * Use `create(GetTemplateResponseSchema)` to create a new message.
  */
 export const GetTemplateResponseSchema: GenMessage<GetTemplateResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_template, 5);
+  messageDesc(file_blixard_v1_template, 6);
 
 /**
  * @generated from message blixard.v1.ListTemplatesRequest
@@ -303,7 +355,7 @@ export type ListTemplatesRequest = Message<"blixard.v1.ListTemplatesRequest"> & 
  * Use `create(ListTemplatesRequestSchema)` to create a new message.
  */
 export const ListTemplatesRequestSchema: GenMessage<ListTemplatesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_template, 6);
+  messageDesc(file_blixard_v1_template, 7);
 
 /**
  * @generated from message blixard.v1.ListTemplatesResponse
@@ -325,7 +377,7 @@ export type ListTemplatesResponse = Message<"blixard.v1.ListTemplatesResponse"> 
  * Use `create(ListTemplatesResponseSchema)` to create a new message.
  */
 export const ListTemplatesResponseSchema: GenMessage<ListTemplatesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_template, 7);
+  messageDesc(file_blixard_v1_template, 8);
 
 /**
  * Templates: saved guests. A VM that is created from one continues where that guest was, with its own identity.

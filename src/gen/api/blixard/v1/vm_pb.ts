@@ -1100,8 +1100,9 @@ export const PlacementRefusalSchema: GenMessage<PlacementRefusal> = /*@__PURE__*
 export type VmExit = Message<"blixard.v1.VmExit"> & {
   /**
    * "shutdown", "reboot", "reboot_loop", "panic", "boot_panic", "no_bootable_device", "crash", "killed", "boot_timeout",
-   * "guardian_lost", "guardian_stopped", "host_shutdown", "host_rebooted", "fenced", "start_failed"; for the program of a
-   * container image also "completed", "program_failed", "out_of_memory"
+   * "guardian_lost", "guardian_stopped", "host_shutdown", "host_rebooted", "fenced", "start_failed", "watchdog",
+   * "host_out_of_memory"; for the program of a container image also "completed", "program_failed",
+   * "out_of_memory"
    *
    * @generated from field: string cause = 1;
    */

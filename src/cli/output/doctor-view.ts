@@ -1,9 +1,17 @@
 /** Formats a diagnosis for humans: a heading for each target, a line for each check, and the fix below it if needed. */
 import { durationMs } from "@bufbuild/protobuf/wkt";
-import { CheckOutcome, type TelemetryCheck, type TelemetryDiagnosis } from "#gen/api/blixard/v1/telemetry_pb.ts";
-import { plainStyle, type Style, type StyleName } from "../../output/style.ts";
-import type { TableLayout } from "../../output/table.ts";
-import { displayWidth, fit, printable } from "../../output/text.ts";
+import { BlixardError } from "#base/errors.ts";
+import {
+  CheckOutcome,
+  type DiagnoseTelemetryResponse,
+  DiagnoseTelemetryResponseSchema,
+  type TelemetryCheck,
+  type TelemetryDiagnosis,
+} from "#gen/api/blixard/v1/telemetry_pb.ts";
+import type { Printer } from "./printer.ts";
+import { plainStyle, type Style, type StyleName } from "./style.ts";
+import type { TableLayout } from "./table.ts";
+import { displayWidth, fit, printable } from "./text.ts";
 import { shortDuration } from "#view/time.ts";
 
 type Word = readonly [text: string, style: StyleName];
@@ -16,20 +24,50 @@ const words: Readonly<Partial<Record<CheckOutcome, Word>>> = {
 const unknownWord: Word = ["?", "dim"];
 const OUTCOME_WIDTH = 7;
 const SIGNAL_WIDTH = 7;
-const STEP_WIDTH = "configuration".length;
 const TIME_WIDTH = 6;
 /** Minimum width of a message on narrow terminals. */
 const LEAST_MESSAGE_WIDTH = 24;
 
+interface DoctorColumns {
+  readonly stepWidth: number;
+  /** Checks have a signal and a duration. */
+  readonly hasSignals: boolean;
+}
+
+const TELEMETRY_COLUMNS: DoctorColumns = { stepWidth: "configuration".length, hasSignals: true };
+
+/** Prints everything, and returns the findings of the checks that failed. */
+export async function showDiagnosis(
+  responses: AsyncIterable<DiagnoseTelemetryResponse> | Iterable<DiagnoseTelemetryResponse>,
+  view: DoctorView,
+  printer: Printer,
+): Promise<readonly string[]> {
+  const findings: string[] = [];
+  let isDone = false;
+  for await (const response of responses) {
+    const { event } = response;
+    await printer.streamed(DiagnoseTelemetryResponseSchema, response, () => {
+      if (event.case === "check") return view.check(event.value);
+      return event.case === "diagnosis" ? view.diagnosis(event.value) : [];
+    });
+    if (event.case === "check" && event.value.outcome === CheckOutcome.FAILED) findings.push(event.value.finding);
+    isDone ||= event.case === "diagnosis";
+  }
+  if (!isDone) throw new BlixardError("NODE_UNREACHABLE", "the node ended the diagnosis before it was complete");
+  return findings;
+}
+
 export class DoctorView {
   readonly #width: number | undefined;
   readonly #style: Style;
+  readonly #columns: DoctorColumns;
   #target: string | undefined;
   readonly #shownFixes = new Set<string>();
   /** Whether test data was sent that the user can look for. */
   #sent = false;
 
-  constructor({ width, style = plainStyle }: TableLayout) {
+  constructor({ width, style = plainStyle }: TableLayout, columns = TELEMETRY_COLUMNS) {
+    this.#columns = columns;
     this.#width = width;
     this.#style = style;
   }
@@ -37,13 +75,18 @@ export class DoctorView {
   check(check: TelemetryCheck): readonly string[] {
     this.#sent ||= check.step === "acknowledge";
     const [word, colour] = words[check.outcome] ?? unknownWord;
-    const columns = [
-      this.#style(colour, fit(word, OUTCOME_WIDTH)),
-      fit(printable(check.step), STEP_WIDTH),
+    const { stepWidth, hasSignals } = this.#columns;
+    const signal = [
       fit(printable(check.signal), SIGNAL_WIDTH),
       this.#style("dim", fit(timeOf(check), TIME_WIDTH, "right")),
     ];
-    const indent = " ".repeat(2 + OUTCOME_WIDTH + STEP_WIDTH + SIGNAL_WIDTH + TIME_WIDTH + 4 * 2);
+    const columns = [
+      this.#style(colour, fit(word, OUTCOME_WIDTH)),
+      fit(printable(check.step), stepWidth),
+      ...(hasSignals ? signal : []),
+    ];
+    const widths = OUTCOME_WIDTH + stepWidth + (hasSignals ? SIGNAL_WIDTH + TIME_WIDTH : 0);
+    const indent = " ".repeat(2 + widths + 2 * columns.length);
     const [first = "", ...rest] = this.#wrapped(check.message, indent);
     return [
       ...this.#heading(check.target),

@@ -1,0 +1,129 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { diagnoseHost } from "./diagnose-host.ts";
+import type { HostFacts, KvmFacts } from "./host-facts.ts";
+import { findConfined } from "./probe-host.ts";
+
+const GIBIBYTE = 1024 ** 3;
+const measured = {
+  freeBytes: 100 * GIBIBYTE,
+  fdatasyncMs: [1, 2],
+  access: { isDirect: true, aio: "io_uring", isInMemory: false },
+} as const;
+const good: HostFacts = {
+  isRoot: true,
+  runningNode: undefined,
+  tools: [{ name: "qemu", neededFor: undefined, found: { path: "/usr/bin/qemu-system-x86_64", version: "7.2.22" } }],
+  kvm: { configured: "auto", module: "kvm_amd", verdict: { usable: true, reason: "probe guest ran in 43 ms" } },
+  devices: { tun: "usable", vhostNet: "usable" },
+  groups: { controllers: ["cpu", "memory"], isWritable: true, ofGuardian: undefined },
+  clock: { isSynchronized: true, source: "tsc" },
+  ports: [{ key: "node.bind", address: "127.0.0.1:7001", error: undefined }],
+  disk: { directory: "/var/lib/blixard", reservedBytes: GIBIBYTE, measured },
+  appArmor: { isEnabled: true, profiles: [] },
+  kernelFeatures: [{ name: "vxlan", result: "works" }],
+};
+
+const withoutKvm = (problem: "missing" | "refused" | "emulated" | "no_answer", more: Partial<KvmFacts> = {}) => ({
+  kvm: { ...good.kvm, verdict: { usable: false, reason: "no", problem }, ...more },
+});
+const taken = { ports: [{ key: "node.bind", address: "127.0.0.1:7001", error: "EADDRINUSE" }] };
+const problemsOf = (facts: Partial<HostFacts>) => diagnoseHost({ ...good, ...facts }).filter(({ finding }) => finding);
+
+test("a good host has no findings, also beside a node that runs", () => {
+  assert.deepEqual(new Set(diagnoseHost(good).map(({ outcome }) => outcome)), new Set(["ok"]));
+  for (const runningNode of ["own", "of_root"] as const) assert.deepEqual(problemsOf({ ...taken, runningNode }), []);
+});
+
+const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result: string, fix: RegExp])[] = [
+  [
+    "an old QEMU",
+    { tools: [{ name: "qemu", neededFor: undefined, found: { message: "old", hint: "Install a newer one." } }] },
+    "failed program_unusable",
+    /newer/,
+  ],
+  [
+    "no umoci",
+    { tools: [{ name: "umoci", neededFor: "container images", found: { message: "missing" } }] },
+    "warning program_missing",
+    /umoci/,
+  ],
+  ["no module of KVM", withoutKvm("missing"), "warning kvm_module_missing", /modprobe kvm_amd/],
+  ["no virtualisation", withoutKvm("missing", { module: undefined }), "warning virtualisation_off", /firmware/],
+  ["no KVM, which it requires", withoutKvm("emulated", { configured: "kvm" }), "failed kvm_broken", /nested/],
+  ["a KVM that does not answer", withoutKvm("no_answer"), "warning kvm_no_answer", /Repeat/],
+  ["a closed tun device", { devices: { tun: "closed", vhostNet: "usable" } }, "warning tun_closed", /chmod 0666/],
+  [
+    "a unit that hides vhost",
+    { devices: { tun: "usable", vhostNet: "sandboxed" } },
+    "warning vhost_sandboxed",
+    /DeviceAllow/,
+  ],
+  ["cgroup v1", { groups: { ...good.groups, controllers: undefined } }, "warning cgroup_v1", /unified_cgroup/],
+  [
+    "no memory controller",
+    { groups: { ...good.groups, controllers: ["cpu"] } },
+    "warning cgroup_controller_missing",
+    /cgroup_enable=memory/,
+  ],
+  [
+    "a guardian without delegation",
+    { groups: { ...good.groups, ofGuardian: { controllers: [], reason: "EROFS" } } },
+    "warning cgroup_not_writable",
+    /Delegate=/,
+  ],
+  [
+    "a profile for QEMU",
+    { appArmor: { isEnabled: true, profiles: [{ program: "/usr/bin/qemu", file: "/etc/q" }] } },
+    "warning apparmor_profile",
+    /aa-complain \/etc\/q/,
+  ],
+  [
+    "a free-running clock",
+    { clock: { isSynchronized: false, source: "tsc" } },
+    "warning clock_unsynchronized",
+    /set-ntp/,
+  ],
+  ["a slow clock", { clock: { isSynchronized: true, source: "hpet" } }, "warning clock_source_slow", /tsc/],
+  ["another program on its port", taken, "failed port_taken", /sport = :7001.*node\.bind/],
+  ["a slow disk", { disk: { ...good.disk, measured: { ...measured, fdatasyncMs: [40] } } }, "warning disk_slow", /SSD/],
+  ["a full disk", { disk: { ...good.disk, measured: { ...measured, freeBytes: 1 } } }, "failed disk_space_low", /Free/],
+  [
+    "a foreign data directory",
+    { disk: { ...good.disk, measured: { message: "EACCES" } } },
+    "failed data_dir_unusable",
+    /node\.data_dir/,
+  ],
+  [
+    "no WireGuard",
+    { kernelFeatures: [{ name: "wireguard", result: { message: "Unknown device type." } }] },
+    "warning wireguard_missing",
+    /modprobe wireguard/,
+  ],
+];
+for (const [what, facts, result, fix] of cases) {
+  test(`a host with ${what} gets one finding with its fix`, () => {
+    const problems = problemsOf(facts);
+    assert.deepEqual(
+      problems.map(({ outcome, finding }) => `${outcome} ${finding}`),
+      [result],
+    );
+    assert.match(problems[0]?.fix ?? "", fix);
+  });
+}
+
+test("a user who is not root learns what such a node lacks, and nothing fails", () => {
+  const groups = { ...good.groups, isWritable: false };
+  const problems = problemsOf({ isRoot: false, groups, kernelFeatures: [], ...withoutKvm("refused") });
+  assert.deepEqual(
+    problems.map(({ outcome, finding }) => `${outcome} ${finding}`),
+    ["warning kvm_refused", "warning cgroup_not_writable", "warning not_root"],
+  );
+  assert.match(problems[0]?.fix ?? "", /usermod/);
+});
+
+test("only enforced profiles of AppArmor that are attached to a program count", () => {
+  const programs = ["/usr/bin/qemu-img", "/usr/bin/etcd", "/usr/sbin/nft", "/usr/bin/xz"];
+  const text = `/usr/bin/qemu-* {\n  /usr/bin/xz ix,\n}\nprofile etcd /{usr/,}bin/etcd flags=(attach_disconnected) {\n}\nprofile nft /usr/sbin/nft flags=(complain) {\n}`;
+  assert.deepEqual(findConfined(text, programs), programs.slice(0, 2));
+});

@@ -1,0 +1,274 @@
+/**
+ * Judges the facts about a host, and names the fix for each problem. Pure. A check has `failed` if a node would not
+ * start or would run no guest, and is a `warning` if something would be slow or would not work.
+ */
+import { approximateSize } from "#base/quantity.ts";
+import { controllers } from "#guardian/protocol.ts";
+import { describeMissingLimits } from "#runtime/qemu/plan/group-limits.ts";
+import { isSlowDisk, percentile90 } from "#store/etcd/member/disk-probe.ts";
+import { type Check, ok, skipped } from "#telemetry/doctor/check.ts";
+import type { DeviceState, HostFacts, KernelFeatureFact, PortFact, ToolFact } from "./host-facts.ts";
+
+type Verdict = Omit<Check, "target" | "step" | "durationMs">;
+type Verdicts = readonly (readonly [step: string, verdict: Verdict])[];
+
+const warning = (finding: string, message: string, fix: string): Verdict => ({
+  outcome: "warning",
+  finding,
+  message,
+  fix,
+});
+const failed = (finding: string, message: string, fix: string): Verdict => ({
+  outcome: "failed",
+  finding,
+  message,
+  fix,
+});
+
+const AS_ROOT =
+  "Run the node as root, as the package does. `sudo blixard node doctor` checks the host for such a node.";
+/** Other sources need a system call and a slow device for each reading. */
+const SLOW_CLOCK_SOURCES = ["hpet", "acpi_pm", "jiffies", "refined-jiffies"];
+/** Enough for a few images and their VMs. */
+const LOW_SPACE_BYTES = 5 * 1024 ** 3;
+
+export function diagnoseHost(facts: HostFacts): readonly Check[] {
+  const targets: Readonly<Record<string, Verdicts>> = {
+    programs: facts.tools.map((tool) => [tool.name, judgeTool(tool)]),
+    guests: [
+      ["kvm", judgeKvm(facts)],
+      ["tun", judgeTun(facts.devices.tun)],
+      ["vhost_net", judgeVhost(facts.devices.vhostNet)],
+      ["cgroups", judgeGroups(facts)],
+      ["apparmor", judgeAppArmor(facts)],
+    ],
+    node: [
+      ...judgeClock(facts),
+      ...facts.ports.map((port) => ["port", judgePort(port, facts)] as const),
+      ...judgeDisk(facts),
+    ],
+    "private networks": [
+      ["root", judgeRoot(facts)],
+      ...facts.kernelFeatures.map((feature) => [feature.name, judgeKernelFeature(feature)] as const),
+    ],
+  };
+  return Object.entries(targets).flatMap(([target, verdicts]) =>
+    verdicts.map(([step, verdict]) => ({ target, step, durationMs: 0, ...verdict })),
+  );
+}
+
+function judgeTool({ name, neededFor, found }: ToolFact): Verdict {
+  if ("path" in found) return ok(found.version === undefined ? found.path : `${found.path}, version ${found.version}`);
+  if (neededFor === undefined) return failed("program_unusable", found.message, found.hint ?? `Install ${name} again.`);
+  const fix = name === "ovmf" ? "Install the Debian package ovmf." : (found.hint ?? `Install ${name}.`);
+  return warning("program_missing", `${name} is missing, and is needed for ${neededFor}`, fix);
+}
+
+function judgeKvm({ kvm: { configured, module, verdict }, isRoot }: HostFacts): Verdict {
+  if (configured === "tcg") return skipped('runtime.accelerator is "tcg"');
+  if (verdict === undefined) return skipped("a program is missing");
+  if (verdict.usable) return ok(verdict.reason);
+  const [judge, effect] =
+    configured === "kvm"
+      ? [failed, 'runtime.accelerator is "kvm"']
+      : [warning, "guests are emulated, and ten times slower"];
+  const found = (finding: string, fix: string): Verdict => judge(finding, `${verdict.reason}; ${effect}`, fix);
+  if (verdict.problem === "no_answer") return found("kvm_no_answer", "Repeat this check when the host is less busy.");
+  if (verdict.problem === "refused") {
+    const fix = isRoot
+      ? "Give the device to the group kvm, as udev does: `chgrp kvm /dev/kvm && chmod 0660 /dev/kvm`. In a container, pass it with `--device /dev/kvm`."
+      : "Add your user to the group of /dev/kvm with `sudo usermod --append --groups kvm $USER`, and log in again.";
+    return found("kvm_refused", fix);
+  }
+  if (verdict.problem !== "missing") {
+    return found(
+      "kvm_broken",
+      "If this host is a VM, turn on nested virtualisation for it, or use a physical host. `dmesg` may show more.",
+    );
+  }
+  return module === undefined
+    ? found(
+        "virtualisation_off",
+        "Turn on VT-x or AMD-V in the firmware. If this host is a VM, turn on nested virtualisation for it.",
+      )
+    : found(
+        "kvm_module_missing",
+        `Load the module with \`modprobe ${module}\`. In a container, pass the device with \`--device /dev/kvm\`.`,
+      );
+}
+
+function judgeTun(state: DeviceState): Verdict {
+  if (state === "usable") return ok("guests can open /dev/net/tun");
+  const effect = "so bridges and private networks do not work";
+  return state === "missing"
+    ? warning("tun_missing", `/dev/net/tun is missing, ${effect}`, "Load the module with `modprobe tun`.")
+    : warning(
+        "tun_closed",
+        `guests cannot open /dev/net/tun, ${effect}`,
+        "Run `chmod 0666 /dev/net/tun`, as udev does.",
+      );
+}
+
+function judgeVhost(state: DeviceState): Verdict {
+  if (state === "usable") return ok("guests can open /dev/vhost-net");
+  const fixes = {
+    missing: "Load the module with `modprobe vhost_net`.",
+    closed: "Give it the group of /dev/kvm, as udev does: `chgrp kvm /dev/vhost-net && chmod 0660 /dev/vhost-net`.",
+    sandboxed: "Add `DeviceAllow=/dev/char/10:238 rw` with `systemctl edit blixard-guardian`.",
+  };
+  const problem = state === "missing" ? "/dev/vhost-net is missing" : "guests cannot open /dev/vhost-net";
+  return warning(`vhost_${state}`, `${problem}, so bridges and private networks are slower`, fixes[state]);
+}
+
+function judgeGroups({ groups, isRoot }: HostFacts): Verdict {
+  const offered = groups.controllers;
+  if (offered === undefined) {
+    return warning(
+      "cgroup_v1",
+      describeMissingLimits({ controllers: [], reason: "the host does not use cgroup v2" }),
+      "Boot the host with `systemd.unified_cgroup_hierarchy=1` on the kernel's command line.",
+    );
+  }
+  const absent = controllers.find((name) => !offered.includes(name));
+  if (absent !== undefined) {
+    return warning(
+      "cgroup_controller_missing",
+      describeMissingLimits({ controllers: offered, reason: `the host has no ${absent} controller` }),
+      `Boot the host with \`cgroup_enable=${absent}\`. In a container, delegate the controller to it.`,
+    );
+  }
+  const support = groups.ofGuardian ?? {
+    controllers: groups.isWritable ? offered : [],
+    reason: "this user may not create control groups",
+  };
+  const missing = describeMissingLimits(support);
+  if (missing === "") return ok("each guest gets a control group with its limits");
+  const fix =
+    groups.ofGuardian === undefined
+      ? "Mount /sys/fs/cgroup for writing, or run the guardian as a service with `Delegate=cpu memory`."
+      : "Use the guardian's unit of this version, which has `Delegate=cpu memory`. Then drain the node and run `systemctl restart blixard-guardian`.";
+  return warning("cgroup_not_writable", missing, isRoot ? fix : AS_ROOT);
+}
+
+function judgeAppArmor({ appArmor: { isEnabled, profiles } }: HostFacts): Verdict {
+  if (!isEnabled) return ok("it is off");
+  if (profiles.length === 0) return ok("it is on, and has no profile for the node's programs");
+  const programs = profiles.map(({ program }) => program).join(", ");
+  const files = [...new Set(profiles.map(({ file }) => file))].join(" ");
+  return warning(
+    "apparmor_profile",
+    `it confines ${programs}, which may then be unable to open the node's files`,
+    `Allow the data directory and /run/blixard in the profile, or run \`aa-complain ${files}\`.`,
+  );
+}
+
+function judgeClock({ clock: { isSynchronized, source } }: HostFacts): Verdicts {
+  const unsynchronized = warning(
+    "clock_unsynchronized",
+    "the clock is not synchronized, so certificates may be refused, and traces show wrong times",
+    "Install chrony or systemd-timesyncd, and run `timedatectl set-ntp true`.",
+  );
+  const slow = warning(
+    "clock_source_slow",
+    `the kernel reads the time from ${source}, which slows down every guest`,
+    "See why it gave up the TSC with `dmesg | grep -i tsc`. A firmware update often helps.",
+  );
+  const known = isSynchronized === true ? ok("the clock is synchronized") : unsynchronized;
+  return [
+    ["clock", isSynchronized === undefined ? skipped("timedatectl cannot tell whether it is synchronized") : known],
+    ["clock_source", SLOW_CLOCK_SOURCES.includes(source) ? slow : source === "" ? skipped("unknown") : ok(source)],
+  ];
+}
+
+function judgePort({ key, address, error }: PortFact, { runningNode }: HostFacts): Verdict {
+  const what = `${address} (${key})`;
+  if (error === undefined) return ok(`${what} is free`);
+  if (error === "EACCES")
+    return failed("port_privileged", `this user may not listen on ${what}`, `Set ${key} to a port from 1024 on.`);
+  if (error !== "EADDRINUSE") {
+    return failed(
+      "address_unusable",
+      `cannot listen on ${what}: ${error}`,
+      `Set ${key} to an address that \`ip address\` shows.`,
+    );
+  }
+  if (runningNode === "own") return ok(`${what} is in use, and the node runs`);
+  if (runningNode === "of_root") return skipped(`${what} is in use, and a node of root runs; check it as root`);
+  const port = address.slice(address.lastIndexOf(":") + 1);
+  return failed(
+    "port_taken",
+    `${what} is in use`,
+    `Stop the program that \`ss -ltnp sport = :${port}\` shows, or change ${key}.`,
+  );
+}
+
+function judgeDisk({ disk: { directory, reservedBytes, measured } }: HostFacts): Verdicts {
+  if ("message" in measured) {
+    return [
+      [
+        "disk_space",
+        failed(
+          "data_dir_unusable",
+          measured.message,
+          "Set node.data_dir to a directory that the node's user may write to.",
+        ),
+      ],
+    ];
+  }
+  const { freeBytes, fdatasyncMs, access } = measured;
+  const space = `${approximateSize(freeBytes)} are free for ${directory}`;
+  const lack = freeBytes > reservedBytes ? warning : failed;
+  const speed = `9 of 10 writes are on the disk within ${percentile90(fdatasyncMs).toFixed(1)} ms`;
+  const move = "Put node.data_dir on a local SSD.";
+  return [
+    [
+      "disk_space",
+      freeBytes > reservedBytes + LOW_SPACE_BYTES
+        ? ok(space)
+        : lack(
+            "disk_space_low",
+            `${space}, and the node keeps ${approximateSize(reservedBytes)} free`,
+            "Free some space, or put node.data_dir on a larger disk.",
+          ),
+    ],
+    [
+      "disk_speed",
+      isSlowDisk(fdatasyncMs) ? warning("disk_slow", `${speed}; etcd needs less than 10 ms`, move) : ok(speed),
+    ],
+    [
+      "disk_access",
+      access.isInMemory
+        ? warning(
+            "data_dir_in_memory",
+            "the data directory is in memory, so a reboot loses all VMs, and guests have no memory limit",
+            move,
+          )
+        : ok(
+            access.isDirect
+              ? `past the host's page cache, with ${access.aio}`
+              : "through the host's page cache, as this file system needs",
+          ),
+    ],
+  ];
+}
+
+function judgeRoot({ isRoot }: HostFacts): Verdict {
+  if (isRoot) return ok("the node can create interfaces and rules");
+  return warning(
+    "not_root",
+    "without root, there are no bridges or private networks, and all guests share one user",
+    AS_ROOT,
+  );
+}
+
+const modules = { vxlan: "vxlan", wireguard: "wireguard", nftables: "nf_tables", conntrack: "nft_ct" } as const;
+
+function judgeKernelFeature({ name, result }: KernelFeatureFact): Verdict {
+  if (result === "works") return ok("the kernel has it");
+  if (result === "untested") return skipped("a program is missing");
+  const effect = name === "wireguard" ? "encrypted networks do not work" : "private networks do not work";
+  const fix = /not permitted/.test(result.message)
+    ? "Give the node's container the capabilities NET_ADMIN and SYS_ADMIN."
+    : `Load the module with \`modprobe ${modules[name]}\`, or install a kernel that has it.`;
+  return warning(`${name}_missing`, `${effect}: ${result.message}`, fix);
+}

@@ -1,0 +1,86 @@
+/** What `node doctor` has found out about a host. `probe-host.ts` collects it, and `diagnose-host.ts` judges it. */
+import type { GroupSupport } from "#guardian/protocol.ts";
+import type { KvmVerdict } from "#runtime/qemu/host/accelerator-probe.ts";
+import type { DiskAccess } from "#runtime/qemu/host/host-io.ts";
+
+export interface HostFacts {
+  readonly isRoot: boolean;
+  /** `own`: it uses the same data directory. `of_root`: the installed node, which this user cannot ask. */
+  readonly runningNode: "own" | "of_root" | undefined;
+  readonly tools: readonly ToolFact[];
+  readonly kvm: KvmFacts;
+  readonly devices: { readonly tun: DeviceState; readonly vhostNet: DeviceState };
+  readonly groups: GroupFacts;
+  readonly clock: ClockFacts;
+  readonly ports: readonly PortFact[];
+  readonly disk: DiskFacts;
+  readonly appArmor: AppArmorFacts;
+  /** Empty without root. */
+  readonly kernelFeatures: readonly KernelFeatureFact[];
+}
+
+export interface Problem {
+  readonly message: string;
+  readonly hint?: string | undefined;
+}
+
+export interface ToolFact {
+  readonly name: string;
+  /** What does not work without it. Undefined: the node does not start. */
+  readonly neededFor: string | undefined;
+  readonly found: { readonly path: string; readonly version?: string } | Problem;
+}
+
+export interface KvmFacts {
+  readonly configured: "auto" | "kvm" | "tcg";
+  /** The kernel's module for this processor. Undefined: the processor offers no virtualisation. */
+  readonly module: "kvm_intel" | "kvm_amd" | undefined;
+  /** Undefined: the probe guest was not started. */
+  readonly verdict: KvmVerdict | undefined;
+}
+
+/** `closed`: the users of guests may not open it. `sandboxed`: the guardian's service may not. */
+export type DeviceState = "usable" | "missing" | "closed" | "sandboxed";
+
+export interface GroupFacts {
+  /** At the top of the hierarchy. Undefined: the host does not use cgroup v2. */
+  readonly controllers: GroupSupport["controllers"] | undefined;
+  readonly isWritable: boolean;
+  /** What the guardian says, if one runs. */
+  readonly ofGuardian: GroupSupport | undefined;
+}
+
+export interface ClockFacts {
+  /** Undefined: nobody could tell. */
+  readonly isSynchronized: boolean | undefined;
+  /** The kernel's clock source, such as "tsc". Empty: unknown. */
+  readonly source: string;
+}
+
+export interface PortFact {
+  /** The key of the configuration that sets it. */
+  readonly key: string;
+  readonly address: string;
+  /** System code of the attempt to listen there. Undefined: it worked. */
+  readonly error: string | undefined;
+}
+
+export interface DiskFacts {
+  readonly directory: string;
+  readonly reservedBytes: number;
+  readonly measured:
+    | { readonly freeBytes: number; readonly fdatasyncMs: readonly number[]; readonly access: DiskAccess }
+    | Problem;
+}
+
+export interface AppArmorFacts {
+  readonly isEnabled: boolean;
+  /** Profiles that are attached to programs of the node. */
+  readonly profiles: readonly { readonly program: string; readonly file: string }[];
+}
+
+export interface KernelFeatureFact {
+  readonly name: "vxlan" | "wireguard" | "nftables" | "conntrack";
+  /** `untested`: its tool is missing. */
+  readonly result: "works" | "untested" | Problem;
+}

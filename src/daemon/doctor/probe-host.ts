@@ -1,0 +1,324 @@
+/**
+ * Collects the facts for `node doctor`, with the node's own probes where it has them. It needs no node, and disturbs
+ * none: it only writes to temporary directories, and makes interfaces and rules in a namespace of its own.
+ */
+import { accessSync, constants, existsSync, statSync } from "node:fs";
+import { chmod, mkdtempDisposable, readdir, readFile, realpath, statfs } from "node:fs/promises";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { dirname, join, matchesGlob, resolve } from "node:path";
+import * as z from "zod/mini";
+import type { Clock } from "#base/clock.ts";
+import { toBlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import type { Config } from "#config/config.ts";
+import { defaultDataDirectory, ENDPOINTS_FILE, resolveRunDirectory } from "#config/paths.ts";
+import { CGROUP_ROOT, readControllers } from "#guardian/control-groups.ts";
+import { connectGuardian } from "#guardian/guardian-client.ts";
+import type { HelloReply } from "#guardian/protocol.ts";
+import { readGuardianState } from "#guardian/state-file.ts";
+import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
+import { readIdentity } from "#process/identity.ts";
+import { runCommand, type RunResult } from "#process/run.ts";
+import { judgeProbe, runProbeGuest } from "#runtime/qemu/host/accelerator-probe.ts";
+import { createConfinement } from "#runtime/qemu/host/confinement.ts";
+import { mayGuestsOpenVhost, probeDiskAccess, VHOST_DEVICE } from "#runtime/qemu/host/host-io.ts";
+import { createVersionReader } from "#runtime/qemu/host/qemu-version.ts";
+import { findUefiFirmware } from "#runtime/qemu/host/uefi-firmware.ts";
+import { groupSupportOf } from "#runtime/qemu/plan/group-limits.ts";
+import { measureFdatasync } from "#store/etcd/member/disk-probe.ts";
+import { formatEtcdVersion, readEtcdVersion } from "#store/etcd/member/etcd-version.ts";
+import { peerBindOf } from "../addresses/peer-listener.ts";
+import type { DeviceState, HostFacts, KernelFeatureFact, Problem, ToolFact } from "./host-facts.ts";
+
+export interface ProbeHostOptions {
+  readonly config: Config;
+  readonly tools: FindToolOptions;
+  readonly isRoot: boolean;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+/** QEMU, and the beginning of a guest's command line. */
+interface ConfinedQemu {
+  readonly qemuPath: string;
+  readonly wrapper: readonly string[];
+}
+
+const COMMAND_TIMEOUT_MS = 10_000;
+/** The node tries again after a timeout. The doctor has only one attempt. */
+const KVM_TIMEOUT_MS = 20_000;
+
+/** @throws BlixardError CONFIG_INVALID if the user of guests does not exist; the signal's reason */
+export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
+  const { config, isRoot, signal } = options;
+  const qemu = findConfinedQemu(options);
+  const guardian = await askGuardian(config);
+  // Probes that measure time come first, one after the other.
+  const kvm = await probeKvm(options, qemu);
+  const disk = await probeDisk(options, qemu);
+  const tools = await probeTools(options);
+  const facts = {
+    isRoot,
+    kvm,
+    disk,
+    runningNode: await findRunningNode(options),
+    tools,
+    devices: { tun: probeTun(), vhostNet: await probeVhost(guardian) },
+    groups: {
+      controllers: await readControllers(CGROUP_ROOT).catch(() => undefined),
+      isWritable: isWritable(CGROUP_ROOT),
+      ofGuardian: guardian && groupSupportOf(guardian),
+    },
+    clock: await probeClock(options),
+    ports: await probePorts(config),
+    appArmor: await probeAppArmor(tools),
+    kernelFeatures: isRoot ? await probeKernelFeatures(options) : [],
+  };
+  signal.throwIfAborted();
+  return facts;
+}
+
+// --- A node that runs
+
+const endpointsFile = z.object({ pid: z.number(), startTime: z.string() });
+
+async function findRunningNode({ config: { node }, isRoot }: ProbeHostOptions): Promise<HostFacts["runningNode"]> {
+  const own = node.runDir ?? resolveRunDirectory(node.dataDir, process.env);
+  const endpoints = matchJson(endpointsFile, await readText(join(own, ENDPOINTS_FILE)));
+  if (endpoints !== undefined && String(readIdentity(endpoints.pid)?.startTicks) === endpoints.startTime) return "own";
+  const installed = resolveRunDirectory(defaultDataDirectory({ isRoot: true, workingDirectory: "/" }), {}, 0);
+  return !isRoot && existsSync(join(installed, ENDPOINTS_FILE)) ? "of_root" : undefined;
+}
+
+/** As a service, it has other rights than this command. */
+async function askGuardian({ node }: Config): Promise<HelloReply | undefined> {
+  try {
+    const state = await readGuardianState(join(resolve(node.dataDir), "guardian"));
+    const client = state && (await connectGuardian({ state, onExited: () => undefined }));
+    client?.close();
+    return client?.hello;
+  } catch {
+    return undefined;
+  }
+}
+
+// --- Programs
+
+const optionalTools = {
+  "qemu-img": "VMs with disks",
+  "qemu-storage-daemon": "disk copies",
+  nft: "guests with egress, and private networks",
+  ip: "bridges and private networks",
+  nsenter: "private networks",
+  conntrack: "private networks",
+  wg: "encrypted private networks",
+  arping: "floating addresses",
+  umoci: "container images",
+  "mkfs.ext4": "container images",
+  xz: "images that are compressed with xz",
+} as const;
+
+async function probeTools({ config: { runtime, store }, tools, signal }: ProbeHostOptions): Promise<ToolFact[]> {
+  const probe = async (
+    name: string,
+    neededFor: string | undefined,
+    find: () => ToolFact["found"] | Promise<ToolFact["found"]>,
+  ) => ({
+    name,
+    neededFor,
+    found: await Promise.try(find).catch(toProblem),
+  });
+  const withVersion = async (name: string, read: (path: string) => Promise<string>) => {
+    const path = findTool(name, tools);
+    return { path, version: await read(path) };
+  };
+  const etcdVersion = async (path: string): Promise<string> => formatEtcdVersion(await readEtcdVersion(path, signal));
+  return Promise.all([
+    probe("qemu", undefined, () => withVersion(runtime.qemuBinary, (path) => createVersionReader(path)())),
+    ...(store.endpoints === undefined
+      ? [probe("etcd", undefined, () => withVersion(store.etcdBinary, etcdVersion))]
+      : []),
+    ...["setpriv", "unshare"].map((name) => probe(name, undefined, () => ({ path: findTool(name, tools) }))),
+    ...Object.entries(optionalTools).map(([name, neededFor]) =>
+      probe(name, neededFor, () => ({ path: findTool(name, tools) })),
+    ),
+    probe("ovmf", "images that boot by UEFI", () => ({ path: findUefiFirmware(tools).codePath })),
+  ]);
+}
+
+function findConfinedQemu({ config: { runtime }, tools, isRoot }: ProbeHostOptions): ConfinedQemu | undefined {
+  try {
+    const confinement = createConfinement({ tools, isRoot, user: runtime.user });
+    const wrapper = confinement.wrapperFor("probe", { needsHostNetwork: false });
+    return { qemuPath: findTool(runtime.qemuBinary, tools), wrapper };
+  } catch (error) {
+    // `probeTools` reports it.
+    if (toBlixardError(error).code === "TOOL_MISSING") return undefined;
+    throw error;
+  }
+}
+
+// --- The kernel
+
+async function probeKvm({ config, clock, signal }: ProbeHostOptions, qemu: ConfinedQemu | undefined) {
+  const configured = config.runtime.accelerator;
+  const flag = /^flags\s*:.*\b(vmx|svm)\b/m.exec(await readText("/proc/cpuinfo"))?.[1];
+  const module = flag === undefined ? undefined : flag === "vmx" ? ("kvm_intel" as const) : ("kvm_amd" as const);
+  if (qemu === undefined || configured === "tcg") return { configured, module, verdict: undefined };
+  // The user of the probe guest may have no access to the folder in TMPDIR.
+  await using directory = await mkdtempDisposable(join(isWritable("/tmp") ? "/tmp" : tmpdir(), "blixard-doctor-"));
+  await chmod(directory.path, 0o711);
+  const run = await runProbeGuest("kvm", {
+    ...qemu,
+    directory: directory.path,
+    timeoutMs: KVM_TIMEOUT_MS,
+    clock,
+    signal,
+  });
+  return { configured, module, verdict: judgeProbe(run) };
+}
+
+function probeTun(): DeviceState {
+  const mode = statSync("/dev/net/tun", { throwIfNoEntry: false })?.mode;
+  if (mode === undefined) return "missing";
+  return (mode & 0o006) === 0o006 ? "usable" : "closed";
+}
+
+async function probeVhost(guardian: HelloReply | undefined): Promise<DeviceState> {
+  if (!existsSync(VHOST_DEVICE)) return "missing";
+  if (!(await mayGuestsOpenVhost())) return "closed";
+  return guardian?.opensVhostNet === false ? "sandboxed" : "usable";
+}
+
+async function probeClock(options: ProbeHostOptions): Promise<HostFacts["clock"]> {
+  const answer = await runTool(options, "timedatectl", ["show", "--property=NTPSynchronized", "--value"]);
+  return {
+    isSynchronized: answer?.code === 0 ? answer.stdout.trim() === "yes" : undefined,
+    source: await readText("/sys/devices/system/clocksource/clocksource0/current_clocksource"),
+  };
+}
+
+const APPARMOR_PROFILES = "/etc/apparmor.d";
+
+/** Reads the files, because only root may ask the kernel for its profiles. */
+async function probeAppArmor(tools: readonly ToolFact[]): Promise<HostFacts["appArmor"]> {
+  if ((await readText("/sys/module/apparmor/parameters/enabled")) !== "Y") return { isEnabled: false, profiles: [] };
+  const programs = await Promise.all(tools.flatMap(({ found }) => ("path" in found ? realpath(found.path) : [])));
+  const profiles = [];
+  for (const name of await readdir(APPARMOR_PROFILES).catch(() => [])) {
+    if (existsSync(join(APPARMOR_PROFILES, "disable", name))) continue;
+    const file = join(APPARMOR_PROFILES, name);
+    profiles.push(...findConfined(await readText(file), programs).map((program) => ({ program, file })));
+  }
+  return { isEnabled: true, profiles };
+}
+
+/** The programs to which this text attaches a profile that is enforced. Source: apparmor.d(5). */
+export function findConfined(text: string, programs: readonly string[]): readonly string[] {
+  const heads = [...text.matchAll(/^(?:profile\s+\S+\s+|profile\s+)?"?(\/[^\s"]+)"?\s(.*)\{\s*$/gm)];
+  const enforced = heads.flatMap(([, pattern = "", flags = ""]) => (/complain|unconfined/.test(flags) ? [] : pattern));
+  return programs.filter((program) => enforced.some((pattern) => matchesGlob(program, pattern)));
+}
+
+const kernelFeatures = {
+  vxlan: ["ip", "link add probe type vxlan id 1 dstport 4789"],
+  wireguard: ["ip", "link add probe type wireguard"],
+  nftables: ["nft", "add table ip probe"],
+  conntrack: ["nft", "add table ip probe; add chain ip probe rules; add rule ip probe rules ct state new accept"],
+} as const;
+
+/** Tries each one in a new network namespace, which disappears with the command. */
+async function probeKernelFeatures(options: ProbeHostOptions): Promise<KernelFeatureFact[]> {
+  const facts: KernelFeatureFact[] = [];
+  for (const name of ["vxlan", "wireguard", "nftables", "conntrack"] as const) {
+    const [tool, words] = kernelFeatures[name];
+    const run = await runTool(options, tool, words.split(" "), ["unshare", "--net", "--"]);
+    const [message = ""] = run?.stderr.trim().split("\n") ?? [];
+    facts.push({ name, result: run === undefined ? "untested" : run.code === 0 ? "works" : { message } });
+  }
+  return facts;
+}
+
+// --- Ports and the disk
+
+async function probePorts(config: Config): Promise<HostFacts["ports"]> {
+  const { httpServer } = config.observability.metrics;
+  const wanted = [
+    ["node.bind", config.node.bind],
+    ["store.peer_bind", peerBindOf(config)],
+    ["observability.metrics.http_server.bind", httpServer.enabled ? httpServer.bind : undefined],
+  ] as const;
+  // All stay open until the end, so that two keys with the same port are noticed.
+  await using servers = new AsyncDisposableStack();
+  const facts = [];
+  for (const [key, address] of wanted) {
+    if (address === undefined || address.port === 0) continue;
+    const server = createServer((socket) => socket.destroy());
+    const error = await new Promise<string | undefined>((done) => {
+      server.once("error", (cause) => done(systemCodeOf(cause) ?? cause.message));
+      server.listen(address.port, address.host, () => done(undefined));
+    });
+    if (error === undefined) servers.use(server);
+    facts.push({ key, address: `${address.host}:${address.port}`, error });
+  }
+  return facts;
+}
+
+async function probeDisk({ config: { node }, clock }: ProbeHostOptions, qemu: ConfinedQemu | undefined) {
+  const directory = resolve(node.dataDir);
+  let existing = directory;
+  while (!existsSync(existing)) existing = dirname(existing);
+  async function measure() {
+    await using scratch = await mkdtempDisposable(join(existing, ".blixard-doctor-"));
+    const { bavail, bsize } = await statfs(existing);
+    return {
+      freeBytes: bavail * bsize,
+      fdatasyncMs: await measureFdatasync({ directory: scratch.path, clock }),
+      access: await probeDiskAccess(scratch.path, qemu === undefined ? [] : [...qemu.wrapper, qemu.qemuPath]),
+    };
+  }
+  const measured = await measure().catch((error: unknown) => ({
+    message: `cannot write to ${existing} (${systemCodeOf(error) ?? toProblem(error).message})`,
+  }));
+  return { directory, reservedBytes: node.reserved.diskBytes, measured };
+}
+
+/** Undefined: a program is missing. */
+async function runTool(
+  { tools, signal }: ProbeHostOptions,
+  name: string,
+  args: readonly string[],
+  [wrapper, ...wrapperArgs]: readonly string[] = [],
+): Promise<RunResult | undefined> {
+  try {
+    const path = findTool(name, tools);
+    const [command, all] =
+      wrapper === undefined ? [path, args] : [findTool(wrapper, tools), [...wrapperArgs, path, ...args]];
+    const environment = toolEnvironment(path, tools);
+    return await runCommand({ command, args: all, environment, timeoutMs: COMMAND_TIMEOUT_MS, signal });
+  } catch (error) {
+    if (toBlixardError(error).code === "TOOL_MISSING") return undefined;
+    throw error;
+  }
+}
+
+function toProblem(error: unknown): Problem {
+  const { message, hint } = toBlixardError(error);
+  return { message, hint };
+}
+
+function isWritable(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Empty if it cannot be read. */
+async function readText(path: string): Promise<string> {
+  return (await readFile(path, "utf8").catch(() => "")).trim();
+}

@@ -1,0 +1,64 @@
+/** Finds out how QEMU can reach disks and taps on this host. docs/decisions.md has the reasons. */
+import { constants, open, rm, statfs, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { runCommand } from "#process/run.ts";
+
+export interface DiskAccess {
+  /** Past the host's page cache (O_DIRECT). The guest has its own cache. */
+  readonly isDirect: boolean;
+  readonly aio: "io_uring" | "threads";
+  /** The files count as memory of the process that writes them (tmpfs). */
+  readonly isInMemory: boolean;
+}
+
+// Types of file systems, from statfs(2).
+const TMPFS = 0x01021994;
+/** Their checksums become wrong if a guest changes a page while it is written directly. */
+const ZFS_AND_BTRFS = [0x2fc12fc1, 0x9123683e];
+const PROBE_TIMEOUT_MS = 20_000;
+export const VHOST_DEVICE = "/dev/vhost-net";
+
+/**
+ * Never rejects: what fails is not used.
+ * @param directory on the file system of the disks
+ * @param qemu QEMU's command, confined like a guest
+ */
+export async function probeDiskAccess(directory: string, qemu: readonly string[]): Promise<DiskAccess> {
+  const type = (await statfs(directory).catch(() => undefined))?.type ?? 0;
+  const isInMemory = type === TMPFS;
+  const isDirect = !isInMemory && !ZFS_AND_BTRFS.includes(type) && (await opensDirectly(directory));
+  return { isDirect, isInMemory, aio: isDirect && (await hasIoUring(qemu)) ? "io_uring" : "threads" };
+}
+
+async function opensDirectly(directory: string): Promise<boolean> {
+  const path = join(directory, `.direct-${process.pid}`);
+  try {
+    await (await open(path, constants.O_CREAT | constants.O_RDWR | constants.O_DIRECT, 0o600)).close();
+    return true;
+  } catch {
+    return false;
+  } finally {
+    await rm(path, { force: true }).catch(() => undefined);
+  }
+}
+
+/** QEMU's build, the kernel, its settings and a container's system call filter can each rule it out. */
+async function hasIoUring([command = "", ...args]: readonly string[]): Promise<boolean> {
+  // Any file that the user of a guest may read will do.
+  const node = "driver=file,node-name=probe,filename=/proc/self/exe,read-only=on,locking=off,aio=io_uring";
+  const result = await runCommand({
+    command,
+    args: [...args, "-machine", "none", "-nodefaults", "-display", "none", "-blockdev", node, "-qmp", "stdio"],
+    input: '{"execute":"qmp_capabilities"}\n{"execute":"quit"}\n',
+    timeoutMs: PROBE_TIMEOUT_MS,
+  }).catch(() => undefined);
+  return result?.code === 0;
+}
+
+/** Guests have their own users, and the group of /dev/kvm. */
+export async function mayGuestsOpenVhost(): Promise<boolean> {
+  const [vhost, kvm] = await Promise.all([VHOST_DEVICE, "/dev/kvm"].map((path) => stat(path).catch(() => undefined)));
+  if (vhost === undefined) return false;
+  const hasGroup = vhost.gid !== 0 && vhost.gid === kvm?.gid && (vhost.mode & kvm.mode & 0o060) === 0o060;
+  return hasGroup || (vhost.mode & 0o006) === 0o006;
+}

@@ -1,0 +1,44 @@
+/** Applies a VM's limits to its machine: the guardian limits its processor time, and QEMU its disks. */
+import type { GuardianClient } from "#guardian/guardian-client.ts";
+import type { VmLimits } from "#model/vm/vm-limits.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
+import { query } from "../monitor/qmp-query.ts";
+import { groupSupportOf } from "../plan/group-limits.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
+import { diskNode } from "../plan/qemu-arguments.ts";
+
+interface LimitedMachine {
+  readonly instanceId: string;
+  readonly note: Pick<InstanceNote, "disks" | "groupLimits">;
+  readonly execute: Execute;
+  readonly guardian: GuardianClient;
+}
+
+/** As `Machine.setLimits`. */
+export async function applyLimits(machine: LimitedMachine, limits: VmLimits): Promise<string | undefined> {
+  const { instanceId, note, guardian } = machine;
+  const { cpuLimit } = limits;
+  await throttleDisks(machine, limits);
+  const { controllers, reason } = groupSupportOf(guardian.hello);
+  if (controllers.includes("cpu") && note.groupLimits !== undefined) {
+    await guardian.limit(instanceId, { ...note.groupLimits, cpuLimit });
+    return undefined;
+  }
+  if (cpuLimit === undefined) return undefined;
+  return controllers.includes("cpu") ? "an older version started the guest" : reason;
+}
+
+/** This limits the guest's devices, so copies, migrations and snapshots keep their speed. */
+async function throttleDisks({ note, execute }: LimitedMachine, limits: VmLimits): Promise<void> {
+  if (note.disks.length === 0) return;
+  const { diskIops: iops = 0, diskBandwidthBytes: bps = 0 } = limits;
+  const devices = await query(execute, "query-block");
+  for (const index of note.disks.keys()) {
+    const id = `/machine/peripheral/${diskNode(index)}/virtio-backend`;
+    const current = devices.find(({ qdev }) => qdev === id)?.inserted;
+    if (current?.iops === iops && current.bps === bps) continue;
+    // The disks of one group share its limits.
+    const total = { id, group: "disks", iops, bps };
+    await execute("block_set_io_throttle", { ...total, iops_rd: 0, iops_wr: 0, bps_rd: 0, bps_wr: 0 });
+  }
+}

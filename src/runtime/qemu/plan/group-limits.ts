@@ -1,0 +1,51 @@
+/** What the control group of a guest allows, and what to say if the host cannot enforce it. Pure. */
+import type { GroupLimits, GroupSupport, HelloReply } from "#guardian/protocol.ts";
+import type { QemuPlan } from "./qemu-arguments.ts";
+
+const MEBIBYTE = 1024 * 1024;
+/**
+ * Memory that QEMU needs beside the guest's. These are upper bounds, because the limit must only stop a QEMU that leaks
+ * or was taken over. A guest must never reach it by using its own memory.
+ */
+const overheadBytes = {
+  qemu: 128 * MEBIBYTE,
+  perVcpu: 8 * MEBIBYTE,
+  /** The tables of qcow2 (`diskTables`), and the buffers of a copy and a migration. */
+  perDisk: 192 * MEBIBYTE,
+  /** Without KVM: the cache of translated code, and its index. */
+  emulator: 384 * MEBIBYTE,
+};
+/** Page tables of the host and of KVM, KVM's reverse maps, and the bitmaps of a migration. */
+const OVERHEAD_PER_GUEST_BYTE = 1 / 64;
+const WEIGHT_PER_VCPU = 100;
+
+export function planGroupLimits(
+  plan: Pick<QemuPlan, "memoryBytes" | "vcpus" | "disks" | "accelerator" | "diskAccess">,
+  given: Pick<GroupLimits, "cpuLimit" | "reservedMemoryBytes">,
+): GroupLimits {
+  const memoryBytes =
+    Math.ceil(plan.memoryBytes * (1 + OVERHEAD_PER_GUEST_BYTE)) +
+    overheadBytes.qemu +
+    overheadBytes.perVcpu * plan.vcpus +
+    overheadBytes.perDisk * plan.disks.length +
+    (plan.accelerator === "tcg" ? overheadBytes.emulator : 0);
+  return {
+    ...given,
+    // Otherwise, the guest would be killed for writing to its disks.
+    memoryBytes: plan.diskAccess?.isInMemory === true ? Number.MAX_SAFE_INTEGER : memoryBytes,
+    cpuWeight: WEIGHT_PER_VCPU * plan.vcpus,
+  };
+}
+
+export function groupSupportOf({ groups }: Pick<HelloReply, "groups">): GroupSupport {
+  return groups ?? { controllers: [], reason: "the guardian is of an older version until it is restarted" };
+}
+
+/** Empty if all limits apply. */
+export function describeMissingLimits({ controllers, reason }: GroupSupport): string {
+  const missing = [
+    ...(controllers.includes("memory") ? [] : ["memory limits"]),
+    ...(controllers.includes("cpu") ? [] : ["CPU weights and CPU limits"]),
+  ];
+  return missing.length === 0 ? "" : `${missing.join(", ")} do not apply: ${reason}`;
+}

@@ -1,0 +1,49 @@
+/** `blixard node doctor` with the real CLI on this machine. test/kvm/limits.test.ts runs it on a host with KVM. */
+import assert from "node:assert/strict";
+import { readdir } from "node:fs/promises";
+import { test } from "node:test";
+import { freePort } from "#test/support/free-port.ts";
+import { runCli, TestNode } from "#test/support/test-node.ts";
+
+interface Line {
+  readonly check?: { step: string; outcome: string; message: string; finding: string; fix: string };
+  readonly diagnosis?: { failed: number };
+}
+
+test("checks a host without a node, beside its node, and beside another program on its port", async () => {
+  const port = await freePort();
+  const toml = `node.bind = "127.0.0.1:${port}"\nstore.peer_bind = "127.0.0.1:0"\nruntime.accelerator = "tcg"\nruntime.driver = "simulated"\nobservability.metrics.http_server.enabled = false\n`;
+  await using node = await TestNode.prepare({ toml });
+  async function check(dataDirectory: string) {
+    const { exitCode, stdout, stderr } = await runCli([
+      "node",
+      "doctor",
+      "-c",
+      node.configFile,
+      "--data-dir",
+      dataDirectory,
+      "-o",
+      "json",
+    ]);
+    assert.equal(stderr, "");
+    const lines = stdout
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line) as Line);
+    const stepOf = (step: string) => lines.find((line) => line.check?.step === step)?.check;
+    return { result: [exitCode, lines.at(-1)?.diagnosis?.failed], stepOf };
+  }
+
+  const alone = await check(node.dataDirectory);
+  assert.deepEqual(alone.result, [0, 0]);
+  assert.match(alone.stepOf("qemu")?.message ?? "", /version \d+\.\d+/);
+  assert.match(alone.stepOf("port")?.message ?? "", /is free/);
+  assert.deepEqual(await readdir(node.directory), ["blixard.toml"], "it leaves nothing behind");
+
+  await node.startDaemon();
+  assert.deepEqual((await check(node.dataDirectory)).result, [0, 0]);
+
+  const other = await check(`${node.dataDirectory}-2`);
+  assert.deepEqual(other.result, [1, 1]);
+  assert.equal(other.stepOf("port")?.finding, "port_taken");
+});
