@@ -147,10 +147,10 @@ export const configSchema = {
     warm_start: withDefault(
       boolean,
       false,
-      "Prepare guests for images that VMs boot from. After the first VM, the node boots one more guest and saves it; later VMs with the same image and settings continue from it, as from a template. Needs Blixard's guest agent. VMs with additional disks or user data always boot.",
+      "Prepare guests for images that VMs boot from. After the first VM, the node boots one more guest and saves it; later VMs with the same image and settings continue from it, as from a template. Needs Blixard's guest agent. VMs with additional disks, user data or a private network always boot.",
     ),
   }),
-  network: section("Tunnels that carry private networks between nodes. They are open only while the node has one.", {
+  network: section("Private networks. The tunnels between nodes are open only while the node has such a network.", {
     tunnel_address: optional(
       ipv4Address,
       "IPv4 address of this machine at which other nodes reach its tunnels (default: the address of its API).",
@@ -158,6 +158,16 @@ export const configSchema = {
     tunnel_port: optional(
       integer({ minimum: 1, maximum: 65_534 }),
       "UDP port of VXLAN. WireGuard uses the next port (default: the port of `node.bind`).",
+    ),
+    max_connections: withDefault(
+      integer({ minimum: 1_024, maximum: 1_048_576 }),
+      32_768,
+      "Maximum number of connections that one guest has opened and not closed. The kernel's `nf_conntrack_max` limits those of all guests of a network on this node.",
+    ),
+    max_connection_rate: withDefault(
+      integer({ minimum: 10, maximum: 1_000_000 }),
+      5_000,
+      "Maximum number of connections that one guest opens per second.",
     ),
   }),
   images: section("Images that VMs boot from.", {

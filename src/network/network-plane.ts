@@ -12,6 +12,7 @@ import type {
   PrivateNetwork,
   TunnelEndpoint,
 } from "#model/network/network.ts";
+import type { GuestInterfaces } from "./guest-interface.ts";
 
 export interface NetworkPlane {
   /** Tests the host, and takes over what an earlier daemon has left. Call this first. */
@@ -23,12 +24,14 @@ export interface NetworkPlane {
   update(change: NetworkChange): void;
   /** Called when the result of a health check of a guest on this node changes, with all results of that VM. */
   onChecks(listener: (vmId: string, results: readonly CheckResult[]) => void): Disposable;
-  /** Undefined: this node does not have the network. */
+  /** Waits for earlier changes. Undefined: this node does not have the network. */
   inspect(networkId: string): Promise<NetworkReport | undefined>;
   /** Sends small and full packets to another node, through the tunnel that the network uses. */
   probePath(networkId: string, nodeId: string, signal: AbortSignal): Promise<PathReport>;
   /** Connects to a TCP port of a guest on this node. Rules do not apply. */
   probePort(vmId: string, port: number, signal: AbortSignal): Promise<"listening" | "refused" | "silent">;
+  /** For the runtime. */
+  readonly guests: GuestInterfaces;
   /** Stops following. Traffic goes on. */
   stop(): Promise<void>;
 }

@@ -4,7 +4,6 @@
  *
  *   hypervisor ─► socket of the runtime ═══ TLS ═══► the agent ─► the waiting hypervisor, or a copy of a disk
  */
-import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { PeerNodes } from "#agent/control-plane.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
@@ -64,7 +63,7 @@ export function createGuestTarget(
       const target = await readGreeting(encrypted);
       if (target === undefined) throw new BlixardError("INVALID_ARGUMENT", "the connection does not name a VM");
       const near = await openChannel(target.vmId, nodeId, target.channel);
-      return { socket: near as Socket, reset: () => void near.destroy() };
+      return { socket: near, reset: () => void near.destroy() };
     },
   });
   // A copy of a disk may be written for years. Its connection ends when the VM leaves the other node, also a removed one.

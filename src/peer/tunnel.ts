@@ -3,7 +3,8 @@
  * (ALPN). It can begin with one line that names the target, followed by the data. Each direction ends separately, with
  * backpressure. If a connection breaks, the other one is reset, so that nobody mistakes partial data for complete data.
  */
-import type { Socket } from "node:net";
+import { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
 
@@ -16,7 +17,7 @@ export interface TunnelTarget {
 
 /** One end of a tunnel. */
 export interface TunnelEnd {
-  readonly socket: Socket;
+  readonly socket: Duplex;
   /** Tells the other side that the connection has broken. */
   readonly reset: () => void;
 }
@@ -61,7 +62,7 @@ export function joinEnds(left: TunnelEnd, right: TunnelEnd, onClosed?: () => voi
     [left, right],
     [right, left],
   ] as const) {
-    from.socket.setKeepAlive(KEEP_ALIVE);
+    if (from.socket instanceof Socket) from.socket.setKeepAlive(KEEP_ALIVE);
     from.socket.on("error", () => undefined);
     const onClose = (hadError = false): void => {
       if (hadError || !from.socket.readableEnded || !from.socket.writableFinished) to.reset();

@@ -41,6 +41,8 @@ export interface SpawnOptions {
    */
   readonly parentDeathSignal?: "KILL" | "TERM";
   readonly niceness?: number;
+  /** For a Node.js program. Called with each socket that it hands over with `process.send`. */
+  readonly onHandle?: (handle: unknown) => void;
 }
 
 export interface ExitStatus {
@@ -85,6 +87,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
     options.stdout ?? "ignore",
     options.stderr === undefined || options.stderr === "tail" ? "pipe" : options.stderr,
     ...(options.extra ?? []),
+    ...(options.onHandle === undefined ? [] : ["ipc" as const]),
   ];
   const child = withUmask(options.umask, () =>
     spawn(command, args, {
@@ -94,6 +97,7 @@ export async function spawnProcess(options: SpawnOptions): Promise<ChildHandle> 
       cwd: options.cwd,
     }),
   );
+  if (options.onHandle !== undefined) child.on("message", (_, sent) => options.onHandle?.(sent));
   // Read synchronously: a child that has already ended still exists as a zombie.
   const identity = child.pid === undefined ? undefined : readIdentity(child.pid);
   const handle = toHandle(child, identity, options);

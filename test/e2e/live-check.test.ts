@@ -23,6 +23,7 @@ const lone = { why: "a lone member has no other leader; test/integration/etcd-si
 const noPeers = { why: "a lone member has no peers; test/integration/voters.test.ts" };
 const noMesh = { why: "a single node has no peers; src/peer/mesh-health.test.ts" };
 const noPorts = { why: "needs a VM on another node; test/integration/port-forwarding.test.ts", varies: true };
+const fabric = { why: "needs a private network on two nodes; test/integration/private-networks.test.ts" };
 const migration = { why: "needs another node; test/simulation/migration.test.ts" };
 const diskCopy = { why: "needs another node; test/simulation/disk-copy.test.ts" };
 const nodeLoss = { why: "needs a node that is lost with its VMs; test/simulation/cluster.test.ts" };
@@ -47,6 +48,15 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "metric blixard.peer.port.connection.failures": noPorts,
   "metric blixard.peer.port.io": noPorts,
   "attribute blixard.peer.port.state": noPorts,
+  "metric blixard.vm.network.io": fabric,
+  "metric blixard.vm.network.drops": fabric,
+  "metric blixard.network.rule.hits": fabric,
+  "metric blixard.network.path.state": fabric,
+  "metric blixard.network.synced": fabric,
+  "metric blixard.network.update.failures": fabric,
+  "attribute blixard.network.rule.name": fabric,
+  "attribute blixard.network.path.state": fabric,
+  "attribute blixard.network.drop_reason": fabric,
   "metric blixard.image.fetch.failures": { why: "needs other nodes; src/peer/chunk-fetcher.test.ts" },
   "metric blixard.network.program.up": inNetwork,
   "metric blixard.network.dns.queries": inNetwork,

@@ -33,6 +33,8 @@ export interface NetworkLab extends AsyncDisposable {
   addMachine(number: number): Promise<LabNamespace & { readonly address: string }>;
   /** It has only loopback. */
   addNamespace(): Promise<LabNamespace>;
+  /** Starts one more program in a namespace that exists. */
+  enter(path: string): Promise<LabNamespace>;
   /** Has the bridge, whose interface to each machine is `machineNUMBER`. */
   readonly switchPath: string;
 }
@@ -56,12 +58,13 @@ export async function ipIn(path: string, ...lines: readonly string[]): Promise<s
 
 export async function createNetworkLab(): Promise<NetworkLab> {
   const all = new AsyncDisposableStack();
-  const addNamespace = async (): Promise<LabNamespace> => all.use(await startNamespace());
+  const addNamespace = async (): Promise<LabNamespace> => all.use(await startProgram("unshare", "--net"));
   const { path: switchPath } = await addNamespace();
   await ipIn(switchPath, "link add lan up type bridge");
   return {
     switchPath,
     addNamespace,
+    enter: async (path) => all.use(await startProgram("nsenter", `--net=${path}`)),
     async addMachine(number) {
       const machine = await addNamespace();
       const address = `192.0.2.${number}`;
@@ -90,10 +93,10 @@ export async function plugGuest(guest: LabNamespace, { id, address, range }: Lab
   );
 }
 
-async function startNamespace(): Promise<LabNamespace> {
+async function startProgram(tool: string, option: string): Promise<LabNamespace> {
   const child = await spawnProcess({
-    command: findTool("unshare", labTools),
-    args: ["--net", "--", process.execPath, join(import.meta.dirname, "lab-program.ts")],
+    command: findTool(tool, labTools),
+    args: [option, "--", process.execPath, join(import.meta.dirname, "lab-program.ts")],
     stdin: "pipe",
     stdout: "pipe",
     parentDeathSignal: "KILL",

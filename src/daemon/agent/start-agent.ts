@@ -34,7 +34,7 @@ const AGENT_STOP_TIMEOUT_MS = 5_000;
 
 export async function startAgent(
   environment: StartEnvironment,
-  { runtime, capabilities, link, images, onGrant }: AgentParts,
+  { runtime, capabilities, networkSupport, link, images, onGrant }: AgentParts,
   lifecycle: Lifecycle,
   signal: AbortSignal,
 ): Promise<Agent> {
@@ -42,7 +42,7 @@ export async function startAgent(
   const resources = await measureResources(environment);
   const ports = await preparePortForwarding(environment, link, () => agent.vms);
   const agent = createAgent({
-    registration: await registrationOf(environment, capabilities, resources, link),
+    registration: await registrationOf(environment, { capabilities, networkSupport }, resources, link),
     instanceId: environment.instanceId,
     capabilities,
     runtime,
@@ -90,7 +90,7 @@ async function measureResources({ config }: NodeEnvironment): Promise<MeasuredRe
 
 async function registrationOf(
   environment: StartEnvironment,
-  capabilities: RuntimeCapabilities,
+  { capabilities, networkSupport }: Pick<NodeRuntime, "capabilities" | "networkSupport">,
   resources: MeasuredResources,
   link: ClusterLink,
 ): Promise<AgentRegistration> {
@@ -126,6 +126,9 @@ async function registrationOf(
       return link.server !== undefined;
     },
     labels: config.node.labels,
+    ...(networkSupport.kind === "supported"
+      ? { tunnel: networkSupport.endpoint }
+      : { noTunnelReason: networkSupport.reason }),
     hostAddresses: await readHostAddresses(),
     // A port that changes with every start is useless for other nodes.
     apiAddress: config.node.bind.port === 0 ? undefined : await planApiAddress(config, undefined),

@@ -2,6 +2,7 @@
 import { tunnelPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
 import { currentUserId, packagePath } from "#config/paths.ts";
+import type { NetworkPlane, NetworkSupport } from "#network/network-plane.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import { withPreparedGuests } from "#runtime/qemu/prepared-guests.ts";
 import { createQemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
@@ -11,10 +12,14 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { guardianEntry } from "../guardian-program.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import { createNetworks } from "./create-networks.ts";
 
 export interface NodeRuntime {
   readonly runtime: Runtime;
   readonly capabilities: RuntimeCapabilities;
+  /** It has been started. */
+  readonly networks: NetworkPlane;
+  readonly networkSupport: NetworkSupport;
 }
 
 type RuntimeEnvironment = NodeEnvironment & { readonly telemetry: Telemetry };
@@ -23,13 +28,22 @@ const STOP_TIMEOUT_MS = 5_000;
 
 /** @throws BlixardError TOOL_MISSING, GUARDIAN_UNAVAILABLE, HYPERVISOR_FAILED, CONFIG_INVALID */
 export async function startRuntime(environment: RuntimeEnvironment, lifecycle: Lifecycle): Promise<NodeRuntime> {
-  const runtime = createRuntime(environment);
+  const networks = await createNetworks(environment);
+  const runtime = createRuntime(environment, networks);
+  lifecycle.started({ name: "private networks", stop: () => networks.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
   // Registered before the start, because a failed start may have created a guardian.
   lifecycle.started({ name: "runtime", stop: () => runtime.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
-  return { runtime, capabilities: await runtime.start() };
+  // Both must have ended before an error is reported, so that they can be stopped.
+  const starts = [runtime.start(), networks.start()] as const;
+  await Promise.allSettled(starts);
+  const [capabilities, networkSupport] = await Promise.all(starts);
+  return { runtime, capabilities, networks, networkSupport };
 }
 
-function createRuntime({ config, clock, telemetry, tools, runDirectory }: RuntimeEnvironment): Runtime {
+function createRuntime(
+  { config, clock, telemetry, tools, runDirectory }: RuntimeEnvironment,
+  networks: NetworkPlane,
+): Runtime {
   const { driver, qemuBinary, accelerator, machine, user, guardian, egressToHost, warmStart } = config.runtime;
   if (driver === "simulated") {
     return createSimulatedRuntime({ clock, readUptimeMs: () => readUptimeSeconds() * 1000 });
@@ -47,6 +61,7 @@ function createRuntime({ config, clock, telemetry, tools, runDirectory }: Runtim
     egressToHost,
     tunnelPorts: Object.values(tunnelPortsOf(config)),
     reservedMemoryBytes: config.node.reserved.memoryBytes,
+    privateNetworks: networks.guests,
     isRoot: currentUserId() === 0,
     clock,
     telemetry,

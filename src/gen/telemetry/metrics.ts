@@ -177,6 +177,92 @@ export const imageStorageUsage = {
   },
 } as const;
 
+/** Bytes that the guest received and sent in its private network, since it started on this node. */
+export const vmNetworkIo = {
+  name: "blixard.vm.network.io",
+  prometheusName: "blixard_vm_network_io_bytes_total",
+  instrument: "counter",
+  unit: "By",
+  valueType: "int",
+  brief: "Bytes that the guest received and sent in its private network, since it started on this node.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Packets from or to the guest that its private network dropped. It returns to 0 after an hour without a drop. */
+export const vmNetworkDrops = {
+  name: "blixard.vm.network.drops",
+  prometheusName: "blixard_vm_network_drops_total",
+  instrument: "counter",
+  unit: "{packet}",
+  valueType: "int",
+  brief: "Packets from or to the guest that its private network dropped. It returns to 0 after an hour without a drop.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.network.drop_reason": { type: "string", requirement: "required", values: attributes["blixard.network.drop_reason"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Connections to guests of this node that the rule allowed. Only the first matching rule counts a connection. */
+export const networkRuleHits = {
+  name: "blixard.network.rule.hits",
+  prometheusName: "blixard_network_rule_hits_total",
+  instrument: "counter",
+  unit: "{connection}",
+  valueType: "int",
+  brief: "Connections to guests of this node that the rule allowed. Only the first matching rule counts a connection.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+    "blixard.network.rule.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** State of the tunnel to another node with which this node shares a private network. The worst one of all such networks. */
+export const networkPathState = {
+  name: "blixard.network.path.state",
+  prometheusName: "blixard_network_path_state",
+  instrument: "stateset",
+  unit: "{state}",
+  valueType: "int",
+  brief: "State of the tunnel to another node with which this node shares a private network. The worst one of all such networks.",
+  attributes: {
+    "blixard.peer.node_id": { type: "string", requirement: "required" },
+    "blixard.network.path.state": { type: "string", requirement: "required", values: attributes["blixard.network.path.state"].values },
+  },
+} as const;
+
+/** 1 if the last change of the network reached this node's kernel, 0 while it fails. */
+export const networkSynced = {
+  name: "blixard.network.synced",
+  prometheusName: "blixard_network_synced_ratio",
+  instrument: "gauge",
+  unit: "1",
+  valueType: "double",
+  brief: "1 if the last change of the network reached this node's kernel, 0 while it fails.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Attempts to bring a private network up to date on this node that failed. They are repeated. */
+export const networkUpdateFailures = {
+  name: "blixard.network.update.failures",
+  prometheusName: "blixard_network_update_failures_total",
+  instrument: "counter",
+  unit: "{failure}",
+  valueType: "int",
+  brief: "Attempts to bring a private network up to date on this node that failed. They are repeated.",
+  attributes: {},
+} as const;
+
 /** 1 if all programs of this kind run for the network, otherwise 0. */
 export const networkProgramUp = {
   name: "blixard.network.program.up",

@@ -31,7 +31,8 @@ export function planConnection(rules: readonly NetworkRule[], connection: Connec
 }
 
 export function allowsSource(rule: NetworkRule, { from }: Pick<Connection, "from">): boolean {
-  return rule.from === "outside" || from === "outside" ? rule.from === from : selects(rule.from, from);
+  if (rule.from === "outside") return from === "outside";
+  return from === "outside" ? rule.from.length === 0 : selects(rule.from, from);
 }
 
 export function allowsPort({ ports }: NetworkRule, { protocol, port }: Pick<Connection, "protocol" | "port">): boolean {

@@ -5,6 +5,7 @@
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestExit, GuestReport } from "#guardian/protocol.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { readIdentity } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { Clock } from "#base/clock.ts";
@@ -24,6 +25,7 @@ export interface QemuMachinesOptions {
   readonly vmsDir: string;
   readonly ended: EndedGuests;
   readonly egressGuard: EgressGuard | undefined;
+  readonly privateNetworks?: GuestInterfaces | undefined;
   readonly userOf: (vmId: string) => GuestUser | undefined;
   /** Resolves when there is a guardian. */
   readonly client: () => Promise<GuardianClient>;
@@ -69,6 +71,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       directory,
       user: userOf(report.vmId),
       beforeRunning: () => invalidateResumeSource(directory, note),
+      privateNetworks: options.privateNetworks,
       client: currentClient,
       session,
       clock,
@@ -85,7 +88,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     const machine = machines.get(instanceId);
     if (machine === undefined) return;
     machines.delete(instanceId);
-    ended.add({ vmId: machine.vmId, instanceId, tapName: machine.note.tapName });
+    ended.add({ ...machine.note, vmId: machine.vmId, instanceId });
     machine.end(exit);
   }
 
@@ -120,8 +123,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
 
   function recoverEnd(report: GuestReport, exit: GuestExit): RecoveredMachine {
     const { vmId, instanceId } = report;
-    const { tapName, readyPort } = parseInstanceNote(report.metadata);
-    ended.add({ vmId, instanceId, tapName });
+    const { tapName, isInPrivateNetwork, readyPort } = parseInstanceNote(report.metadata);
+    ended.add({ vmId, instanceId, tapName, isInPrivateNetwork });
     return { kind: "exited", vmId, instanceId, exit: planVmExit(exit, readyPort) };
   }
 

@@ -18,6 +18,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { nodeStartGuardian } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { type Repetition, succeeds } from "#base/waiting.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { changeSnapshots, finishSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
 import type { LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
@@ -62,6 +63,8 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly tunnelPorts?: readonly number[];
   /** Memory that guests must leave to the node and the system. Default 0. */
   readonly reservedMemoryBytes?: number;
+  /** Default: guests cannot be in private networks. */
+  readonly privateNetworks?: GuestInterfaces;
   readonly telemetry: Telemetry;
 }
 
@@ -159,18 +162,27 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
 }
 
 async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<RuntimeParts> {
-  const { dataDir, runDir, vmsDir, guestAgentPath, clock, telemetry, tools, isRoot } = options;
+  const { dataDir, runDir, vmsDir, guestAgentPath, clock, telemetry, tools, isRoot, privateNetworks } = options;
   const { logger } = telemetry;
   const prepared = await prepareHost(options);
-  const ended = createEndedGuests(tools, telemetry);
   const egressGuard =
     options.egressToHost === true
       ? undefined
       : createEgressGuard({ tools, tunnelPorts: () => options.tunnelPorts ?? [], isRoot, clock, logger });
+  const ended = createEndedGuests(tools, telemetry, privateNetworks);
   const { userOf } = prepared.confinement;
   // The machines call the guardian, and follow its reports.
   const client = (): Promise<GuardianClient> => link.client();
-  const machines = createQemuMachines({ vmsDir, ended, egressGuard, userOf, client, clock, telemetry });
+  const machines = createQemuMachines({
+    vmsDir,
+    ended,
+    egressGuard,
+    privateNetworks,
+    userOf,
+    client,
+    clock,
+    telemetry,
+  });
   const guardian = { stateDir: join(dataDir, "guardian"), socketPath: join(runDir, "guardian.sock") };
   const probes = createGuardianProbes({ runDir, client, clock });
   const link = createGuardianLink({
@@ -192,6 +204,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     guestAgentPath,
     telemetry,
     egressGuard,
+    privateNetworks,
     renewals,
     client,
     addMachine: machines.add,
@@ -260,7 +273,7 @@ async function remove({ vmsDir, host, machines, copies, ended }: RuntimeParts, v
     throw new BlixardError("VM_STATE_CONFLICT", "a machine that runs cannot be removed");
   }
   await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
-  await removeLeftTap(vmId, host.tools);
+  await Promise.all([removeLeftTap(vmId, host.tools), host.privateNetworks?.remove(vmId)]);
   await ended.acknowledge(vmId, host.client);
   await rm(vmDirectoryOf(vmsDir, vmId).root, { recursive: true, force: true });
 }

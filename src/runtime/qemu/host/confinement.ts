@@ -30,6 +30,8 @@ export interface WrapperOptions {
   readonly isKeptFromHost?: boolean;
   /** It publishes ports below 1024. */
   readonly hasLowPorts?: boolean;
+  /** Path of the network namespace that has its tap interface, if that is not the host's. */
+  readonly networkNamespace?: string | undefined;
   /** Of the template that the guest continues from. */
   readonly templateGroup?: number | undefined;
 }
@@ -76,14 +78,20 @@ export function createConfinement(options: ConfinementOptions): Confinement {
     userOf,
     templateGroupOf: (digest) =>
       hasOwnUsers && shared === undefined ? ownUser(FIRST_TEMPLATE_GID, digest).gid : userOf("").gid,
-    wrapperFor(vmId, { needsHostNetwork, isKeptFromHost = false, hasLowPorts = false, templateGroup }) {
+    wrapperFor(
+      vmId,
+      { needsHostNetwork, networkNamespace, isKeptFromHost = false, hasLowPorts = false, templateGroup },
+    ) {
       const own = userOf(vmId);
       const user = isKeptFromHost ? { ...own, gid: egressUserOf(vmId).gid } : own;
       const groups = [readKvmGroup(), templateGroup, isKeptFromHost ? own.gid : undefined].filter(
         (group) => group !== undefined,
       );
-      const rights = dropRights({ user, groups, hasNetwork: needsHostNetwork, hasLowPorts, tools });
-      return [...rights, ...nice];
+      const enter =
+        networkNamespace === undefined ? [] : [findTool("nsenter", tools), `--net=${networkNamespace}`, "--"];
+      const hasNetwork = needsHostNetwork || networkNamespace !== undefined;
+      const rights = dropRights({ user, groups, hasNetwork, hasLowPorts, tools });
+      return [...enter, ...rights, ...nice];
     },
   };
 }

@@ -54,12 +54,14 @@ export async function launchVm(
   const queues = networkQueuesOf({ spec: request.spec, saved });
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted();
-    const network = await timePhase("network", host, () => makeNetwork(request, host, queues));
+    const network = await timePhase("network", host, () => makeNetwork(request, host, queues, signal));
     try {
       const parts = { disks, diskAccess, network, saved };
       return await timePhase("vmm_spawn", host, () => startMachine(request, directory, host, parts, signal));
     } catch (error) {
       if (network.tapName !== undefined) await removeTap(network.tapName, host.tools).catch(() => undefined);
+      if (network.networkNamespace !== undefined)
+        await host.privateNetworks?.remove(request.vmId).catch(() => undefined);
       const mayTryAgain = hasChosenPort(request) && toBlixardError(error).code === "PORT_TAKEN";
       if (!mayTryAgain || attempt === PORT_ATTEMPTS) throw error;
     }
@@ -144,7 +146,12 @@ async function describeVm(directory: VmDirectory, request: LaunchRequest): Promi
   await writeVmDescription(directory.description, descriptionOf(request));
 }
 
-async function makeNetwork(request: LaunchRequest, host: OfferingHost, queues: number): Promise<VmNetworkPlan> {
+async function makeNetwork(
+  request: LaunchRequest,
+  host: OfferingHost,
+  queues: number,
+  signal: AbortSignal,
+): Promise<VmNetworkPlan> {
   const { vmId, spec } = request;
   const { confinement, egressGuard } = host;
   const ensure = async (): Promise<VmNetworkPlan> => {
@@ -157,6 +164,8 @@ async function makeNetwork(request: LaunchRequest, host: OfferingHost, queues: n
       tools: host.tools,
       isRoot: host.isRoot,
       user: confinement.userOf(vmId),
+      privateNetworks: host.privateNetworks,
+      signal,
     });
   };
   if (spec.network.kind === "none") return ensure();

@@ -126,7 +126,7 @@ function planNote(
           vm: spec.commandLine,
           tscKhz,
           hostname: hostnameOf(request),
-          isBridged: spec.network.kind === "bridge",
+          isBridged: network.network?.kind === "tap",
         })
       : undefined,
     memoryBytes: spec.memoryBytes,
@@ -140,6 +140,7 @@ function planNote(
     disks: disks.map((disk) => disk.name),
     tapName: network.tapName,
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
+    isInPrivateNetwork: spec.network.kind === "private",
     isKeptFromHost: hasEgress(request) && host.egressGuard !== undefined,
     groupLimits: planGroupLimits(plan, { cpuLimit: spec.cpuLimit, reservedMemoryBytes: host.reservedMemoryBytes }),
     machine: { plan, saved: { ...hardware, devices: plan.devices }, replacedBootMs: saved?.bootMs },
@@ -171,6 +172,7 @@ function planCommand(
     needsHostNetwork: network.needsHostNetwork,
     isKeptFromHost: note.isKeptFromHost,
     hasLowPorts: note.isKeptFromHost && network.publishedPorts.some(({ hostPort }) => hostPort < 1024),
+    networkNamespace: network.networkNamespace,
     templateGroup: saved?.memory !== "private" ? undefined : host.confinement.templateGroupOf(image.digest),
   });
   // It only matters whether the image has a disk.

@@ -3,6 +3,7 @@
  * when the VM starts again or is removed, because its end is known by then.
  */
 import type { GuardianClient } from "#guardian/guardian-client.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { removeTap } from "../network/vm-network.ts";
@@ -11,6 +12,7 @@ export interface EndedGuest {
   readonly vmId: string;
   readonly instanceId: string;
   readonly tapName: string | undefined;
+  readonly isInPrivateNetwork: boolean;
 }
 
 export interface EndedGuests {
@@ -24,14 +26,19 @@ export interface EndedGuests {
   acknowledge(vmId: string, client: () => Promise<GuardianClient>, current?: string): Promise<void>;
 }
 
-export function createEndedGuests(tools: FindToolOptions, { logger }: Telemetry): EndedGuests {
+export function createEndedGuests(
+  tools: FindToolOptions,
+  { logger }: Telemetry,
+  privateNetworks?: GuestInterfaces,
+): EndedGuests {
   const vmIds = new Map<string, string>();
   const tapRemovals = new Map<string, Promise<void>>();
   return {
-    add({ vmId, instanceId, tapName }) {
+    add({ vmId, instanceId, tapName, isInPrivateNetwork }) {
       vmIds.set(instanceId, vmId);
-      if (tapName === undefined) return;
-      const removal = removeTap(tapName, tools)
+      const removing = isInPrivateNetwork ? privateNetworks?.remove(vmId) : tapName && removeTap(tapName, tools);
+      if (!removing) return;
+      const removal = removing
         .catch((error: unknown) => logger.warn("could not remove a tap interface", { "blixard.vm.id": vmId }, error))
         .finally(() => {
           if (tapRemovals.get(vmId) === removal) tapRemovals.delete(vmId);

@@ -4,6 +4,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestReport } from "#guardian/protocol.ts";
 import type { Clock } from "#base/clock.ts";
 import type { SavedMachine } from "#model/image/image.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
@@ -36,6 +37,8 @@ export interface LaunchHost {
   readonly diskAccess: () => Promise<DiskAccess>;
   /** Memory that guests must leave to the node and the system. */
   readonly reservedMemoryBytes: number;
+  /** Undefined: the node has none. */
+  readonly privateNetworks: GuestInterfaces | undefined;
   readonly renewals: RenewalQueue;
   readonly clock: Clock;
   readonly telemetry: Telemetry;

@@ -12,6 +12,7 @@ import type { ExitReason, GuestExit, GuestReport } from "#guardian/protocol.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { createMachineEvents } from "../../machine-events.ts";
@@ -29,6 +30,7 @@ import type { Execute } from "../monitor/qmp-client.ts";
 import { settleRunState } from "../monitor/state-stream.ts";
 import type { ConnectedGuest } from "../monitor/stay-connected.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
+import { createConnectionTransfer } from "../transfer/connection-transfer.ts";
 import { createGuestMigration } from "../transfer/guest-migration.ts";
 import { createDiskMirror } from "../transfer/mirror-disks.ts";
 import { planVmExit } from "./exit-cause.ts";
@@ -98,6 +100,7 @@ export interface QemuMachineOptions {
   readonly user: GuestUser | undefined;
   /** Called each time before the virtual CPUs run. */
   readonly beforeRunning: () => Promise<void>;
+  readonly privateNetworks: GuestInterfaces | undefined;
   /** Resolves when there is a guardian. */
   readonly client: () => Promise<GuardianClient>;
   /** Identifies requests of this daemon. */
@@ -116,6 +119,9 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
   const lifetime = parts.lifetime.signal;
   const place = { directory: directory.guest, user: options.user, basePath: directory.base };
   const shared = { note, place, execute, openChannel, clock, lifetime };
+  const network = note.isInPrivateNetwork ? options.privateNetworks : undefined;
+  const connections =
+    network && createConnectionTransfer({ vmId, network, channel: note.disks.length + 1, clock, warn });
 
   /** The only function that changes the state. */
   function dispatch(input: MachineInput): void {
@@ -193,7 +199,14 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     letGo: () => dispatch({ kind: "let_go" }),
 
     snapshots: createMachineSnapshots(shared),
-    migration: createGuestMigration({ ...shared, pause, readiness: readinessOf(() => state), begin, warn }),
+    migration: createGuestMigration({
+      ...shared,
+      connections,
+      pause,
+      readiness: readinessOf(() => state),
+      begin,
+      warn,
+    }),
     diskCopy: createDiskMirror({ ...shared, diskCount: note.disks.length }),
     pause: pause.pause,
     resume: pause.resume,

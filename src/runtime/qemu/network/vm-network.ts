@@ -1,12 +1,15 @@
-/** Prepares a VM's network on the host: published ports, and the tap interface of a bridge. */
+/** Prepares a VM's network on the host: published ports, and its tap interface. */
 import { createSocket } from "node:dgram";
 import { existsSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { BlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
+import { GUEST_MTU_BYTES } from "#model/network/network.ts";
 import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
-import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "#network/guest-interface.ts";
+import { type GuestInterfaces, guestMacAddress, TAP_ADDRESS, tapNameOf } from "#network/guest-interface.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { runCommand } from "#process/run.ts";
+import { runCommandOrThrow } from "#process/tool-failure.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import type { QemuNetwork } from "../plan/qemu-arguments.ts";
 
@@ -18,6 +21,8 @@ export interface VmNetworkPlan {
   readonly tapName: string | undefined;
   /** QEMU opens ports or interfaces of the host itself. */
   readonly needsHostNetwork: boolean;
+  /** Path of the namespace of a private network, in which QEMU must run. */
+  readonly networkNamespace?: string;
 }
 
 export interface EnsureNetworkOptions {
@@ -30,6 +35,9 @@ export interface EnsureNetworkOptions {
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly user: GuestUser | undefined;
+  /** Undefined: the node has no private networks. */
+  readonly privateNetworks?: GuestInterfaces | undefined;
+  readonly signal?: AbortSignal;
 }
 
 // What QEMU's user network gives every guest.
@@ -39,7 +47,7 @@ const IP_TIMEOUT_MS = 10_000;
 
 const none = { tapName: undefined, publishedPorts: [] };
 
-/** @throws BlixardError PORT_TAKEN, TOOL_MISSING, HYPERVISOR_FAILED if the bridge does not exist */
+/** @throws BlixardError PORT_TAKEN, TOOL_MISSING, NETWORK_UNAVAILABLE, HYPERVISOR_FAILED if the bridge does not exist */
 export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNetworkPlan> {
   const { vmId, spec } = options;
   switch (spec.kind) {
@@ -53,8 +61,17 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
       const network = { kind: "user", macAddress, forwards, egress: spec.egress } as const;
       return { ...none, network, publishedPorts, needsHostNetwork: spec.egress || publishedPorts.length > 0 };
     }
-    case "private":
-      throw new BlixardError("UNIMPLEMENTED", "this node cannot attach guests to private networks");
+    case "private": {
+      const interfaceName = tapNameOf(vmId);
+      const networkNamespace = await ensurePrivateTap(interfaceName, options);
+      const network = {
+        kind: "tap",
+        macAddress: guestMacAddress(vmId),
+        interfaceName,
+        mtuBytes: GUEST_MTU_BYTES,
+      } as const;
+      return { ...none, network, networkNamespace, needsHostNetwork: false };
+    }
     case "bridge": {
       const interfaceName = tapNameOf(vmId);
       await ensureTap(interfaceName, spec.bridge, options);
@@ -154,7 +171,28 @@ async function ensureTap(name: string, bridge: string, options: EnsureNetworkOpt
   );
 }
 
-/** For a second QEMU with the devices of a guest on a bridge. Nothing is connected to it. Dispose of it when QEMU has ended. */
+/** Returns the path of its namespace. A guest that arrives is connected when it belongs to this node. */
+async function ensurePrivateTap(name: string, options: EnsureNetworkOptions): Promise<string> {
+  const { vmId, privateNetworks, tools, signal = new AbortController().signal } = options;
+  if (privateNetworks === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", "this node has no private networks");
+  requireOpenTunDevice();
+  const namespacePath = await privateNetworks.prepare(vmId, signal);
+  try {
+    await runCommandOrThrow({
+      command: findTool("nsenter", tools),
+      args: [`--net=${namespacePath}`, "--", findTool("ip", tools), "-batch", "-"],
+      input: `${commandForTap(name, options)}\n`,
+      timeoutMs: IP_TIMEOUT_MS,
+    });
+    if (options.isArriving !== true) await privateNetworks.connect(vmId);
+    return namespacePath;
+  } catch (error) {
+    await succeeds(privateNetworks.remove(vmId));
+    throw error;
+  }
+}
+
+/** For a second QEMU with the devices of a guest that has a tap. Nothing is connected to it. Dispose of it when QEMU has ended. */
 export async function createLooseTap(
   vmId: string,
   { tools, ...tap }: Pick<EnsureNetworkOptions, "user" | "queues" | "tools">,
@@ -176,7 +214,7 @@ function commandForTap(name: string, { user, queues = 1 }: Pick<EnsureNetworkOpt
 function requireOpenTunDevice(): void {
   const mode = statSync(TUN_DEVICE, { throwIfNoEntry: false })?.mode;
   if (mode !== undefined && (mode & 0o006) === 0o006) return;
-  throw new BlixardError("HYPERVISOR_FAILED", `guests cannot open ${TUN_DEVICE}, which a bridge needs`, {
+  throw new BlixardError("HYPERVISOR_FAILED", `guests cannot open ${TUN_DEVICE}, which their network needs`, {
     hint:
       mode === undefined
         ? "Load the kernel module with `modprobe tun`."

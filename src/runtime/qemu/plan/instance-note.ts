@@ -28,6 +28,8 @@ export interface InstanceNote {
   readonly tapName: string | undefined;
   /** To which the tap interface is attached. */
   readonly bridge: string | undefined;
+  /** Its tap interface is not on the host. */
+  readonly isInPrivateNetwork: boolean;
   /** It has egress, and the kernel blocks its connections to this host. */
   readonly isKeptFromHost: boolean;
   /** As they were at its start. Undefined in older versions. */
@@ -61,6 +63,7 @@ export function parseInstanceNote(value: unknown): InstanceNote {
     disks: note.disks ?? [],
     tapName: note.tapName,
     bridge: note.bridge,
+    isInPrivateNetwork: note.isInPrivateNetwork ?? false,
     isKeptFromHost: note.isKeptFromHost ?? false,
     groupLimits: note.groupLimits,
     machine: note.machine,

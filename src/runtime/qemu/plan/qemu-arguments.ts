@@ -92,7 +92,8 @@ export type QemuNetwork =
       readonly forwards: readonly PortForward[];
       readonly egress?: boolean;
     }
-  | { readonly kind: "tap"; readonly macAddress: string; readonly interfaceName: string };
+  /** @param mtuBytes only in a private network. The guest learns it from the device */
+  | { readonly kind: "tap"; readonly macAddress: string; readonly interfaceName: string; readonly mtuBytes?: number };
 
 export interface PortForward {
   readonly protocol: "tcp" | "udp";
@@ -227,8 +228,9 @@ function uefiArguments(plan: QemuPlan): string[] {
 function networkArguments(plan: QemuPlan): string[] {
   const { network } = plan;
   if (network === undefined) return [];
+  const mtu = network.kind === "tap" && network.mtuBytes !== undefined ? `,host_mtu=${network.mtuBytes}` : "";
   const tap = tapOptions(plan.devices ?? noDevices);
-  const device = ["-device", `virtio-net-pci,netdev=net0,mac=${network.macAddress},romfile=${tap.device}`];
+  const device = ["-device", `virtio-net-pci,netdev=net0,mac=${network.macAddress}${mtu},romfile=${tap.device}`];
   switch (network.kind) {
     case "user": {
       const forwards = network.forwards.map(

@@ -296,7 +296,7 @@ function planCopy(plan: QemuPlan, tapName: string | undefined): QemuPlan {
     memory: { kind: "shared", fileName: MEMORY },
     diskAccess: undefined,
     devices: plan.devices && { ...plan.devices, vhost: false },
-    network: plan.network && (tapName === undefined ? loose : { kind: "tap", macAddress, interfaceName: tapName }),
+    network: plan.network?.kind === "tap" ? { ...plan.network, interfaceName: tapName ?? "" } : plan.network && loose,
     disks: plan.disks.map((disk) => ({ name: disk.name, fileName: COPY, format: "raw", base: undefined })),
   };
 }

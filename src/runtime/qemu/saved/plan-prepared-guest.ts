@@ -35,5 +35,7 @@ export function planPreparedGuest({ image, spec, host, offered, warmStart }: Pre
 
 function canBeSaved(image: MaterializedImage, spec: VmSpec): boolean {
   const hasUefi = image.kernelPath === undefined && image.disk?.firmware === "uefi";
+  // A guest that belongs to no VM has no address in a private network.
+  if (spec.network.kind === "private") return false;
   return (spec.guestAgent ?? image.guestAgent) && spec.disks.length === 0 && !hasUefi;
 }

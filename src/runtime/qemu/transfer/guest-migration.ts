@@ -7,6 +7,7 @@ import type { GuestPause } from "../guest/guest-pause.ts";
 import type { GuestPlace } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
+import type { ConnectionTransfer } from "./connection-transfer.ts";
 import { finishArrival, openArrival } from "./receive-guest.ts";
 import { sendGuest } from "./send-guest.ts";
 import { query } from "../monitor/qmp-query.ts";
@@ -17,6 +18,8 @@ export interface GuestMigrationOptions {
   readonly execute: Execute;
   readonly pause: Pick<GuestPause, "leave">;
   readonly readiness: { readonly isReady: boolean; readonly bootMs: number };
+  /** Only in a private network. */
+  readonly connections: ConnectionTransfer | undefined;
   /** Starts the virtual CPUs. */
   readonly begin: () => Promise<void>;
   /** Aborted when the guest has ended, or when the daemon stops. */
@@ -31,7 +34,7 @@ const EXIT_REPORT_MS = 2_000;
 const ANNOUNCEMENTS = { initial: 50, max: 550, rounds: 5, step: 100 };
 
 export function createGuestMigration(options: GuestMigrationOptions): MachineMigration {
-  const { note, place, execute, pause, readiness, clock, lifetime, warn } = options;
+  const { note, place, execute, pause, readiness, clock, lifetime, warn, connections } = options;
   const { machine, publishedPorts } = note;
   return {
     get state() {
@@ -39,8 +42,9 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
     },
     async send(connect, signal) {
       if (!readiness.isReady) throw new BlixardError("VM_STATE_CONFLICT", "the guest is still booting");
+      using sender = connections?.open(connect);
       try {
-        return await sendGuest({
+        const sent = await sendGuest({
           ...place,
           execute,
           whileLeaving: pause.leave,
@@ -50,6 +54,8 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
           clock,
           signal: AbortSignal.any([signal, lifetime]),
         });
+        await sender?.send();
+        return sent;
       } catch (error) {
         if (!lifetime.aborted && (await succeeds(execute("query-status")))) throw error;
         // The exit and its cause are reported a moment after the monitor has closed.
@@ -57,11 +63,11 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
         throw new BlixardError("HYPERVISOR_FAILED", "the connection to the hypervisor ended during the transfer");
       }
     },
-    openArrival: (channel) => openArrival(place.directory, channel),
+    openArrival: async (channel) => connections?.receive(channel) ?? openArrival(place.directory, channel),
     async arrive() {
-      await finishArrival(execute, place.directory, note.disks.length);
+      await Promise.all([finishArrival(execute, place.directory, note.disks.length), connections?.arrive()]);
       await options.begin();
-      if (machine?.plan.network?.kind !== "tap") return;
+      if (note.bridge === undefined) return;
       // QEMU's own announcements were due while the guest was halted, and all go out at once. Switches may miss them.
       await execute("announce-self", ANNOUNCEMENTS).catch((error: unknown) => {
         warn("the guest's new place could not be announced on its bridge", error);

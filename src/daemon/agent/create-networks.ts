@@ -1,0 +1,45 @@
+/** Creates the data plane of private networks that fits the node's runtime. */
+import { isIPv4 } from "node:net";
+import { resolve } from "node:path";
+import { currentUserId } from "#config/paths.ts";
+import { tunnelPortsOf } from "#config/schema.ts";
+import { createNetworkPlane } from "#network/create-network-plane.ts";
+import { createEdge } from "#network/edge/edge.ts";
+import type { NetworkPlane } from "#network/network-plane.ts";
+import { createSimulatedPlane } from "#network/simulated-plane.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import { advertisedHostOf, readMachineAddresses } from "../addresses/advertised-address.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+
+export async function createNetworks(
+  environment: NodeEnvironment & { readonly telemetry: Telemetry },
+): Promise<NetworkPlane> {
+  const { config, identity, tools, clock, random, telemetry } = environment;
+  const { nodeId } = identity;
+  const ofApi = advertisedHostOf(undefined, config.node.bind.host, await readMachineAddresses());
+  const host = config.network.tunnelAddress ?? (ofApi === "localhost" ? "127.0.0.1" : ofApi);
+  const tunnel = { ...tunnelPortsOf(config), address: isIPv4(host) ? host : undefined };
+  if (config.runtime.driver === "simulated") {
+    return createSimulatedPlane(nodeId, {
+      address: tunnel.address ?? "127.0.0.1",
+      port: tunnel.vxlan,
+      wireGuard: undefined,
+    });
+  }
+  const directories = { dataDir: resolve(config.node.dataDir), runDir: resolve(environment.runDirectory) };
+  const { qemuBinary, egressToHost } = config.runtime;
+  const edge = createEdge({ runDir: directories.runDir, nodeId, tools, qemuBinary, egressToHost, clock, telemetry });
+  const isRoot = currentUserId() === 0;
+  return createNetworkPlane({
+    ...directories,
+    nodeId,
+    tunnel,
+    limits: config.network,
+    edge,
+    tools,
+    isRoot,
+    clock,
+    random,
+    telemetry,
+  });
+}

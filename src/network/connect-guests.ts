@@ -1,0 +1,85 @@
+/** Connects the guests of this node to their networks. */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { atMost, unlessAborted } from "#base/waiting.ts";
+import type { NetworkMember } from "#model/network/network.ts";
+import { type GuestInterfaces, tapNameOf } from "./guest-interface.ts";
+import type { KeptNetwork } from "./keep-network.ts";
+import type { Edge } from "./edge/edge.ts";
+import { parseHandOver } from "./plan/plan-connections.ts";
+import { connectTap, prepareTap, removeTap, saveConnections } from "./router/router.ts";
+
+export interface ConnectGuestsOptions {
+  /** By ID. */
+  readonly networks: ReadonlyMap<string, KeptNetwork>;
+  /** What the cluster says about the VM. */
+  readonly memberOf: (vmId: string) => NetworkMember | undefined;
+  /** Resolves when any network has next been brought up to date. */
+  readonly nextUpdate: () => Promise<void>;
+  /** Why this node cannot have networks, or undefined. */
+  readonly unsupported: () => string | undefined;
+  readonly edge: Edge | undefined;
+  readonly clock: Clock;
+}
+
+/** The VM's assignment and its address travel separately. */
+const MEMBER_TIMEOUT_MS = 30_000;
+
+export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
+  const { networks, memberOf, edge, clock } = options;
+  const networkOf = (vmId: string): KeptNetwork | undefined => networks.get(memberOf(vmId)?.networkId ?? "");
+  const localOf = (vmId: string): NetworkMember | undefined => networkOf(vmId)?.open?.router.locals.get(vmId);
+
+  function unavailable(vmId: string): BlixardError {
+    const reason = options.unsupported() ?? networkOf(vmId)?.problem ?? "it has not learned the VM's address";
+    return new BlixardError("NETWORK_UNAVAILABLE", `this node cannot connect the guest to its network: ${reason}`, {
+      hint: "Check the node's log, and that it reaches the cluster. Then start the VM again.",
+    });
+  }
+
+  function require(vmId: string): { readonly network: KeptNetwork; readonly member: NetworkMember } {
+    const [network, member] = [networkOf(vmId), localOf(vmId)];
+    if (network === undefined || member === undefined) throw unavailable(vmId);
+    return { network, member };
+  }
+
+  async function remove(vmId: string): Promise<void> {
+    const name = tapNameOf(vmId);
+    // The VM may belong to another network by now, or to none.
+    for (const network of [...networks.values()]) {
+      const { taps, lostTaps } = network.open?.router ?? {};
+      if (taps?.has(name) !== true && lostTaps?.has(name) !== true) continue;
+      edge?.setRunning(vmId, false);
+      await network.inTurn((router) => removeTap(router, vmId));
+    }
+  }
+
+  return {
+    async prepare(vmId, signal) {
+      const untilMs = clock.monotonicMs() + MEMBER_TIMEOUT_MS;
+      while (localOf(vmId) === undefined || networkOf(vmId)?.problem !== undefined) {
+        const leftMs = untilMs - clock.monotonicMs();
+        if (leftMs <= 0 || options.unsupported() !== undefined) throw unavailable(vmId);
+        await atMost(clock, leftMs, unlessAborted(options.nextUpdate(), signal));
+      }
+      await remove(vmId);
+      return require(vmId).network.inTurn(async (router) => {
+        // The update that has brought the member may have failed since.
+        if (networkOf(vmId)?.problem !== undefined) throw unavailable(vmId);
+        await prepareTap(router, vmId);
+        return router.namespace.path;
+      });
+    },
+    async connect(vmId, connections) {
+      const handOver = connections === undefined ? undefined : parseHandOver(connections);
+      await require(vmId).network.inTurn((router) => connectTap(router, require(vmId).member, handOver));
+      edge?.setRunning(vmId, true);
+    },
+    async saveConnections(vmId) {
+      const { network, member } = require(vmId);
+      // It only reads, so the halted guest need not wait for a turn.
+      return network.open === undefined ? "" : JSON.stringify(await saveConnections(network.open.router, member));
+    },
+    remove,
+  };
+}

@@ -1,0 +1,71 @@
+/** Runs the programs that configure the kernel's networking. */
+import { randomUUID } from "node:crypto";
+import { rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { createSlots } from "#base/slots.ts";
+import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
+import { runCommandOrThrow } from "#process/tool-failure.ts";
+
+/** Each method throws BlixardError TOOL_MISSING or TOOL_FAILED. Without lines, it starts no program. */
+export interface NetworkTools {
+  /** Returns the program's output. */
+  run(tool: string, args: readonly string[], input?: string): Promise<string>;
+  /** Stops at the first command that fails. */
+  ip(lines: readonly string[]): Promise<void>;
+  bridge(lines: readonly string[]): Promise<void>;
+  /** One transaction. */
+  nft(lines: readonly string[]): Promise<void>;
+  /** For programs that cannot read our stdin, which is a socket. The path of a file is their last argument. */
+  load(tool: string, args: readonly string[], lines: readonly string[]): Promise<void>;
+}
+
+/**
+ * @param namespacePath undefined: the namespace of this process
+ * @param whileValid runs each program, and keeps the path valid meanwhile
+ */
+export type ToolsIn = (
+  namespacePath: string | undefined,
+  whileValid?: (run: () => Promise<string>) => Promise<string>,
+) => NetworkTools;
+
+const TIMEOUT_MS = 30_000;
+const MAXIMUM_OUTPUT_BYTES = 128 * 2 ** 20;
+/** After a start, all networks have work at once. */
+const MAXIMUM_PROCESSES = 8;
+
+/** @param directory for temporary files */
+export function createNetworkTools(search: FindToolOptions, directory: string): ToolsIn {
+  const slots = createSlots(MAXIMUM_PROCESSES);
+  const never = new AbortController().signal;
+  return (namespacePath, whileValid = (work) => work()) => {
+    async function run(tool: string, toolArgs: readonly string[], input?: string): Promise<string> {
+      const program = findTool(tool, search);
+      const enter = namespacePath === undefined ? [] : [findTool("nsenter", search), `--net=${namespacePath}`, "--"];
+      const [command = program, ...args] = [...enter, program, ...toolArgs];
+      const limits = { timeoutMs: TIMEOUT_MS, maximumOutputBytes: MAXIMUM_OUTPUT_BYTES };
+      const environment = toolEnvironment(program, search);
+      return whileValid(() =>
+        slots.run(never, () => runCommandOrThrow({ command, args, environment, input, ...limits })),
+      );
+    }
+    const batch = (tool: string, option: string) => async (lines: readonly string[]) => {
+      if (lines.length > 0) await run(tool, [option, "-"], `${lines.join("\n")}\n`);
+    };
+    return {
+      run,
+      ip: batch("ip", "-batch"),
+      bridge: batch("bridge", "-batch"),
+      nft: batch("nft", "-f"),
+      async load(tool, args, lines) {
+        if (lines.length === 0) return;
+        const path = join(directory, `${randomUUID()}.input`);
+        try {
+          await writeFile(path, `${lines.join("\n")}\n`, { mode: 0o600 });
+          await run(tool, [...args, path]);
+        } finally {
+          await rm(path, { force: true });
+        }
+      },
+    };
+  };
+}

@@ -1,0 +1,57 @@
+/** Finds out whether this machine can have private networks, and whether it can encrypt them. */
+import { generateKeyPairSync } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import * as z from "zod/mini";
+import { toBlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
+import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { runCommand } from "#process/run.ts";
+
+export type HostSupport = { readonly hasWireGuard: boolean } | { readonly reason: string };
+
+const TOOLS = ["ip", "bridge", "nft", "conntrack", "nsenter", "setpriv", "sh"];
+const TIMEOUT_MS = 30_000;
+
+/** Tries the devices in a namespace that ends at once. Never rejects. */
+export async function testHost(search: FindToolOptions, isRoot: boolean): Promise<HostSupport> {
+  if (!isRoot) return { reason: "the node does not run as root. Private networks need root." };
+  try {
+    for (const tool of TOOLS) findTool(tool, search);
+    const { stdout, stderr } = await runCommand({
+      command: findTool("unshare", search),
+      args: ["--net", "--", findTool("ip", search), "-force", "-brief", "-batch", "-"],
+      input: "link add test-vxlan type vxlan id 1 dstport 4789\nlink add test-wireguard type wireguard\nlink show\n",
+      timeoutMs: TIMEOUT_MS,
+    });
+    if (stdout.includes("test-vxlan")) return { hasWireGuard: stdout.includes("test-wireguard") && hasWg(search) };
+    if (stdout !== "")
+      return { reason: "its kernel has no VXLAN. Load it with `modprobe vxlan`, and restart the node." };
+    const words = stderr.trim().split("\n")[0] ?? "";
+    return { reason: `it cannot create network namespaces (${words}). It needs CAP_SYS_ADMIN and CAP_NET_ADMIN.` };
+  } catch (error) {
+    const { message, hint = "" } = toBlixardError(error);
+    return { reason: `${message}. ${hint}`.trim() };
+  }
+}
+
+function hasWg(search: FindToolOptions): boolean {
+  try {
+    return findTool("wg", search) !== "";
+  } catch {
+    return false;
+  }
+}
+
+const keysSchema = z.object({ privateKey: z.base64(), publicKey: z.base64() });
+
+/** Creates them on the first call. @throws BlixardError DISK_FULL, DATA_DIRECTORY_UNUSABLE */
+export async function ensureWireGuardKeys(path: string): Promise<z.output<typeof keysSchema>> {
+  const known = matchJson(keysSchema, await readFile(path, "utf8").catch(() => ""));
+  if (known !== undefined) return known;
+  const { d = "", x = "" } = generateKeyPairSync("x25519").privateKey.export({ format: "jwk" });
+  const toBase64 = (key: string): string => Buffer.from(key, "base64url").toString("base64");
+  const keys = { privateKey: toBase64(d), publicKey: toBase64(x) };
+  await replaceDurableFile(path, JSON.stringify(keys));
+  return keys;
+}

@@ -1,0 +1,78 @@
+/**
+ * What the next daemon must know to serve this node's guests before it reaches the cluster. The kernel has the rest.
+ * The files are in the run directory, because they describe namespaces, which end with the machine.
+ */
+import { readdir, readFile, rm } from "node:fs/promises";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
+import type { NetworkMember, NetworkPeer, PrivateNetwork } from "#model/network/network.ts";
+import { replaceVolatileFile } from "#process/durable-file.ts";
+import type { NetworkChange } from "./network-plane.ts";
+
+const [text, optionalText] = [z.string(), z.optional(z.string())];
+const networkSchema = z.object({
+  network: z.object({
+    ...{ id: text, name: text, project: text, range: text },
+    ...{ tunnelId: z.int(), egress: z.boolean(), isEncrypted: z.boolean() },
+  }),
+  members: z.array(z.object({ id: text, name: text, address: text, nodeId: optionalText, nextNodeId: optionalText })),
+});
+const wireGuardSchema = z.optional(z.object({ publicKey: text, port: z.int() }));
+const peersSchema = z.array(z.object({ id: text, address: text, port: z.int(), wireGuard: wireGuardSchema }));
+
+const PEERS = "peers.json";
+const NETWORK = ".network.json";
+
+export const pathOfNetwork = (directory: string, id: string, ending: string): string =>
+  join(directory, `${encodeURIComponent(id)}${ending}`);
+
+export async function writeNetworkRecord(
+  directory: string,
+  network: PrivateNetwork,
+  locals: Iterable<NetworkMember>,
+): Promise<void> {
+  const members = [...locals].map(({ id, name, address, nodeId, nextNodeId }) => ({
+    id,
+    name,
+    address,
+    nodeId,
+    nextNodeId,
+  }));
+  await replaceVolatileFile(pathOfNetwork(directory, network.id, NETWORK), JSON.stringify({ network, members }));
+}
+
+export async function removeNetworkRecord(directory: string, id: string): Promise<void> {
+  await rm(pathOfNetwork(directory, id, NETWORK), { force: true });
+}
+
+export async function writePeersRecord(directory: string, peers: Iterable<NetworkPeer>): Promise<void> {
+  await replaceVolatileFile(join(directory, PEERS), JSON.stringify([...peers]));
+}
+
+/** The networks with their local members, and the nodes. Never rejects. */
+export async function readRecords(directory: string): Promise<NetworkChange> {
+  const read = (name: string): Promise<string> => readFile(join(directory, name), "utf8").catch(() => "");
+  const names = (await readdir(directory).catch(() => [])).filter((name) => name.endsWith(NETWORK));
+  const records = (await Promise.all(names.map(read))).flatMap((json) => matchJson(networkSchema, json) ?? []);
+  const peers = records.length === 0 ? [] : (matchJson(peersSchema, await read(PEERS)) ?? []);
+  const byId = <Value extends { id: string }>(values: readonly Value[]) => new Map(values.map((one) => [one.id, one]));
+  const unknown = { labels: {}, epoch: 0, serviceIds: [] };
+  const members = records.flatMap(({ network, members: locals }) =>
+    locals.map(({ nodeId, nextNodeId, ...rest }) => ({
+      ...rest,
+      ...unknown,
+      networkId: network.id,
+      nodeId,
+      nextNodeId,
+    })),
+  );
+  return {
+    isComplete: true,
+    networks: byId(records.map(({ network }) => network)),
+    members: byId(members),
+    rules: new Map(),
+    services: new Map(),
+    peers: byId(peers.map(({ wireGuard, ...rest }) => ({ ...rest, wireGuard, isHealthy: true }))),
+  };
+}

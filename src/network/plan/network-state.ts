@@ -1,0 +1,110 @@
+/** What the cluster wants, sorted by network. No effects. */
+import { isDeepStrictEqual } from "node:util";
+import type {
+  NetworkMember,
+  NetworkPeer,
+  NetworkRule,
+  NetworkService,
+  PrivateNetwork,
+} from "#model/network/network.ts";
+import type { Changed, NetworkChange } from "../network-plane.ts";
+import { type Neighbors, planNeighbors } from "./neighbors.ts";
+
+/** One network, as one node sees it. The maps are by ID, and change in place. */
+export interface NetworkView {
+  /** Of this node. */
+  readonly nodeId: string;
+  readonly network: PrivateNetwork;
+  readonly members: ReadonlyMap<string, NetworkMember>;
+  readonly rules: ReadonlyMap<string, NetworkRule>;
+  readonly services: ReadonlyMap<string, NetworkService>;
+  readonly neighbors: Neighbors;
+}
+
+/** By network: the members that have changed, or "all" if something has that concerns all of them. */
+export type Touched = ReadonlyMap<string, ReadonlySet<string> | "all">;
+
+export interface NetworkState {
+  /** Its cost depends on the size of the change. */
+  apply(change: NetworkChange): Touched;
+  /** Undefined: the network is gone. */
+  view(networkId: string): NetworkView | undefined;
+  member(vmId: string): NetworkMember | undefined;
+  readonly peers: ReadonlyMap<string, NetworkPeer>;
+  readonly neighbors: Neighbors;
+}
+
+export function createNetworkState(nodeId: string): NetworkState {
+  const networks = new Map<string, PrivateNetwork>();
+  const peers = new Map<string, NetworkPeer>();
+  const members = createTable<NetworkMember>();
+  const rules = createTable<NetworkRule>();
+  const services = createTable<NetworkService>();
+  let neighbors: Neighbors = new Map();
+
+  function apply(change: NetworkChange): Touched {
+    const { isComplete } = change;
+    const touched = new Map<string, Set<string> | "all">();
+    for (const { networkId, id } of members.apply(change.members, isComplete)) {
+      const ids = touched.get(networkId) ?? new Set<string>();
+      if (ids !== "all") touched.set(networkId, ids.add(id));
+    }
+    const shared = [...rules.apply(change.rules, isComplete), ...services.apply(change.services, isComplete)];
+    for (const { networkId } of shared) touched.set(networkId, "all");
+    for (const { id } of applyChanges(networks, change.networks, isComplete)) touched.set(id, "all");
+    const before = neighbors;
+    if (applyChanges(peers, change.peers, isComplete).length > 0) {
+      const next = planNeighbors(peers.values());
+      if (!isDeepStrictEqual(next, before)) neighbors = next;
+    }
+    if (isComplete || neighbors !== before) for (const id of networks.keys()) touched.set(id, "all");
+    return touched;
+  }
+
+  return {
+    apply,
+    view(id) {
+      const network = networks.get(id);
+      if (network === undefined) return undefined;
+      return { nodeId, network, members: members.of(id), rules: rules.of(id), services: services.of(id), neighbors };
+    },
+    member: members.get,
+    peers,
+    get neighbors() {
+      return neighbors;
+    },
+  };
+}
+
+function createTable<Value extends { readonly id: string; readonly networkId: string }>() {
+  const all = new Map<string, Value>();
+  const byNetwork = new Map<string, Map<string, Value>>();
+  return {
+    get: (id: string): Value | undefined => all.get(id),
+    of: (networkId: string): ReadonlyMap<string, Value> => byNetwork.get(networkId) ?? new Map(),
+    apply(changes: Changed<Value>, isComplete: boolean): readonly Value[] {
+      const changed = applyChanges(all, changes, isComplete);
+      for (const value of changed) {
+        const values = byNetwork.get(value.networkId) ?? new Map<string, Value>();
+        if (all.get(value.id) === value) values.set(value.id, value);
+        else values.delete(value.id);
+        if (values.size === 0) byNetwork.delete(value.networkId);
+        else byNetwork.set(value.networkId, values);
+      }
+      return changed;
+    },
+  };
+}
+
+/** Returns what has really changed: each old value, followed by its new one. */
+function applyChanges<Value>(values: Map<string, Value>, changes: Changed<Value>, isComplete: boolean): Value[] {
+  const changed: Value[] = [];
+  for (const id of isComplete ? new Set([...values.keys(), ...changes.keys()]) : changes.keys()) {
+    const [before, after] = [values.get(id), changes.get(id)];
+    if (isDeepStrictEqual(before, after)) continue;
+    if (after === undefined) values.delete(id);
+    else values.set(id, after);
+    changed.push(...[before, after].filter((value) => value !== undefined));
+  }
+  return changed;
+}

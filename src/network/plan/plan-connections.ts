@@ -1,0 +1,101 @@
+/**
+ * Carries the kernel's entries for the connections of a VM to another node. Pure.
+ *
+ * Both nodes of a connection track it. The client's node translates a service's address, so its entry has two forms of
+ * the connection. The server's node sees only the translated form. A move can make a node one of these, or both.
+ */
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
+import { type AddressRange, rangeContains } from "#model/network/address-range.ts";
+
+const endSchema = z.object({ address: z.ipv4(), port: z.int().check(z.gte(0), z.lte(65_535)) });
+const word = z.string().check(z.regex(/^[A-Z][A-Z0-9_,]{0,63}$/));
+
+const connectionSchema = z.object({
+  protocol: z.enum(["tcp", "udp"]),
+  /** As the client sees them. */
+  client: endSchema,
+  service: endSchema,
+  /** As the server sees them. */
+  peer: endSchema,
+  server: endSchema,
+  timeoutSeconds: z.int().check(z.gte(0)),
+  flags: word,
+  /** Only of TCP. */
+  state: z.optional(word),
+});
+
+const handOverSchema = z.object({ nodeId: z.string(), connections: z.array(connectionSchema) });
+
+export type Connection = z.output<typeof connectionSchema>;
+export type HandOver = z.output<typeof handOverSchema>;
+
+/** Twice what a VM may open. Further connections go on if their next packet comes from the client. */
+export const MAXIMUM_CONNECTIONS = 65_536;
+
+export function parseHandOver(text: string): HandOver | undefined {
+  return matchJson(handOverSchema, text);
+}
+
+/** Reads the output of `conntrack --dump --output save`. Leaves out what has ended, and other protocols. */
+export function parseConnections(output: string): readonly Connection[] {
+  return output.split("\n").flatMap((line) => {
+    const values = new Map(line.matchAll(/ (-[a-z-]+) (\S+)/g).map(([, name, value]) => [name, value]));
+    const endOf = (address: string | undefined, port: string) => ({ address, port: Number(values.get(port)) });
+    const { data } = connectionSchema.safeParse({
+      protocol: values.get("-p"),
+      client: endOf(values.get("-s"), "--sport"),
+      service: endOf(values.get("-d"), "--dport"),
+      peer: endOf(values.get("-n") ?? values.get("-q"), "--reply-port-dst"),
+      server: endOf(values.get("-g") ?? values.get("-r"), "--reply-port-src"),
+      timeoutSeconds: Number(values.get("-t")),
+      flags: values.get("-u"),
+      state: values.get("--state"),
+    });
+    return data === undefined || data.state === "TIME_WAIT" || data.state === "CLOSE" ? [] : [data];
+  });
+}
+
+/** Connections to the outside and to the node itself end at a program of the node, which stays behind. */
+export function canMove({ client, server }: Connection, range: AddressRange, gateway: string): boolean {
+  return rangeContains(range, server.address) && server.address !== gateway && client.address !== gateway;
+}
+
+/**
+ * Input for `conntrack --load-file` on the node to which the VM has moved.
+ * @param isHere whether an address belongs to this node or to one of its VMs. Their entries are right already
+ */
+export function planArrival(
+  address: string,
+  connections: readonly Connection[],
+  isHere: (address: string) => boolean,
+): readonly string[] {
+  const own = connections.filter(({ client }) => client.address === address);
+  const incoming = connections.filter(({ client }) => client.address !== address && !isHere(client.address));
+  return [`-D -s ${address}`, ...[...own, ...incoming.map(asServerSees)].map(addCommand)];
+}
+
+/** The same for the node that the VM has left. @param connections those that the VM has opened */
+export function planDeparture(
+  address: string,
+  connections: readonly Connection[],
+  isHere: (address: string) => boolean,
+): readonly string[] {
+  const staying = connections.filter(({ server }) => server.address !== address && isHere(server.address));
+  return [`-D -s ${address}`, ...staying.map(asServerSees).map(addCommand)];
+}
+
+function asServerSees(connection: Connection): Connection {
+  return { ...connection, client: connection.peer, service: connection.server };
+}
+
+function addCommand({ protocol, client, service, peer, server, timeoutSeconds, flags, state }: Connection): string {
+  const textOf = ({ address, port }: Connection["client"]): string => `${address}:${port}`;
+  return [
+    `-A -p ${protocol} -s ${client.address} -d ${service.address} --sport ${client.port} --dport ${service.port}`,
+    `-t ${Math.max(1, timeoutSeconds)} -u ${flags}`,
+    ...(state === undefined ? [] : [`--state ${state}`]),
+    ...(textOf(server) === textOf(service) ? [] : [`-g ${textOf(server)}`]),
+    ...(textOf(peer) === textOf(client) ? [] : [`-n ${textOf(peer)}`]),
+  ].join(" ");
+}

@@ -1,0 +1,322 @@
+/**
+ * The nftables table in the namespace of a network. Pure.
+ *
+ *   packet ─► is the source genuine? ─► limits ─► service address? ─► route ─► may the connection exist? ─► out
+ *
+ * The node of a connection's target decides, with the same answers as `planConnection`. It judges the connection, not
+ * the packet, so the rules apply in both directions. The verdict is kept in the connection's mark, together with a
+ * generation. Every change begins a new generation, so the next packet of each connection is judged again. That ends
+ * connections whose permission is gone, in the transaction that removes it.
+ */
+import { createHash } from "node:crypto";
+import { gatewayOf } from "#model/network/address-range.ts";
+import type { NetworkRule, NetworkService, PortRange, Selector } from "#model/network/network.ts";
+import type { NetworkView } from "./network-state.ts";
+import type { Neighbor } from "./neighbors.ts";
+
+export const TABLE_NAME = "blixard";
+const TABLE = `ip ${TABLE_NAME}`;
+export const TUNNEL = "vx0";
+/** Interface group of the guests' taps. */
+export const GUEST_GROUP = 1;
+/** The kernel of every node returns what other nodes send to this UDP port. */
+export const PROBE_PORT = 7;
+/** Of allowed flows, and of refused ones. */
+export const MAXIMUM_FLOWS = 4_096;
+
+/** Of the connections that one VM opens. The kernel's table for a network is finite, and all its VMs share it. */
+export interface ConnectionLimits {
+  readonly maxConnections: number;
+  /** Per second. Twice as many may come at once. */
+  readonly maxConnectionRate: number;
+}
+
+/** The kernel walks a list of a VM's connections for each new one, so they are spread over several lists. */
+const CONNECTION_LISTS = 64;
+/** DHCP, DNS and pings of the gateway. */
+const PACKETS_TO_NODE = "200/second burst 400 packets";
+
+const FROM_GUEST = `iifgroup ${GUEST_GROUP}`;
+const FROM_TUNNEL = `iifname "${TUNNEL}"`;
+/** The two ends of a connection, whichever way the packet goes. For a service, the target is the chosen VM. */
+const SOURCE = "ct original ip saddr";
+const TARGET = "ct reply ip saddr";
+
+const FLOWS = `type ipv4_addr . ipv4_addr . inet_proto . inet_service; flags dynamic, timeout; timeout 5m; size ${MAXIMUM_FLOWS}; counter`;
+const BY_GUEST = "flags dynamic, timeout; size 65535";
+
+/** Sets that packets fill. They outlast changes. */
+const trafficSets = {
+  allowed_flows: FLOWS,
+  refused_flows: FLOWS,
+  spoofed: `type ifname; ${BY_GUEST}; timeout 1h; counter`,
+  limited: `type ifname; ${BY_GUEST}; timeout 1h; counter`,
+  refused: `type ipv4_addr; ${BY_GUEST}; timeout 1h; counter`,
+  connection_rates: `type ifname; ${BY_GUEST}; timeout 1m`,
+  request_rates: `type ifname; ${BY_GUEST}; timeout 1m`,
+  open_connections: "type ifname . mark; flags dynamic; size 65535",
+  /** A VM that has just arrived, and the node that it has left. That node passes on what others still send to it. */
+  relays: "type ipv4_addr . ether_addr; flags timeout",
+};
+
+const fixedSets = {
+  /** Each address, and the node that may send with it. */
+  homes: "type ipv4_addr . ether_addr",
+  /** VMs for which this node decides. */
+  local: "type ipv4_addr",
+  /** Each local address twice. nftables cannot compare two fields of a packet. */
+  hairpins: "type ipv4_addr . ipv4_addr",
+  /** Local VMs that a rule names as its target. */
+  protected: "type ipv4_addr",
+  services: "type ipv4_addr",
+};
+
+export interface SetElement {
+  readonly set: string;
+  readonly value: string;
+}
+
+export interface Filter {
+  /** Rules by chain. */
+  readonly chains: ReadonlyMap<string, readonly string[]>;
+  /** Declarations of the sets that the node fills. */
+  readonly sets: ReadonlyMap<string, string>;
+  readonly counters: readonly string[];
+  /** Apart from those of members. */
+  readonly elements: readonly SetElement[];
+}
+
+export interface FilterOptions {
+  readonly self: Neighbor;
+  readonly limits: ConnectionLimits;
+  /** Not 0. */
+  readonly generation: number;
+  /** Addresses of the VMs that get the new connections of a service. */
+  readonly targetsOf: (service: NetworkService) => readonly string[];
+}
+
+const hooks: Readonly<Record<string, string>> = {
+  sources: "type filter hook prerouting priority raw; policy accept",
+  limits: "type filter hook prerouting priority mangle; policy accept",
+  guests_to_services: "type nat hook prerouting priority dstnat; policy accept",
+  node_to_services: "type nat hook output priority -100; policy accept",
+  hairpin: "type nat hook postrouting priority srcnat; policy accept",
+  forward: "type filter hook forward priority filter; policy drop",
+  input: "type filter hook input priority filter; policy drop",
+  output: "type filter hook output priority filter; policy drop",
+};
+
+export function planFilter(view: NetworkView, { self, limits, generation, targetsOf }: FilterOptions): Filter {
+  const { range } = view.network;
+  const gateway = gatewayOf(range);
+  const rules = [...view.rules.values()];
+  const services = [...view.services.values()];
+  const selectors = selectorsOf(view);
+  const chains = {
+    ...sourceChains(range, self, limits),
+    ...hookChains(gateway),
+    ...verdictChains(generation),
+    rules: [
+      `${SOURCE} ${gateway} return`,
+      ...rules.flatMap((rule) => linesOfRule(rule, range)),
+      `${TARGET} @protected goto refuse`,
+    ],
+    refuse: [
+      `ct direction original update @refused { ${TARGET} } jump record_refused`,
+      // This may be a packet of an allowed connection that this node has not seen begin.
+      "ct state new tcp flags & (syn | ack) != syn drop",
+      "meta l4proto tcp reject with tcp reset",
+      "reject with icmp type admin-prohibited",
+    ],
+    no_member: ["meta l4proto tcp reject with tcp reset", "reject"],
+    record_allowed: recordFlow("allowed_flows"),
+    record_refused: recordFlow("refused_flows"),
+    services: [
+      ...services.map((one) => `ip daddr ${one.address} ${one.protocol} dport ${one.port} goto ${chainOf(one)}`),
+      `icmp type echo-request dnat to ${gateway}`,
+    ],
+    ...Object.fromEntries(services.flatMap((service) => Object.entries(serviceChain(service, targetsOf(service))))),
+  };
+  const others = [...view.neighbors.values()].filter(({ id }) => id !== self.id);
+  return {
+    chains: new Map(Object.entries(chains)),
+    sets: new Map([...Object.entries(fixedSets), ...selectors.keys().map((set) => [set, "type ipv4_addr"] as const)]),
+    counters: rules.map(counterOf),
+    elements: [
+      ...others.map(({ innerAddress, macAddress }) => ({ set: "homes", value: `${innerAddress} . ${macAddress}` })),
+      ...services.map(({ address }) => ({ set: "services", value: address })),
+    ],
+  };
+}
+
+/** By the name of the set that has the selected members. */
+export function selectorsOf({ rules }: NetworkView): ReadonlyMap<string, Selector> {
+  const selectors = rules.values().flatMap(({ from, to }) => (from === "outside" ? [to] : [from, to]));
+  return new Map(selectors.map((terms) => [setOf(terms), terms]));
+}
+
+type Chains = Readonly<Record<string, readonly string[]>>;
+
+function sourceChains(range: string, { innerAddress }: Neighbor, limits: ConnectionLimits): Chains {
+  const turnAround = `ip daddr set ip saddr ip saddr set ${innerAddress} udp dport set udp sport udp sport set ${PROBE_PORT}`;
+  const rate = `${limits.maxConnectionRate}/second burst ${2 * limits.maxConnectionRate} packets`;
+  const each = Math.ceil(limits.maxConnections / CONNECTION_LISTS);
+  return {
+    sources: [`${FROM_GUEST} goto from_guest`, `${FROM_TUNNEL} goto from_tunnel`],
+    from_guest: [
+      "ip saddr 0.0.0.0 udp dport 67 accept",
+      "fib saddr . iif oif missing update @spoofed { iifname } drop",
+    ],
+    from_tunnel: [
+      "ip saddr . ether saddr != @homes ip daddr . ether saddr != @relays drop",
+      `ip daddr ${innerAddress} ip saddr != ${range} udp dport ${PROBE_PORT} ${turnAround}`,
+      `fib daddr oifname "${TUNNEL}" notrack`,
+    ],
+    limits: [`${FROM_GUEST} ct state new ct status & confirmed == 0 goto new_connection`],
+    new_connection: [
+      `update @connection_rates { iifname limit rate over ${rate} } goto over_limit`,
+      `meta mark set numgen inc mod ${CONNECTION_LISTS} add @open_connections { iifname . meta mark ct count over ${each} } goto over_limit`,
+      "meta mark set 0",
+    ],
+    over_limit: ["update @limited { iifname }", "drop"],
+  };
+}
+
+function hookChains(gateway: string): Chains {
+  return {
+    guests_to_services: [`${FROM_GUEST} ip daddr @services goto services`],
+    node_to_services: ["ip daddr @services goto services"],
+    // Without this, a VM that reaches itself through a service would get a packet from its own address.
+    hairpin: [`ip saddr . ip daddr @hairpins snat to ${gateway}`],
+    forward: [
+      `${FROM_GUEST} goto connection`,
+      `${FROM_TUNNEL} oifgroup ${GUEST_GROUP} goto connection`,
+      `${FROM_TUNNEL} oifname "${TUNNEL}" accept`,
+      // Answers from the outside.
+      `oifgroup ${GUEST_GROUP} ct direction reply goto connection`,
+    ],
+    input: [
+      'iifname "lo" accept',
+      "ct state related accept",
+      "ct direction reply goto connection",
+      `iifgroup != ${GUEST_GROUP} drop`,
+      `ip daddr != { ${gateway}, 255.255.255.255 } drop`,
+      `update @request_rates { iifname limit rate over ${PACKETS_TO_NODE} } goto over_limit`,
+      "meta l4proto . th dport { udp . 53, tcp . 53, udp . 67 } accept",
+      "icmp type echo-request accept",
+    ],
+    output: [
+      // The guests' hypervisors run in this namespace. They must not use it except through their taps.
+      "meta skuid != 0 drop",
+      `ip saddr ${gateway} ip daddr != @services accept`,
+      "goto connection",
+    ],
+  };
+}
+
+/** The only chains that know the generation. */
+function verdictChains(generation: number): Chains {
+  return {
+    connection: [
+      "ct state related accept",
+      "ct state { invalid, untracked } drop",
+      `ct mark != ${generation} jump decide`,
+      `ct direction original ${TARGET} @local jump record_allowed`,
+      // To the outside.
+      `ct direction original ${FROM_GUEST} oifgroup != ${GUEST_GROUP} oifname != "${TUNNEL}" jump record_allowed`,
+      "accept",
+    ],
+    decide: ["ip daddr @services goto no_member", `${TARGET} @local jump rules`, `ct mark set ${generation}`],
+  };
+}
+
+function recordFlow(set: string): readonly string[] {
+  const update = (port: string): string => `update @${set} { ${SOURCE} . ${TARGET} . meta l4proto . ${port} }`;
+  return [`meta l4proto { tcp, udp } ${update("ct reply proto-src")}`, `meta l4proto icmp ${update("0")}`];
+}
+
+function linesOfRule(rule: NetworkRule, range: string): readonly string[] {
+  const { from, to, ports } = rule;
+  const sources = from === "outside" ? [`${SOURCE} != ${range}`] : from.length > 0 ? [`${SOURCE} @${setOf(from)}`] : [];
+  const ends = [...sources, `${TARGET} @${setOf(to)}`].join(" ");
+  const matches = ports.length === 0 ? [ends] : ports.map((port) => `${ends} ${matchOfPorts(port)}`);
+  // A connection counts once, however often it is judged.
+  return matches.flatMap((match) => [`${match} ct mark 0 counter name ${counterOf(rule)}`, `${match} return`]);
+}
+
+function matchOfPorts({ protocol, first, last }: PortRange): string {
+  if (protocol === "icmp") return "meta l4proto icmp";
+  return `meta l4proto ${protocol} ct reply proto-src ${first === last ? first : `${first}-${last}`}`;
+}
+
+/** It always has one rule, so that the number of rules shows whether the table is complete. */
+function serviceChain(service: NetworkService, targets: readonly string[]): Chains {
+  const slots = targets.map((address, index) => `${index} : ${address}`).join(", ");
+  const target = `numgen inc mod ${targets.length} map { ${slots} } : ${service.targetPort}`;
+  return {
+    [chainOf(service)]: [targets.length === 0 ? "return" : `meta l4proto ${service.protocol} dnat to ${target}`],
+  };
+}
+
+// --- Names. IDs and labels never become part of a command.
+
+const digestOf = (text: string): string => createHash("sha256").update(text).digest("hex").slice(0, 16);
+const setOf = (selector: Selector): string => `selector_${digestOf(JSON.stringify(selector))}`;
+const chainOf = ({ id }: NetworkService): string => `service_${digestOf(id)}`;
+export const counterOf = ({ id }: Pick<NetworkRule, "id">): string => `rule_${digestOf(id)}`;
+
+// --- Input for `nft -f`. Each is one transaction.
+
+export interface TableObject {
+  readonly kind: "chain" | "set" | "counter";
+  readonly name: string;
+}
+
+/**
+ * Makes the table what it should be.
+ * @param existing what it contains now, which keeps its counts. Undefined: the table is replaced
+ */
+export function planTable(
+  { chains, sets, counters, elements }: Filter,
+  ofMembers: readonly SetElement[],
+  existing: readonly TableObject[] | undefined,
+): readonly string[] {
+  const allSets = new Map([...Object.entries(trafficSets), ...sets]);
+  const wanted = { chain: chains, set: allSets, counter: new Set(counters) };
+  const stale = (existing ?? []).filter(({ kind, name }) => !wanted[kind].has(name));
+  return [
+    `add table ${TABLE}`,
+    ...(existing === undefined ? [`delete table ${TABLE}`, `add table ${TABLE}`] : [`flush table ${TABLE}`]),
+    ...stale.map(({ kind, name }) => `delete ${kind} ${TABLE} ${name}`),
+    ...counters.map((name) => `add counter ${TABLE} ${name}`),
+    ...allSets.entries().map(([name, declaration]) => `add set ${TABLE} ${name} { ${declaration}; }`),
+    ...sets.keys().map((name) => `flush set ${TABLE} ${name}`),
+    ...chains.keys().map((name) => `add chain ${TABLE} ${name}${name in hooks ? ` { ${hooks[name]}; }` : ""}`),
+    ...chains.entries().flatMap(([name, rules]) => rules.map((rule) => `add rule ${TABLE} ${name} ${rule}`)),
+    ...planElements("add", [...elements, ...ofMembers]),
+  ];
+}
+
+export function planElements(verb: "add" | "delete", elements: readonly SetElement[]): readonly string[] {
+  return [...Map.groupBy(elements, ({ set }) => set)].map(
+    ([set, ofSet]) => `${verb} element ${TABLE} ${set} { ${ofSet.map(({ value }) => value).join(", ")} }`,
+  );
+}
+
+export const planGeneration = (generation: number): readonly string[] => planChains(verdictChains(generation));
+
+export function planServiceTargets(service: NetworkService, targets: readonly string[]): readonly string[] {
+  return planChains(serviceChain(service, targets));
+}
+
+/** Other nodes learn of a move within moments. */
+export function planRelay(address: string, from: Neighbor): readonly string[] {
+  return planElements("add", [{ set: "relays", value: `${address} . ${from.macAddress} timeout 30s` }]);
+}
+
+function planChains(chains: Chains): readonly string[] {
+  return Object.entries(chains).flatMap(([name, rules]) => [
+    `flush chain ${TABLE} ${name}`,
+    ...rules.map((rule) => `add rule ${TABLE} ${name} ${rule}`),
+  ]);
+}

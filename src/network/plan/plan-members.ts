@@ -1,0 +1,144 @@
+/** What the kernel must know about each VM of a network, and the commands that lead from one state to the next. Pure. */
+import { GUEST_MTU_BYTES, type NetworkMember, type Selector } from "#model/network/network.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "../guest-interface.ts";
+import type { NetworkView } from "./network-state.ts";
+import { GUEST_GROUP, planElements, type SetElement, TUNNEL } from "./plan-filter.ts";
+
+/** `waiting`: its guest gets no packets yet. `arrived`: it does, and its node has not yet heard that the move is over. */
+export type TapState = "waiting" | "arrived" | "connected";
+
+export interface MemberEntry {
+  readonly member: NetworkMember;
+  /** As `ip route` takes it. */
+  readonly route: string;
+  readonly elements: readonly SetElement[];
+  /** It is on this node, or on its way here. */
+  readonly isLocal: boolean;
+}
+
+export interface MemberContext {
+  readonly view: NetworkView;
+  /** By the name of their set. */
+  readonly selectors: ReadonlyMap<string, Selector>;
+  /** By the name of the interface. */
+  readonly taps: ReadonlyMap<string, TapState>;
+}
+
+export interface MemberChange {
+  readonly before: MemberEntry | undefined;
+  readonly after: MemberEntry | undefined;
+}
+
+/** Tells our routes from the default route of egress. See /etc/iproute2/rt_protos. */
+export const ROUTE_PROTOCOL = 77;
+
+export function planMember(member: NetworkMember, context: MemberContext): MemberEntry {
+  const { view, selectors } = context;
+  const { address, labels, nodeId, nextNodeId } = member;
+  const isOwn = nodeId === view.nodeId;
+  const isLocal = isOwn || nextNodeId === view.nodeId;
+  // Others accept the next node early, because the guest may run there before they hear of it. The node that it leaves
+  // must first forget its address translations.
+  const senders = isOwn ? [] : [...new Set([nodeId, nextNodeId])].filter((id) => id !== view.nodeId);
+  const homes = senders.flatMap((id) => view.neighbors.get(id ?? "") ?? []);
+  const isProtected = isLocal && view.rules.values().some(({ to }) => selects(to, labels));
+  const sets = [
+    ...(isLocal ? ["local"] : []),
+    ...(isProtected ? ["protected"] : []),
+    ...selectors.entries().flatMap(([set, selector]) => (selects(selector, labels) ? [set] : [])),
+  ];
+  const elements = [
+    ...homes.map(({ macAddress }) => ({ set: "homes", value: `${address} . ${macAddress}` })),
+    ...(isLocal ? [{ set: "hairpins", value: `${address} . ${address}` }] : []),
+    ...sets.map((set) => ({ set, value: address })),
+  ];
+  return { member, route: planRoute(member, isLocal, context), elements, isLocal };
+}
+
+function planRoute({ id, address, nodeId }: NetworkMember, isLocal: boolean, { view, taps }: MemberContext): string {
+  const tap = isLocal ? taps.get(tapNameOf(id)) : undefined;
+  const isOwn = nodeId === view.nodeId;
+  if (tap === "arrived" || (tap === "connected" && isOwn)) return `${address} dev ${tapNameOf(id)}`;
+  if (isOwn) return tap === "waiting" ? dropRoute(address) : `unreachable ${address}`;
+  const home = view.neighbors.get(nodeId ?? "");
+  return home === undefined ? `unreachable ${address}` : `${address} via ${home.innerAddress} dev ${TUNNEL} onlink`;
+}
+
+/** Senders get no error and try again. Their packets leave no trace in the table of connections. */
+export const dropRoute = (address: string): string => `blackhole ${address}`;
+
+export const setRoute = (route: string): string => `route replace ${route} proto ${ROUTE_PROTOCOL}`;
+
+/** The routes that belong to no member, by destination. */
+export function planFixedRoutes({ network, services, neighbors, nodeId }: NetworkView): readonly [string, string][] {
+  const others = [...neighbors.values()].filter(({ id }) => id !== nodeId).map(({ innerAddress }) => innerAddress);
+  // A service needs a route only so that the node answers the guests' ARP requests for it.
+  const addresses = [...others, ...services.values().map(({ address }) => address)];
+  return [
+    [network.range, `unreachable ${network.range}`],
+    ...addresses.map((address): [string, string] => [address, `${address} dev ${TUNNEL}`]),
+  ];
+}
+
+/** Input for `ip -batch`. The interface loses its route when it is down. */
+export function planTap({ id, address }: NetworkMember): readonly string[] {
+  const name = tapNameOf(id);
+  return [
+    `link set dev ${name} address ${TAP_ADDRESS} mtu ${GUEST_MTU_BYTES} group ${GUEST_GROUP}`,
+    `ntable change name arp_cache dev ${name} proxy_delay 0`,
+    `link set dev ${name} up`,
+    `neighbor replace ${address} lladdr ${guestMacAddress(id)} dev ${name} nud permanent`,
+  ];
+}
+
+/** Input for `nft -f` and for `ip -batch`. One member may have given up the address that another one takes. */
+export function planMemberChanges(changes: readonly MemberChange[]): { nft: readonly string[]; ip: readonly string[] } {
+  const before = changes.flatMap((change) => change.before ?? []);
+  const after = changes.flatMap((change) => change.after ?? []);
+  const [oldElements, newElements] = [before.flatMap(elementsOf), after.flatMap(elementsOf)];
+  const oldRoutes = new Set(before.map(({ route }) => route));
+  const newAddresses = new Set(after.map(({ member }) => member.address));
+  return {
+    nft: [
+      ...planElements("delete", without(oldElements, newElements)),
+      ...planElements("add", without(newElements, oldElements)),
+    ],
+    ip: [
+      ...before.filter(({ member }) => !newAddresses.has(member.address)).map(({ route }) => `route delete ${route}`),
+      ...after.filter(({ route }) => !oldRoutes.has(route)).map(({ route }) => setRoute(route)),
+    ],
+  };
+}
+
+const elementsOf = ({ elements }: MemberEntry): readonly SetElement[] => elements;
+
+function without(elements: readonly SetElement[], others: readonly SetElement[]): readonly SetElement[] {
+  const keyOf = ({ set, value }: SetElement): string => `${set} ${value}`;
+  const keys = new Set(others.map(keyOf));
+  return elements.filter((element) => !keys.has(keyOf(element)));
+}
+
+/** A change of a service rewrites its whole list, so each node uses at most this many of its VMs. */
+const MAXIMUM_TARGETS = 256;
+
+/**
+ * The addresses that get new connections of a service from this node.
+ * @param blockedNodeIds their VMs are left out, unless the service has no others
+ * @param offset any number that differs between nodes, so that they do not all choose the same VMs
+ */
+export function planTargets(
+  members: Iterable<NetworkMember>,
+  blockedNodeIds: ReadonlySet<string>,
+  offset: number,
+): readonly string[] {
+  const all = [...members];
+  const reachable = all.filter(({ nodeId }) => !blockedNodeIds.has(nodeId ?? ""));
+  const chosen = reachable.length > 0 ? reachable : all;
+  const start = chosen.length > MAXIMUM_TARGETS ? offset % chosen.length : 0;
+  const rotated = [
+    ...chosen.slice(start, start + MAXIMUM_TARGETS),
+    ...chosen.slice(0, Math.min(start, MAXIMUM_TARGETS)),
+  ];
+  return rotated.slice(0, MAXIMUM_TARGETS).map(({ address }) => address);
+}

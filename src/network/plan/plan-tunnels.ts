@@ -1,0 +1,104 @@
+/** The tunnels between nodes: VXLAN, alone or inside WireGuard. Pure. */
+import { gatewayOf } from "#model/network/address-range.ts";
+import { GUEST_MTU_BYTES, type PrivateNetwork } from "#model/network/network.ts";
+import type { Neighbor, Neighbors } from "./neighbors.ts";
+import type { NetworkView } from "./network-state.ts";
+import { TUNNEL } from "./plan-filter.ts";
+
+export const WIREGUARD = "wg0";
+/** VXLAN adds 50 bytes. */
+export const WIREGUARD_MTU_BYTES = GUEST_MTU_BYTES + 50;
+/** Inside WireGuard, no other program can have it. */
+const INNER_VXLAN_PORT = 4789;
+/** Enough to spread flows over paths and CPUs. With all ports, a guest could fill the host's table of connections. */
+const SOURCE_PORTS = "61000 61256";
+
+function endOf(neighbor: Neighbor, { isEncrypted }: PrivateNetwork): { address: string; port: number } {
+  return isEncrypted ? { address: neighbor.innerAddress, port: INNER_VXLAN_PORT } : neighbor;
+}
+
+/** Arguments of `ip link add`. The socket stays in the namespace in which the command runs. */
+export function planVxlan(network: PrivateNetwork, self: Neighbor): string {
+  const { address, port } = endOf(self, network);
+  const link = `address ${self.macAddress} mtu ${GUEST_MTU_BYTES}`;
+  return `${link} type vxlan id ${network.tunnelId} local ${address} dstport ${port} srcport ${SOURCE_PORTS} nolearning`;
+}
+
+/** Input for `ip -batch` and `bridge -batch` in the namespace of a network. Idempotent. */
+export function planLinks({ network, neighbors }: NetworkView, self: Neighbor) {
+  const others = [...neighbors.values()].filter(({ id }) => id !== self.id);
+  return {
+    ip: [
+      "link set dev lo up",
+      `address replace ${gatewayOf(network.range)}/32 dev lo`,
+      `address replace ${self.innerAddress}/32 dev ${TUNNEL}`,
+      ...others.map((to) => `neighbor replace ${to.innerAddress} lladdr ${to.macAddress} dev ${TUNNEL} nud permanent`),
+    ],
+    bridge: others.map((to) => {
+      const { address, port } = endOf(to, network);
+      return `fdb replace ${to.macAddress} dev ${TUNNEL} dst ${address} port ${port}`;
+    }),
+  };
+}
+
+/** Below /proc/sys/net. A new namespace inherits some settings of the host, so all that matter are set. */
+export const routerSettings: Readonly<Record<string, number>> = {
+  ...Object.fromEntries(
+    ["all", "default"].flatMap((scope) =>
+      ["send_redirects", "accept_redirects", "accept_source_route", "arp_ignore", "arp_filter", "route_localnet"].map(
+        (name) => [`ipv4/conf/${scope}/${name}`, 0],
+      ),
+    ),
+  ),
+  "ipv4/conf/all/rp_filter": 0,
+  // For taps. It also keeps a guest from filling the ARP table, which all namespaces share.
+  "ipv4/conf/default/rp_filter": 1,
+  "ipv4/conf/default/proxy_arp": 1,
+  // Packets for a VM that has moved come from its old node.
+  [`ipv4/conf/${TUNNEL}/rp_filter`]: 0,
+  [`ipv4/conf/${TUNNEL}/accept_local`]: 1,
+  // Errors for guests on other nodes must come from this node's own address, not from the gateway's.
+  "ipv4/icmp_errors_use_inbound_ifaddr": 1,
+  // An entry that was copied from another node does not know the connection's windows.
+  "netfilter/nf_conntrack_tcp_be_liberal": 1,
+  "netfilter/nf_conntrack_tcp_timeout_time_wait": 10,
+  "ipv4/ip_forward": 1,
+};
+
+export const guardTableOf = (port: number): string => `ip blixard_tunnel_${port}`;
+
+/**
+ * Input for `nft -f` on the host. VXLAN trusts everybody who reaches its port, so only the kernels of nodes may: not
+ * other machines, and not this machine's users or containers, which send with its address.
+ */
+export function planTunnelGuard(neighbors: Neighbors, port: number): readonly string[] {
+  const table = guardTableOf(port);
+  const all = [...neighbors.values()];
+  const listOf = (values: readonly string[]): string => [...new Set(values)].join(", ");
+  const toTunnel = "ip daddr . udp dport @tunnels";
+  return [
+    `add table ${table}`,
+    `delete table ${table}`,
+    `table ${table} {`,
+    `set nodes { type ipv4_addr; elements = { ${listOf(all.map(({ address }) => address))} }; }`,
+    `set tunnels { type ipv4_addr . inet_service; elements = { ${listOf(all.map((to) => `${to.address} . ${to.port}`))} }; }`,
+    `chain input { type filter hook input priority filter; udp dport ${port} ip saddr != @nodes counter drop; }`,
+    `chain forward { type filter hook forward priority filter; ${toTunnel} ip saddr != @nodes counter drop; }`,
+    `chain output { type filter hook output priority filter; ${toTunnel} meta skuid != 0 counter drop; }`,
+    "}",
+  ];
+}
+
+/** Input for `wg syncconf`. A node can only send from its own inner address. */
+export function planWireGuard(neighbors: Neighbors, self: Neighbor, privateKey: string): readonly string[] {
+  return [
+    "[Interface]",
+    `PrivateKey = ${privateKey}`,
+    `ListenPort = ${self.wireGuard?.port ?? 0}`,
+    ...neighbors.values().flatMap(({ id, address, innerAddress, wireGuard }) => {
+      if (id === self.id || wireGuard === undefined) return [];
+      const { publicKey, port } = wireGuard;
+      return ["[Peer]", `PublicKey = ${publicKey}`, `Endpoint = ${address}:${port}`, `AllowedIPs = ${innerAddress}/32`];
+    }),
+  ];
+}

@@ -1,0 +1,59 @@
+/** Remembers which VMs get the new connections of each service, and plans the changes. No effects. */
+import type { NetworkMember, NetworkService } from "#model/network/network.ts";
+import { type MemberChange, planTargets } from "../plan/plan-members.ts";
+
+export interface ServiceTargets {
+  /** Returns the IDs of the services that are concerned. */
+  follow(changes: readonly MemberChange[]): ReadonlySet<string>;
+  /** Chooses the targets again. */
+  choose(service: NetworkService, blockedNodeIds: ReadonlySet<string>): TargetChoice;
+  /** Forgets all other services. */
+  keepOnly(services: ReadonlyMap<string, NetworkService>): void;
+  /** Whether targets were chosen for it before. */
+  has(serviceId: string): boolean;
+}
+
+export interface TargetChoice {
+  readonly service: NetworkService;
+  readonly addresses: readonly string[];
+  readonly isChanged: boolean;
+  /** For `conntrack --load-file`. UDP has no end, so a busy client would stay with a VM that has left for ever. */
+  readonly endFlows: readonly string[];
+}
+
+/** @param offset see `planTargets` */
+export function createServiceTargets(offset: number): ServiceTargets {
+  const members = new Map<string, Map<string, NetworkMember>>();
+  const chosen = new Map<string, readonly string[]>();
+  return {
+    follow(changes) {
+      const serviceIds = new Set<string>();
+      for (const { before, after } of changes) {
+        for (const id of before?.member.serviceIds ?? []) {
+          if (after?.member.serviceIds.includes(id) !== true) members.get(id)?.delete(before?.member.id ?? "");
+          if (members.get(id)?.size === 0) members.delete(id);
+          serviceIds.add(id);
+        }
+        if (after === undefined) continue;
+        for (const id of after.member.serviceIds) {
+          members.set(id, (members.get(id) ?? new Map<string, NetworkMember>()).set(after.member.id, after.member));
+          serviceIds.add(id);
+        }
+      }
+      return serviceIds;
+    },
+    choose(service, blockedNodeIds) {
+      const { id, address, protocol } = service;
+      const before = chosen.get(id) ?? [];
+      const addresses = planTargets(members.get(id)?.values() ?? [], blockedNodeIds, offset);
+      chosen.set(id, addresses);
+      const gone = protocol === "udp" ? before.filter((target) => !addresses.includes(target)) : [];
+      const endFlows = gone.map((target) => `-D -p udp -d ${address} -r ${target}`);
+      return { service, addresses, isChanged: addresses.join() !== before.join(), endFlows };
+    },
+    keepOnly(services) {
+      for (const id of chosen.keys()) if (!services.has(id)) chosen.delete(id);
+    },
+    has: (serviceId) => chosen.has(serviceId),
+  };
+}

@@ -1,0 +1,91 @@
+/** Watches the paths to the nodes that have VMs of a network. */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { repeatUntilStopped } from "#base/waiting.ts";
+import type { FindToolOptions } from "#process/find-tool.ts";
+import type { PathReport } from "./network-plane.ts";
+import type { NetworkView } from "./plan/network-state.ts";
+import { createPathProbes, describePath, judgePath, ROUNDS_FOR_VERDICT } from "./router/path-probes.ts";
+
+export interface PathWatch {
+  /** Idempotent. */
+  start(): void;
+  /** By node. */
+  readonly reports: ReadonlyMap<string, PathReport>;
+  /** @throws BlixardError NETWORK_UNAVAILABLE, TOOL_FAILED; the signal's reason */
+  probe(nodeId: string, signal: AbortSignal): Promise<PathReport>;
+  stop(): Promise<void>;
+}
+
+export interface PathWatchOptions {
+  readonly namespacePath: string;
+  readonly view: () => NetworkView;
+  readonly search: FindToolOptions;
+  readonly clock: Clock;
+  /** Also for the first verdict about a node, unless that is good. */
+  readonly onChange: (report: PathReport) => void;
+  readonly onError: (error: unknown) => void;
+}
+
+const ROUND_MS = 1_000;
+/** For a caller who waits. Later rounds also see late answers. */
+const QUICK_ROUND_MS = 300;
+const RETRY_MS = 30_000;
+
+export function watchPaths({ namespacePath, view, search, clock, onChange, onError }: PathWatchOptions): PathWatch {
+  const probes = createPathProbes(namespacePath, search, clock);
+  const stopped = new AbortController();
+  let reports = new Map<string, PathReport>();
+  let history = new Map<string, readonly PathReport["state"][]>();
+
+  async function pass(signal: AbortSignal): Promise<void> {
+    const { members, neighbors, nodeId, network } = view();
+    const nodeIds = new Set(members.values().map((member) => member.nodeId));
+    const targets = [...neighbors.values()].filter(({ id }) => id !== nodeId && nodeIds.has(id));
+    const answers = await probes.round(targets, ROUND_MS, signal);
+    const [before, earlier] = [reports, history];
+    [reports, history] = [new Map(), new Map()];
+    for (const { target, state: latest } of answers) {
+      const states = [...(earlier.get(target.id) ?? []), latest].slice(-ROUNDS_FOR_VERDICT);
+      history.set(target.id, states);
+      const state = judgePath(states);
+      if (state !== undefined) reports.set(target.id, describePath({ target, state }, network.isEncrypted));
+    }
+    for (const [id, report] of reports) if (report.state !== (before.get(id)?.state ?? "good")) onChange(report);
+  }
+
+  const repetition = repeatUntilStopped(clock, async (signal) => {
+    try {
+      await pass(signal);
+      return 0;
+    } catch (error) {
+      if (!signal.aborted) onError(error);
+      return RETRY_MS;
+    }
+  });
+
+  return {
+    start: () => repetition.start(),
+    get reports() {
+      return reports;
+    },
+    async probe(nodeId, signal) {
+      const { neighbors, network } = view();
+      const target = neighbors.get(nodeId);
+      if (target === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", `${nodeId} has no tunnel`);
+      const states: PathReport["state"][] = [];
+      for (;;) {
+        const waitMs = states.length === 0 ? QUICK_ROUND_MS : ROUND_MS;
+        const answers = await probes.round([target], waitMs, AbortSignal.any([signal, stopped.signal]));
+        states.push(...answers.map(({ state }) => state));
+        const state = judgePath(states);
+        if (state !== undefined) return describePath({ target, state }, network.isEncrypted);
+      }
+    },
+    async stop() {
+      stopped.abort(new BlixardError("NETWORK_UNAVAILABLE", "this node no longer has the network"));
+      await repetition.stop();
+      await probes.close();
+    },
+  };
+}

@@ -1,0 +1,78 @@
+/**
+ * Takes the connections of a guest in a private network along when it moves.
+ *
+ *   the guest is halted and sent ─► its connections follow ─► the store decides ─► the receiver takes them over ─► it runs
+ *
+ * Neither node changes anything before the decision, so a migration that fails has nothing to undo. Nothing here fails a
+ * migration: most connections go on even without this.
+ */
+import { once } from "node:events";
+import { type Duplex, duplexPair } from "node:stream";
+import type { Clock } from "#base/clock.ts";
+import { unlessAborted, withDeadline } from "#base/waiting.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
+import { createLineSplitter } from "#process/line-splitter.ts";
+import type { ConnectChannel } from "../../runtime.ts";
+
+export interface ConnectionTransfer {
+  /** Opens the channel early, so that the halted guest does not wait for that. `send` never rejects. */
+  open(connect: ConnectChannel): Disposable & { send(): Promise<void> };
+  /** The other end of `open`. Undefined: this is another channel. */
+  receive(channel: number): Duplex | undefined;
+  /** Connects the guest to its network. Never rejects: the network tries again by itself. */
+  arrive(): Promise<void>;
+}
+
+export interface ConnectionTransferOptions {
+  readonly vmId: string;
+  readonly network: GuestInterfaces;
+  /** One that neither the memory nor a disk uses. */
+  readonly channel: number;
+  readonly clock: Clock;
+  readonly warn: (message: string, error: unknown) => void;
+}
+
+const TIMEOUT_MS = 5_000;
+const MAXIMUM_BYTES = 64 * 2 ** 20;
+
+export function createConnectionTransfer(options: ConnectionTransferOptions): ConnectionTransfer {
+  const { vmId, network, channel, clock, warn } = options;
+  let received: string | undefined;
+  return {
+    open(connect) {
+      const opening = connect(channel).then((stream) => stream.on("error", () => undefined));
+      opening.catch(() => undefined);
+      async function send(signal: AbortSignal): Promise<void> {
+        const [stream, line] = await unlessAborted(Promise.all([opening, network.saveConnections(vmId)]), signal);
+        stream.write(`${line}\n`);
+        await once(stream, "data", { signal });
+      }
+      return {
+        send: () =>
+          withDeadline(clock, TIMEOUT_MS, undefined, send).catch((error: unknown) => {
+            warn("the guest's connections could not be sent; some of them may break", error);
+          }),
+        [Symbol.dispose]: () => void opening.then((stream) => stream.destroy()).catch(() => undefined),
+      };
+    },
+    receive(wanted) {
+      if (wanted !== channel) return undefined;
+      const [far, near] = duplexPair();
+      const lines = createLineSplitter({
+        maximumBytes: MAXIMUM_BYTES,
+        onLine(line) {
+          received = line;
+          near.end("\n");
+        },
+      });
+      near.on("error", () => undefined).on("data", (chunk: Buffer) => lines.push(chunk));
+      return far;
+    },
+    async arrive() {
+      await network.connect(vmId, received).catch((error: unknown) => {
+        warn("a guest that has arrived could not be connected to its network", error);
+      });
+      received = undefined;
+    },
+  };
+}

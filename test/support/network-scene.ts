@@ -1,0 +1,224 @@
+/**
+ * Nodes with real data planes in a lab (network-lab.ts). The scene takes the place of the cluster: it tells the planes
+ * what it wants. Namespaces take the place of guests.
+ */
+import assert from "node:assert/strict";
+import { mkdir, mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type {
+  NetworkMember,
+  NetworkPeer,
+  NetworkRule,
+  NetworkService,
+  PrivateNetwork,
+} from "#model/network/network.ts";
+import { createNetworkPlane, type NetworkPlaneOptions } from "#network/create-network-plane.ts";
+import { tapNameOf } from "#network/guest-interface.ts";
+import type { NetworkChange, NetworkPlane } from "#network/network-plane.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
+import { createNetworkLab, ipIn, type LabNamespace, labTools, type NetworkLab, plugGuest } from "./network-lab.ts";
+
+export const TUNNEL_PORT = 7001;
+
+export interface SceneNode {
+  readonly id: string;
+  readonly machine: LabNamespace & { readonly address: string };
+  readonly runDir: string;
+  readonly telemetry: MemoryTelemetry;
+  plane: NetworkPlane;
+  /** It hears nothing from the cluster until `reconnect`. */
+  isCutOff: boolean;
+  /** Starts another plane, as a new daemon does. @param meanwhile runs while there is none */
+  restart(meanwhile?: () => Promise<void>): Promise<void>;
+  /** Gets everything. */
+  reconnect(): Promise<void>;
+}
+
+export interface SceneGuest extends LabNamespace {
+  readonly id: string;
+  readonly address: string;
+  node: SceneNode;
+  /** The namespace of its network on its node. */
+  routerPath: string;
+}
+
+type Tables = { networks: PrivateNetwork; members: NetworkMember; rules: NetworkRule; services: NetworkService };
+type SceneChange = { readonly [Table in keyof Tables]?: Readonly<Record<string, Tables[Table] | undefined>> };
+
+export interface NetworkScene extends AsyncDisposable {
+  readonly lab: NetworkLab;
+  readonly nodes: readonly SceneNode[];
+  /** Resolves when every node that is not cut off has applied it. */
+  change(change: SceneChange): Promise<void>;
+  changeMember(id: string, values: Partial<NetworkMember>): Promise<void>;
+  /** A running guest, which serves TCP and UDP at port 80. Its ID is its name. */
+  addGuest(name: string, node: SceneNode, values: Partial<NetworkMember> & { address: string }): Promise<SceneGuest>;
+  /** Gives the guest a new interface on its node, as a boot does. */
+  plug(guest: SceneGuest): Promise<void>;
+  /** In the order of a migration. @param beforeDecision false: the migration is called off */
+  move(guest: SceneGuest, to: SceneNode, beforeDecision?: () => Promise<boolean>): Promise<void>;
+}
+
+export function aNetwork(values: Partial<PrivateNetwork> = {}): PrivateNetwork {
+  const { id = "shop" } = values;
+  return {
+    id,
+    name: id,
+    project: "default",
+    range: "10.9.0.0/16",
+    tunnelId: 1,
+    egress: false,
+    isEncrypted: false,
+    ...values,
+  };
+}
+
+export function aMember(id: string, values: Partial<NetworkMember> & { address: string }): NetworkMember {
+  const unplaced = { nodeId: undefined, nextNodeId: undefined, epoch: 1 };
+  return { id, name: id, networkId: "shop", labels: {}, serviceIds: [], ...unplaced, ...values };
+}
+
+export function aService(id: string, values: Partial<NetworkService> & { address: string }): NetworkService {
+  const inside = { published: undefined, floatingAddress: undefined, check: undefined };
+  return {
+    id,
+    name: id,
+    networkId: "shop",
+    selector: [],
+    protocol: "tcp",
+    port: 8080,
+    targetPort: 80,
+    ...inside,
+    ...values,
+  };
+}
+
+export async function createNetworkScene(
+  nodeCount: number,
+  options: Partial<NetworkPlaneOptions> = {},
+): Promise<NetworkScene> {
+  await using all = new AsyncDisposableStack();
+  const directory = await mkdtemp(join(tmpdir(), "blixard-networks-"));
+  all.defer(() => rm(directory, { recursive: true }));
+  const lab = all.use(await createNetworkLab());
+  const state = {
+    networks: new Map<string, PrivateNetwork>(),
+    members: new Map<string, NetworkMember>(),
+    rules: new Map<string, NetworkRule>(),
+    services: new Map<string, NetworkService>(),
+    peers: new Map<string, NetworkPeer>(),
+  };
+
+  async function tell(node: SceneNode, change: NetworkChange): Promise<void> {
+    node.plane.update(change);
+    for (const id of state.networks.keys()) await node.plane.inspect(id);
+  }
+
+  async function addNode(number: number): Promise<SceneNode> {
+    const id = `node-${number}`;
+    const machine = await lab.addMachine(number);
+    const runDir = join(directory, id);
+    await mkdir(runDir);
+    const telemetry = createMemoryTelemetry();
+    async function startPlane(): Promise<NetworkPlane> {
+      const plane = createNetworkPlane({
+        ...{ nodeId: id, dataDir: runDir, runDir, edge: undefined, tools: labTools, isRoot: true, telemetry },
+        tunnel: { address: machine.address, vxlan: TUNNEL_PORT, wireGuard: TUNNEL_PORT + 1 },
+        limits: { maxConnections: 1_024, maxConnectionRate: 5_000 },
+        hostNamespacePath: machine.path,
+        clock: createSystemClock(),
+        random: Math.random,
+        ...options,
+      });
+      const support = await plane.start();
+      assert.ok(support.kind === "supported", JSON.stringify(support));
+      state.peers.set(id, { ...support.endpoint, id, isHealthy: true });
+      return plane;
+    }
+    const node: SceneNode = {
+      ...{ id, machine, runDir, telemetry, plane: await startPlane(), isCutOff: false },
+      async restart(meanwhile) {
+        await node.plane.stop();
+        await meanwhile?.();
+        node.plane = await startPlane();
+        if (!node.isCutOff) await node.reconnect();
+      },
+      async reconnect() {
+        node.isCutOff = false;
+        await tell(node, { ...state, isComplete: true });
+      },
+    };
+    all.defer(async () => {
+      node.plane.update({ ...changeOf({}), isComplete: true });
+      await node.plane.stop();
+    });
+    return node;
+  }
+
+  const nodes = await Promise.all(Array.from({ length: nodeCount }, (_, index) => addNode(index + 1)));
+  await Promise.all(nodes.map((node) => node.reconnect()));
+
+  async function change(wanted: SceneChange): Promise<void> {
+    for (const [table, values] of Object.entries(wanted)) {
+      const kept: Map<string, unknown> = state[table as keyof Tables];
+      for (const [id, value] of Object.entries(values))
+        void (value === undefined ? kept.delete(id) : kept.set(id, value));
+    }
+    await Promise.all(nodes.filter(({ isCutOff }) => !isCutOff).map((node) => tell(node, changeOf(wanted))));
+  }
+
+  async function changeMember(id: string, values: Partial<NetworkMember>): Promise<void> {
+    await change({ members: { [id]: { ...(state.members.get(id) ?? assert.fail(`no member ${id}`)), ...values } } });
+  }
+
+  const { signal } = new AbortController();
+
+  async function plug(guest: SceneGuest): Promise<void> {
+    const { guests } = guest.node.plane;
+    const { range = "" } = state.networks.get(state.members.get(guest.id)?.networkId ?? "") ?? {};
+    guest.routerPath = await guests.prepare(guest.id, signal);
+    await plugGuest(guest, { ...guest, range }, guest.routerPath);
+    await guests.connect(guest.id);
+  }
+
+  async function move(guest: SceneGuest, to: SceneNode, beforeDecision?: () => Promise<boolean>): Promise<void> {
+    const { id, node: from } = guest;
+    await changeMember(id, { nextNodeId: to.id });
+    const routerPath = await to.plane.guests.prepare(id, signal);
+    const connections = await from.plane.guests.saveConnections(id);
+    if ((await beforeDecision?.()) === false) {
+      await Promise.all([changeMember(id, { nextNodeId: undefined }), to.plane.guests.remove(id)]);
+      return;
+    }
+    // It arrives down, so the guest is silent until it is connected. A real tap would stay behind for a moment.
+    const name = tapNameOf(id);
+    await ipIn(guest.routerPath, `link set dev ${name} netns ${routerPath}`, `tuntap add dev ${name} mode tap`);
+    await Promise.all([
+      to.plane.guests.connect(id, connections),
+      changeMember(id, { nodeId: to.id, nextNodeId: undefined }),
+    ]);
+    await from.plane.guests.remove(id);
+    Object.assign(guest, { node: to, routerPath });
+  }
+
+  const kept = all.move();
+  return {
+    ...{ lab, nodes, change, changeMember, plug, move },
+    async addGuest(name, node, values) {
+      const guest = { ...(await lab.addNamespace()), id: name, address: values.address, node, routerPath: "" };
+      await guest.call("serve", { name, port: 80 });
+      await change({ members: { [name]: aMember(name, { nodeId: node.id, ...values }) } });
+      await plug(guest);
+      return guest;
+    },
+    [Symbol.asyncDispose]: () => kept.disposeAsync(),
+  };
+}
+
+function changeOf({ networks, members, rules, services }: SceneChange): NetworkChange {
+  const mapOf = <Value>(values: Readonly<Record<string, Value>> = {}) => new Map(Object.entries(values));
+  const tables = { networks: mapOf(networks), members: mapOf(members), rules: mapOf(rules), services: mapOf(services) };
+  return { ...tables, peers: new Map(), isComplete: false };
+}
