@@ -3,6 +3,7 @@
  * the machine; the load is printed before and after.
  */
 import { benchApiThroughput } from "./api-throughput.ts";
+import { benchApply } from "./apply.ts";
 import { benchCollectorOutage } from "./collector-outage.ts";
 import { benchConsoleFlood } from "./console-flood.ts";
 import { benchCreateVms } from "./create-vms.ts";
@@ -25,6 +26,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   "record-cell": benchRecordCell,
   "scrape-series": benchScrapeSeries,
   "vm-list": benchVmList,
+  apply: benchApply,
   "daemon-memory": benchDaemonMemory,
   templates: benchTemplates,
   "freed-memory": benchFreedMemory,

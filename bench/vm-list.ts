@@ -23,9 +23,9 @@ export async function benchVmList(): Promise<BenchmarkRow[]> {
   ];
 }
 
-function elapsedMs(program: string, ...args: readonly string[]): number {
+export function elapsedMs(program: string, ...args: readonly string[]): number {
   const startedAt = performance.now();
-  const { status, stderr } = spawnSync(program, args, { encoding: "utf8" });
+  const { status, stderr } = spawnSync(program, args, { encoding: "utf8", maxBuffer: 2 ** 26 });
   if (status !== 0) throw new Error(`${program} ${args.join(" ")} failed:\n${stderr}`);
   return performance.now() - startedAt;
 }

@@ -39,7 +39,9 @@ async function main(argv: readonly string[]): Promise<number> {
   // The reference of commands needs the new code, because it loads the commands.
   const { generateConfigurationReference } = await import("./generate/configuration-reference.ts");
   const { generateCliReference } = await import("./generate/cli-reference.ts");
+  const { generateFileReference } = await import("./generate/file-reference.ts");
   const references = new Map([
+    ...generateFileReference(),
     ...generateConfigurationReference(),
     ...(await generateCliReference()),
     ...generateFindingsIndex(root),

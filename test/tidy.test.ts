@@ -35,7 +35,16 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   image: ["model", "process", ...SIGNALS],
   trust: ["model", "process"],
   agent: ["model", "kinds", "runtime", "network/network-plane.ts", "image", ...SIGNALS],
-  control: ["model", "kinds", "store", "trust", "agent/control-plane.ts", ...SIGNALS, "gen/api"],
+  control: [
+    "model",
+    "kinds",
+    "wire/vm-spec-codec.ts",
+    "store",
+    "trust",
+    "agent/control-plane.ts",
+    ...SIGNALS,
+    "gen/api",
+  ],
   peer: ["model", "kinds", "wire", "image", "trust", ...PORTS_OF_NODE, ...SIGNALS, "gen/api"],
   api: [
     "model",

@@ -1,6 +1,4 @@
 /** Generates docs/reference/cli.md from the commands of the CLI. */
-import { vmFileSchema } from "../../src/cli/vm/vm-file.ts";
-import { isSection, type Key, type SectionKeys } from "../../src/config/schema-types.ts";
 import { type CommandHelp, describeCommands } from "./command-help.ts";
 import { escapeCell } from "./markdown.ts";
 import type { GeneratedFiles } from "./output.ts";
@@ -32,36 +30,9 @@ const INTRODUCTION = `# Command line
 **Traces.** A command that changes something starts a trace that continues in the node and in the guest. When the command ends, it sends its spans to the node. If \`TRACEPARENT\` and \`TRACESTATE\` are set, the command continues that trace.
 `;
 
-const VM_FILE = `## VM files
-
-\`blixard vm create -f FILE\` reads the options of \`vm create\` from a TOML file. Options on the command line override the file: labels and variables are added to those of the file, ports and disks replace them. All mistakes are reported at once, with line and column. \`\${env:NAME}\` is replaced as in the configuration.
-
-\`\`\`toml
-name = "web"
-image = "demo"
-vcpus = 2
-memory = "512MiB"
-restart = "on-failure"
-
-[labels]
-tier = "web"
-
-[network]
-publish = ["8080:80"]
-
-[[disks]]
-name = "data"
-size = "10GiB"
-persistent = true
-\`\`\`
-
-| key | type | meaning |
-|---|---|---|
-`;
-
 export async function renderCliReference(): Promise<string> {
   const chapters = (await describeCommands()).map(commandChapter);
-  return [INTRODUCTION, "## Commands\n", ...chapters, `${VM_FILE}${vmFileRows(vmFileSchema, "").join("")}`].join("\n");
+  return [INTRODUCTION, "## Commands\n", ...chapters].join("\n");
 }
 
 export async function generateCliReference(): Promise<GeneratedFiles> {
@@ -80,15 +51,4 @@ function inputTable({ inputs }: CommandHelp): string {
 
 function exampleBlock({ examples }: CommandHelp): string {
   return `\`\`\`sh\n${examples.map(({ command, explanation }) => `# ${explanation}\n${command}\n`).join("")}\`\`\`\n`;
-}
-
-function vmFileRows(keys: SectionKeys, prefix: string): readonly string[] {
-  return Object.entries(keys).flatMap(([name, item]) =>
-    isSection(item) ? vmFileRows(item.keys, `${prefix}${name}.`) : [vmFileRow(`${prefix}${name}`, item)],
-  );
-}
-
-function vmFileRow(path: string, key: Key<unknown>): string {
-  const extra = path === "disks" ? " Each disk has `name`, `size` and optionally `persistent = true`." : "";
-  return `| \`${path}\` | ${escapeCell(key.kind.type)} | ${escapeCell(key.description + extra)} |\n`;
 }

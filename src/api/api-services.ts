@@ -8,6 +8,7 @@ import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.t
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
+import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
@@ -22,6 +23,7 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { callKey } from "./call/call.ts";
 import { CALLER_HEADER, formatForwardedCaller } from "./call/forwarded-caller.ts";
 import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
+import { type ApplyHandlerOptions, createApplyHandler } from "./handlers/apply-handler.ts";
 import { createClusterHandler, type ClusterHandlerOptions } from "./handlers/cluster-handler.ts";
 import { type ControlPlaneHandlerOptions, createControlPlaneHandler } from "./handlers/control-plane-handler.ts";
 import { createExplainHandler } from "./handlers/explain-handler.ts";
@@ -50,6 +52,7 @@ export interface ApiServicesOptions
     TelemetryHandlerOptions,
     OrphanHandlerOptions,
     ObjectHandlerOptions,
+    Pick<ApplyHandlerOptions, "applyLocks">,
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
     Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "maximumVmsPerNode" | "imagesAt">,
@@ -91,6 +94,7 @@ export const apiServices: readonly ApiService[] = [
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
   ...allKinds.map((kind) => service(kind.service, (options) => createObjectHandler(kind, options))),
+  service(ApplyService, createApplyHandler),
   service(NodeService, createNodeHandler),
   service(ExplainService, createExplainHandler),
   service(OrphanService, createOrphanHandler),

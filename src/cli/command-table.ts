@@ -335,6 +335,18 @@ export const kindVerbs: Readonly<Record<string, NounEntry["verbs"]>> = {};
 
 /** Commands without a verb. */
 export const plainCommands: Readonly<Record<string, VerbEntry>> = {
+  apply: {
+    summary: "Makes the cluster match a file.",
+    load: async () => (await import("./commands/apply/apply.ts")).apply,
+  },
+  diff: {
+    summary: "Shows what an apply would change.",
+    load: async () => (await import("./commands/apply/diff.ts")).diff,
+  },
+  export: {
+    summary: "Writes a project as a file.",
+    load: async () => (await import("./commands/apply/export.ts")).exportCommand,
+  },
   ui: {
     summary: "Opens the web console.",
     load: async () => (await import("./commands/ui.ts")).ui,

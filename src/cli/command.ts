@@ -73,6 +73,8 @@ export interface Command<A extends Arguments = Arguments, O extends Options = Op
   readonly examples: readonly Example[];
   /** The command changes nothing, and starts faster because of this: see trace/command-trace.ts. */
   readonly readOnly?: boolean;
+  /** Exit code 1 is its answer, as for `diff`. So a refusal has 2. */
+  readonly answersWithExitCode?: boolean;
   /** Ctrl-C or SIGTERM is its normal end. Other commands cannot exit with 0 after a signal. */
   readonly runsUntilSignal?: boolean;
   /** Resolves on success, with an exit code other than 0, or with a program to run. */

@@ -61,10 +61,10 @@ export function renderFailure(error: unknown, style: Style): readonly string[] {
 }
 
 /** For programs: one line of JSON. */
-export function failureAsJson(error: unknown): string {
+export function failureAsJson(error: unknown, exitCode = exitCodeOf(error)): string {
   const { code, hint, field, fault, message } = describe(error);
   const causes = causeChain(error).slice(1);
-  return JSON.stringify({ error: { code, message, causes, hint, field, fault, exitCode: exitCodeOf(error) } });
+  return JSON.stringify({ error: { code, message, causes, hint, field, fault, exitCode } });
 }
 
 function describe(thrown: unknown): BlixardError {

@@ -78,9 +78,9 @@ test("no option of any command drops a value: it adds up, or is refused when it 
 test("two values for one label or variable are refused, and so is an empty word among several", async () => {
   await using node = await FakeNode.start({});
   const twice = join(node.directory, "twice.toml");
-  await writeFile(twice, 'image = "app"\nenvironment = ["A=1", "A=2"]');
+  await writeFile(twice, '[[vm]]\nimage = "app"\nenvironment = ["A=1", "A=2"]');
   const empty = join(node.directory, "empty.toml");
-  await writeFile(empty, 'image = "app"\nuser = ""\nuser_data = ""');
+  await writeFile(empty, '[[vm]]\nimage = "app"\nuser = ""\nuser_data = ""');
   for (const [argv, expected] of [
     [["list", "--label", "app=a", "--label", "app=b"], /--label: "app" is given twice/],
     [["update", "web", "-l", "app=a", "-l", "app=b"], /--label: "app" is given twice/],

@@ -86,7 +86,9 @@ async function execute(
     const failure = io.interrupted.aborted
       ? new InterruptedError()
       : withProject(asBlixardError(error), options["project"]);
-    return { exitCode: await reportFailure(failure, printer.format, io), failure };
+    const isAmbiguous = command.answersWithExitCode === true && exitCodeOf(failure) === exitCodes.yourFault;
+    const exitCode = isAmbiguous ? exitCodes.usage : exitCodeOf(failure);
+    return { exitCode: await reportFailure(failure, printer.format, io, exitCode), failure };
   }
 }
 
@@ -135,11 +137,18 @@ function withProject(error: unknown, project: unknown): unknown {
 }
 
 /** Writes the error to stderr. Resolves with its exit code. */
-export async function reportFailure(error: unknown, format: OutputFormat, io: CliIo): Promise<number> {
+export async function reportFailure(
+  error: unknown,
+  format: OutputFormat,
+  io: CliIo,
+  exitCode = exitCodeOf(error),
+): Promise<number> {
   try {
     if (!(error instanceof InterruptedError || error instanceof OutputClosedError)) {
       const lines =
-        format === "json" ? [failureAsJson(error)] : renderFailure(error, chooseStyle(io.stderr, io.environment));
+        format === "json"
+          ? [failureAsJson(error, exitCode)]
+          : renderFailure(error, chooseStyle(io.stderr, io.environment));
       // If a service cannot start, `journalctl -p err` shows why.
       const priority = writesToJournal(io.environment) ? "<3>" : "";
       await io.stderr.write(lines.map((line) => `${priority}${line}\n`).join(""));
@@ -149,5 +158,5 @@ export async function reportFailure(error: unknown, format: OutputFormat, io: Cl
   } catch {
     // Nobody reads stderr either.
   }
-  return exitCodeOf(error);
+  return exitCode;
 }

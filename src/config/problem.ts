@@ -35,15 +35,13 @@ export const MAXIMUM_SHOWN_PROBLEMS = 50;
 export class ConfigError extends BlixardError {
   readonly problems: readonly Problem[];
 
-  constructor(subject: string, problems: readonly Problem[]) {
+  constructor(subject: string, problems: readonly Problem[], hint = "Fix the problems above. Nothing was started.") {
     const sorted = problems.toSorted(byPlace);
     const count = sorted.length === 1 ? "1 problem" : `${sorted.length} problems`;
     const shown = sorted.slice(0, MAXIMUM_SHOWN_PROBLEMS).map((problem) => `  ${formatProblem(problem)}`);
     const rest = sorted.length - shown.length;
     const more = rest === 0 ? [] : [`  … and ${rest} more`];
-    super("CONFIG_INVALID", `${subject} has ${count}:\n${[...shown, ...more].join("\n")}`, {
-      hint: "Fix the problems above. Nothing was started.",
-    });
+    super("CONFIG_INVALID", `${subject} has ${count}:\n${[...shown, ...more].join("\n")}`, { hint });
     this.problems = sorted;
   }
 }

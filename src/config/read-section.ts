@@ -25,6 +25,8 @@ export interface ReadSectionOptions {
   readonly readSubstitute?: (path: string) => string;
   /** Name of the content, for messages about unknown keys: `the configuration`. */
   readonly subject: string;
+  /** Replaces both the section and the subject in these messages: `in [[vm]]`. */
+  readonly where?: string;
   readonly problems: Problem[];
   readonly warnings: string[];
 }
@@ -37,12 +39,16 @@ export function readDocument(
 ): Map<string, ReadValue> {
   options.problems.push(...document.problems);
   options.warnings.push(...document.warnings.map(formatProblem));
+  return document.structureKnown ? readTable(document.root, keys, options) : new Map();
+}
+
+export function readTable(table: TomlTable, keys: SectionKeys, options: ReadSectionOptions): Map<string, ReadValue> {
   const values = new Map<string, ReadValue>();
-  if (document.structureKnown) readTable(document.root, keys, "", options, values);
+  readEntries(table, keys, "", options, values);
   return values;
 }
 
-function readTable(
+function readEntries(
   table: TomlTable,
   keys: SectionKeys,
   prefix: string,
@@ -65,7 +71,7 @@ function readInnerSection(
   values: Map<string, ReadValue>,
 ): void {
   if (entry.node.kind === "table") {
-    readTable(entry.node, item.keys, `${path}.`, options, values);
+    readEntries(entry.node, item.keys, `${path}.`, options, values);
     return;
   }
   const message = "expected a table of keys";
@@ -123,7 +129,7 @@ function unknownKey(
   const suggestion = worth ? (suggest(name, Object.keys(keys)) ?? elsewhere(name, keys)) : undefined;
   return {
     place: placeOf(options.file, entry.keyAt),
-    message: `unknown key ${section} of ${options.subject}`,
+    message: `unknown key ${options.where ?? `${section} of ${options.subject}`}`,
     text: `"${shorten(name)}"`,
     ...(suggestion === undefined ? {} : { suggestion: `"${suggestion}"` }),
   };

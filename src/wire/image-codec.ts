@@ -24,6 +24,8 @@ export function imageRecordFromMessage(message: ImageRecord): ImageManifest {
     guestAgent: message.guestAgent,
     createTimeMs: timeFromMessage(message.createTime),
     operationId: message.operationId,
+    ...(message.source && { source: message.source }),
+    ...(message.appliedFrom !== "" && { appliedFrom: message.appliedFrom }),
     ...(message.guest === undefined ? {} : { guest: savedGuestFromRecord(message.guest) }),
   };
 }
@@ -38,6 +40,8 @@ export function imageRecordToMessage(image: ImageManifest): ImageRecord {
     createTime: timeToMessage(image.createTimeMs),
     guestAgent: image.guestAgent,
     operationId: image.operationId,
+    source: image.source,
+    appliedFrom: image.appliedFrom ?? "",
     guest: image.guest && savedGuestToRecord(image.guest),
   });
 }

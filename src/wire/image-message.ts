@@ -26,6 +26,7 @@ export function imageToMessage(image: ImageManifest, usedBy: readonly string[], 
     sizeBytes: BigInt(image.files.reduce((bytes, file) => bytes + file.sizeBytes, 0)),
     createTime: timeToMessage(image.createTimeMs),
     guestAgent: image.guestAgent,
+    source: image.source,
     usedBy: [...usedBy],
   });
 }

@@ -93,7 +93,7 @@ export class DocumentSession implements AsyncDisposable {
 
   /** @throws AssertionError with all output if a command fails */
   async run(script: string): Promise<string> {
-    this.#hasVms ||= /vm create|CreateVm/.test(script);
+    this.#hasVms ||= /vm create|CreateVm|blixard apply/.test(script);
     // Programs that readers must install are in the cache of the tests.
     const path = [process.env["PATH"], ...toolFolders(findCacheDir(process.env))].join(":");
     const child = spawn("bash", ["-euo", "pipefail", "-c", await this.#localise(script)], {

@@ -2,7 +2,7 @@
  * Tests every code block in the documents. The words after the opening fence say how:
  *
  *   toml config[=FILE]  a configuration: it loads; with FILE, the document's node uses it
- *   toml vm[=FILE]      a VM file: it parses; with FILE, later commands find it
+ *   toml objects[=FILE] a file for `apply`: it parses, and follows the JSON Schema; with FILE, later commands find it
  *   sh start            starts the document's own node (again); documents without it share one
  *   sh node             runs against the document's node, a real one with real guests
  *   sh cloud            the same, with a small guest as the cloud image debian-13
@@ -22,8 +22,9 @@ import { after, test } from "node:test";
 import { parse as parseYaml } from "yaml";
 import { allNouns } from "#cli/all-nouns.ts";
 import { plainCommands } from "#cli/command-table.ts";
-import { parseVmFile } from "#cli/vm/vm-file.ts";
+import { parseFile } from "#cli/file/read-file.ts";
 import { parseConfig } from "#config/config.ts";
+import { followsFileSchema } from "#test/support/file-schema.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { DocumentSession } from "./document-session.ts";
 import { parseSnippets, type Snippet } from "./markdown.ts";
@@ -34,6 +35,7 @@ const documents = [
   "CONTRIBUTING.md",
   ...globSync("docs/{tutorials,how-to,how-to/integrations,explanation}/*.md", { cwd: repositoryDir }).toSorted(),
   "docs/reference/api.md",
+  "docs/reference/file.md",
   "docs/reference/node.md",
 ].filter((document) => readFileSync(join(repositoryDir, document), "utf8").includes("```"));
 
@@ -73,7 +75,7 @@ test("a block without a known word after its fence is refused", async () => {
 });
 
 async function follow({ info, text }: Snippet, session: DocumentSession | undefined): Promise<void> {
-  const [, kind = "", , file] = /^(toml config|toml vm)(=(\S+))?$/.exec(info) ?? [undefined, info];
+  const [, kind = "", , file] = /^(toml config|toml objects)(=(\S+))?$/.exec(info) ?? [undefined, info];
   switch (kind) {
     case "toml config":
       parseConfig({
@@ -84,8 +86,9 @@ async function follow({ info, text }: Snippet, session: DocumentSession | undefi
       });
       if (file !== undefined) await session?.write(file, text);
       return;
-    case "toml vm":
-      parseVmFile(file ?? "vm.toml", text, {});
+    case "toml objects":
+      assert.deepEqual(parseFile(file ?? "vm.toml", text, secretsIn(text)).problems, []);
+      assert.ok(followsFileSchema(text));
       if (file !== undefined) await session?.write(file, text);
       return;
     case "sh start":

@@ -79,7 +79,7 @@ test("a VM can be described on standard input", async () => {
     return { vm: runningVm };
   };
   await using node = await FakeNode.start({ vms: { createVm } });
-  const file = String.raw`name = 'web'\nimage = 'debian'\nvcpus = 3`;
+  const file = String.raw`[[vm]]\nname = 'web'\nimage = 'debian'\nvcpus = 3`;
   const { ended, errors } = start(node, "bash", ["-c", `printf "${file}" | "${LAUNCHER}" vm create -f -`]);
   assert.equal(await ended, 0, errors());
   assert.deepEqual(vcpus, [3]);
@@ -107,7 +107,7 @@ test("the standard input may be a socket, as programs in Node.js pass it", async
   };
   await using node = await FakeNode.start({ vms: { createVm } });
   for (const [args, input] of [
-    [["-f", "-"], `image = "debian"\nuser_data = "#!/bin/sh"`],
+    [["-f", "-"], `[[vm]]\nimage = "debian"\nuser_data = "#!/bin/sh"`],
     [["--image", "debian", "--user-data", "-"], "#!/bin/sh\n"],
   ] as const) {
     const { child, ended, errors } = start(node, LAUNCHER, ["vm", "create", "web", ...args], "pipe");
@@ -121,7 +121,7 @@ test("an empty description on standard input is noticed at once", async () => {
   await using node = await FakeNode.start({});
   const { ended, errors } = start(node, "bash", ["-c", `true | "${LAUNCHER}" vm create -f -`]);
   assert.equal(await ended, 2);
-  assert.match(errors(), /the VM needs a name/);
+  assert.match(errors(), /must declare one VM/);
 });
 
 for (const signal of ["SIGINT", "SIGTERM"] as const) {

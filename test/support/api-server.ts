@@ -50,6 +50,7 @@ import { createStatusRepository } from "#store/repositories/status-repository.ts
 import { createNodeRepository, type NodeRepository } from "#store/repositories/node-repository.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
 import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
+import { createApplyLocks } from "#store/repositories/apply-locks.ts";
 import { createOrphanRepository } from "#store/repositories/orphan-repository.ts";
 import type { Consensus } from "#store/kv/consensus.ts";
 import { createServerRepository } from "#store/repositories/server-repository.ts";
@@ -291,6 +292,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       newObjectId: randomUUID,
     }),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, parts.withinQuota) }),
+    applyLocks: createApplyLocks(store, clock),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),

@@ -4,6 +4,8 @@ import type { Image, ImageService, ImportImageHeader, ImportImageRequest } from 
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { CatalogImage, ImageManifest } from "#model/image/image.ts";
+import { parseOrigin } from "#model/applied.ts";
+import { parseImageSource } from "#model/image/image-source.ts";
 import { parseImageName, parseOperationId } from "#model/names.ts";
 import { imageNotFound } from "#model/not-found.ts";
 import type { ProjectSelection } from "#model/access/principal.ts";
@@ -34,35 +36,11 @@ const MAXIMUM_PIECE_BYTES = 2 ** 20;
 
 export function createImageHandler(options: ImageHandlerOptions): ServiceImpl<typeof ImageService> {
   const { images, manifests, cache, clock } = options;
+  const deleteImage = createImageDeletion(options);
 
   function toMessage(manifest: ImageManifest, selection: ProjectSelection, { values }: HandlerContext): Image {
     const { image, usedBy, shared } = showImage(cache.snapshot(), manifest, principalOf(values), selection);
     return imageToMessage(image, usedBy, shared);
-  }
-
-  /** Disks of a VM that was created from a disk image need that image. */
-  function refuseWhileOrphansNeedIt(image: ProjectObject): void {
-    const view = cache.snapshot();
-    const digest = view.images.get(qualifiedName(image))?.value.digest;
-    const user = view.orphans().find(({ orphan }) => {
-      const vm = orphan?.description;
-      return vm !== undefined && vm.imageDigest === digest && [SHARED, vm.project].includes(image.project);
-    });
-    if (user === undefined) return;
-    throw new BlixardError("IMAGE_IN_USE", `image ${image.name} is used by an orphan, VM ${user.vmId}`, {
-      hint: "Its disks need the image. `blixard orphan list` shows the orphan, and `blixard orphan adopt` makes it a VM again.",
-    });
-  }
-
-  async function deleteImage(request: ProjectObject & { readonly operationId: string }, signal: AbortSignal) {
-    const named = { project: request.project, name: parseImageName(request.name) };
-    const operationId = parseOperationId(request.operationId) ?? options.newOperationId();
-    refuseWhileOrphansNeedIt(named);
-    const { revision, image } = await manifests.delete({ ...named, operationId, timeMs: clock.now() }, { signal });
-    // Does nothing if the same request has deleted it before, because another image may have the name now.
-    if (image !== undefined) await images.remove(image);
-    await readBack(cache, clock, revision, signal);
-    return {};
   }
 
   return {
@@ -73,8 +51,12 @@ export function createImageHandler(options: ImageHandlerOptions): ServiceImpl<ty
       const operationId = parseOperationId(header.operationId, "header.operationId") ?? options.newOperationId();
       // The upload may take an hour. The size is only known after it, so only the transaction checks the quota.
       findQuotas(cache.snapshot(), project);
+      const origin = {
+        source: parseImageSource(header.source, "header.source"),
+        appliedFrom: parseOrigin(header.appliedFrom, "header.appliedFrom"),
+      };
       const imported = await images.import(headerInputOf(project, header, operationId), piecesOf(input), signal);
-      const written = await registerImage(imported, clock, () => manifests.create(imported.manifest));
+      const written = await registerImage(imported, clock, () => manifests.create({ ...imported.manifest, ...origin }));
       const { image, created, repeated, revision } = written;
       await readBack(cache, clock, revision, signal);
       if (created || repeated) return { image: imageToMessage(image.value, []) };
@@ -114,6 +96,37 @@ export function createImageHandler(options: ImageHandlerOptions): ServiceImpl<ty
         });
       }),
   };
+}
+
+export function createImageDeletion(options: Omit<ImageHandlerOptions, "listCatalog">) {
+  const { images, manifests, cache, clock } = options;
+
+  /** Disks of a VM that was created from a disk image need that image. */
+  function refuseWhileOrphansNeedIt(image: ProjectObject): void {
+    const view = cache.snapshot();
+    const digest = view.images.get(qualifiedName(image))?.value.digest;
+    const user = view.orphans().find(({ orphan }) => {
+      const vm = orphan?.description;
+      return vm !== undefined && vm.imageDigest === digest && [SHARED, vm.project].includes(image.project);
+    });
+    if (user === undefined) return;
+    throw new BlixardError("IMAGE_IN_USE", `image ${image.name} is used by an orphan, VM ${user.vmId}`, {
+      hint: "Its disks need the image. `blixard orphan list` shows the orphan, and `blixard orphan adopt` makes it a VM again.",
+    });
+  }
+
+  async function deleteImage(request: ProjectObject & { readonly operationId: string }, signal: AbortSignal) {
+    const named = { project: request.project, name: parseImageName(request.name) };
+    const operationId = parseOperationId(request.operationId) ?? options.newOperationId();
+    refuseWhileOrphansNeedIt(named);
+    const { revision, image } = await manifests.delete({ ...named, operationId, timeMs: clock.now() }, { signal });
+    // Does nothing if the same request has deleted it before, because another image may have the name now.
+    if (image !== undefined) await images.remove(image);
+    await readBack(cache, clock, revision, signal);
+    return {};
+  }
+
+  return deleteImage;
 }
 
 async function readHeader(

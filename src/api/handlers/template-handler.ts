@@ -4,6 +4,7 @@ import type { Template, TemplateService } from "#gen/api/blixard/v1/template_pb.
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { imageOfVm } from "#model/image/image.ts";
+import { parseOrigin } from "#model/applied.ts";
 import { parseImageName, parseOperationId, parseVmReference } from "#model/names.ts";
 import { templateNotFound } from "#model/not-found.ts";
 import { qualifiedName, SHARED } from "#model/project.ts";
@@ -54,6 +55,7 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
       const name = parseImageName(request.name);
       const vm = parseVmReference(request.vm);
       const operationId = parseOperationId(request.operationId) ?? options.newOperationId();
+      const appliedFrom = parseOrigin(request.appliedFrom, "appliedFrom");
       const earlier = await manifests.createdTemplate(operationId, { project, name, vm }, { signal });
       if (earlier !== undefined) return { template: toMessage({ image: earlier, usedBy: [], shared: false }) };
       refuseTakenName(project, name);
@@ -73,7 +75,7 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
         signal,
       );
       const { image, revision } = await registerImage(imported, clock, () =>
-        manifests.createTemplate(imported.manifest, { project, name, vm }),
+        manifests.createTemplate({ ...imported.manifest, appliedFrom }, { project, name, vm }),
       );
       await readBack(cache, clock, revision, signal);
       return { template: toMessage({ image: image.value, usedBy: [], shared: false }) };

@@ -42,6 +42,12 @@ export class NodeConnection implements AsyncDisposable {
     return client(service);
   }
 
+  /** Another connection to the same node, whose requests are about this project. */
+  inProject(project: string): NodeConnection {
+    const find = async (): Promise<NodeAddress> => ({ ...(this.#address ?? (await this.#find())), project });
+    return new NodeConnection(find, this.#trace, this.#interrupted, this.#onOutdated);
+  }
+
   async #open(): Promise<OpenConnection> {
     // Commands without a call should not load it.
     const [address, { openConnection }] = await Promise.all([this.#find(), import("./open-connection.ts")]);

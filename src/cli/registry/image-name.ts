@@ -1,4 +1,5 @@
 /** Names of container images as people type them for Docker, podman and skopeo. Pure. */
+import { resolve } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 
 export interface ContainerImageName {
@@ -47,4 +48,12 @@ function invalidName(source: string, part: string, hint?: string): BlixardError 
   return new BlixardError("IMAGE_INVALID", `${source} is not the name of a container image: ${part} is invalid`, {
     hint: hint ?? "Write docker://REGISTRY/NAME:TAG, docker://REGISTRY/NAME@sha256:DIGEST, or docker://NAME.",
   });
+}
+
+/** Makes the path in a source absolute, also in `oci:DIRECTORY:TAG`. Addresses stay as they are. */
+export function resolveSource(directory: string, source: string): string {
+  if (/^[a-z][a-z0-9+.-]*:\/\//i.test(source)) return source;
+  const [, transport = "", path = source, tag = ""] =
+    /^((?:oci|oci-archive|docker-archive):)([^:]+)(:.+)?$/.exec(source) ?? [];
+  return `${transport}${resolve(directory, path)}${tag}`;
 }

@@ -9,7 +9,6 @@ import {
   invalidOciImage,
   MAXIMUM_OCI_JSON_BYTES,
   type OciDescriptor,
-  type OciManifest,
   ociConfigSchema,
   ociManifestSchema,
   parseOciJson,
@@ -26,6 +25,8 @@ import { openRegistry, type RegistryClient, type RegistryOptions } from "./regis
 export type PullOptions = DownloadOptions & Pick<RegistryOptions, "authFile" | "plainHttp">;
 
 export interface PulledImage extends ContainerArchive {
+  /** As the registry names it. */
+  readonly digest: string;
   /** Deletes the downloaded files. */
   remove(): Promise<void>;
 }
@@ -43,8 +44,10 @@ export async function pullContainerImage(source: string, options: PullOptions): 
   const name = parseContainerImageName(source);
   const { io, signal, authFile, plainHttp } = options;
   const registry = await openRegistry(name, { environment: io.environment, signal, authFile, plainHttp });
-  const image = await findOciImage(await readManifest(registry, name.reference, signal), ({ digest }) =>
-    readManifest(registry, `sha256:${sha256OfDigest(digest)}`, signal),
+  const top = await readManifest(registry, name.reference, signal);
+  const image = await findOciImage(
+    top.manifest,
+    async ({ digest }) => (await readManifest(registry, `sha256:${sha256OfDigest(digest)}`, signal)).manifest,
   );
   const files = new Map<string, DownloadedFile>();
   const blobs = new Map([image.config, ...image.layers].map((blob) => [blob.digest, blob]));
@@ -68,18 +71,21 @@ export async function pullContainerImage(source: string, options: PullOptions): 
   }
   return {
     ...createContainerArchive(image, ({ digest }) => files.get(digest)?.path ?? ""),
+    digest: top.digest,
     async remove() {
       for (const file of files.values()) await file.remove();
     },
   };
 }
 
-async function readManifest(registry: RegistryClient, reference: string, signal: AbortSignal): Promise<OciManifest> {
+async function readManifest(registry: RegistryClient, reference: string, signal: AbortSignal) {
   const path = `manifests/${reference}`;
   const response = await registry.get(path, { accept: MANIFEST_TYPES.join(", ") });
   const text = await readText(registry.addressOf(path), response, MAXIMUM_OCI_JSON_BYTES, signal);
-  if (reference.startsWith("sha256:")) requireDigest(createHash("sha256").update(text), reference);
-  return parseOciJson(ociManifestSchema, text, `manifest ${reference}`);
+  const hash = createHash("sha256").update(text);
+  if (reference.startsWith("sha256:")) requireDigest(hash.copy(), reference);
+  const manifest = parseOciJson(ociManifestSchema, text, `manifest ${reference}`);
+  return { manifest, digest: `sha256:${hash.digest("hex")}` };
 }
 
 async function downloadBlob(

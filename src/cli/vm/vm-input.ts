@@ -93,7 +93,7 @@ export function readVmFileInput(stdin: InputStream, signal: AbortSignal): Promis
     }
     const text = Buffer.concat(pieces);
     if (bytes <= MAXIMUM_CONFIG_BYTES && isUtf8(text)) return text.toString();
-    return usageError("the standard input is not a VM file", "Give a text in TOML of at most 1 MiB.");
+    return usageError("the standard input is not a file of Blixard", "Give a text in TOML of at most 1 MiB.");
   };
   return unlessAborted(read(), signal);
 }

@@ -137,7 +137,8 @@ function nonEmpty(values: unknown): unknown {
   return Array.isArray(values) && values.length > 0 ? values : undefined;
 }
 
-function networkOf(text: string): NetworkDraft {
+/** @throws BlixardError USAGE */
+export function networkOf(text: string): NetworkDraft {
   if (text === "none" || text === "user") return { kind: text };
   const bridge = /^bridge=(.+)$/.exec(text)?.[1];
   if (bridge !== undefined) return { kind: "bridge", bridge };

@@ -104,7 +104,11 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
 }
 
 /** Labels may change without them. @throws BlixardError PERMISSION_DENIED */
-function checkRights<T extends KindMessage>(kind: Kind<T>, { principal }: Request, plan: ObjectPlan<T>): ObjectPlan<T> {
+export function checkRights<T extends KindMessage>(
+  kind: Kind<T>,
+  { principal }: Request,
+  plan: ObjectPlan<T>,
+): ObjectPlan<T> {
   const { before, after } = plan;
   if (principal === undefined || after === undefined) return plan;
   if (before !== undefined && changedFields(kind, before.spec, after.spec).length === 0) return plan;

@@ -38,8 +38,8 @@ import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 export function mergeVmChanges(intent: VmIntent, changes: VmChanges, image: ImageManifest): VmSpecValues {
   requireExpectedNetwork(intent, changes);
   const values = applyVmChanges(wantedSettings(intent), changes);
-  // Without a disk in the image, the stored value is a default that says nothing.
-  const isDecided = intent.imageDiskBytes > 0 && diskBytesOfImage(image) > 0;
+  // The default depends on whether the image has a disk.
+  const isDecided = intent.imageDiskBytes > 0 === diskBytesOfImage(image) > 0;
   return { ...values, rootDisk: isDecided ? intent.spec.rootDisk : undefined };
 }
 
@@ -58,7 +58,12 @@ const immediateFields = vmFieldEntries.flatMap(([name, { change }]) => (change =
 export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): UpdatedSettings {
   const { intent, placement } = vm;
   if (intent.desiredState === "deleted") throw stateConflict("update", vm);
-  const next = planSettings(intent, wanted);
+  const { values, image } = wanted;
+  if (image.guest !== undefined && values.image !== intent.spec.image) {
+    const hint = "Use an image, or create another VM from the template.";
+    throw invalid("spec.image", `${image.name} is a template, whose guest only a new VM can continue`, hint);
+  }
+  const next = planSettings(intent, fitToImage(values, image), wanted);
   // A VM without a node does not run, and is placed with its new settings.
   if (placement?.nodeId === undefined) return { ...next, pending: undefined };
   const changed = differingFields(wantedSettings(intent).spec, next.spec);
@@ -73,17 +78,17 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
   return { ...active, spec: { ...spec, ...immediate }, pending: next };
 }
 
-function planSettings(intent: VmIntent, { values, image, replaceRootDisk, timeMs }: WantedSpec): VmSettings {
-  const next = fitToImage(values, image);
+/** The rules that depend neither on the VM's state nor on its node. @throws as `planVmUpdate` */
+export function planSettings(
+  intent: VmIntent,
+  next: VmSettings,
+  { replaceRootDisk, timeMs }: Pick<WantedSpec, "replaceRootDisk" | "timeMs">,
+): VmSettings {
   const changed = differingFields(intent.spec, next.spec);
   const keepsRoot = intent.imageDiskBytes > 0 && next.imageDiskBytes > 0;
   refuseFixedFields(changed.filter((name) => name !== "rootDisk" || keepsRoot));
   requireKeptDisks(intent.spec.disks, next.spec.disks);
   if (changed.includes("userData")) checkUserData(next.spec.userData);
-  if (changed.includes("image") && image.guest !== undefined) {
-    const hint = "Use an image, or create another VM from the template.";
-    throw invalid("spec.image", `${image.name} is a template, whose guest only a new VM can continue`, hint);
-  }
   const field = findRootChange(intent, next);
   if (field === undefined) {
     requireGrowth("spec.diskSizeBytes", intent.imageDiskBytes, next.imageDiskBytes);

@@ -32,7 +32,7 @@ import { type ChangeKind, checkOperation, stateConflict } from "./operation-lega
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 
-export interface CreateVmInput extends Request, NewVmSpecInput {
+export interface CreateVmInput extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences"> {
   readonly name: string;
   /** Default false: start the VM. */
   readonly stopped?: boolean | undefined;
@@ -47,7 +47,7 @@ export interface ChangeVmInput extends Request {
   readonly fromDisk?: boolean | undefined;
 }
 
-export interface UpdateVmInput extends Request, VmChanges {
+export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "secretReferences"> {
   /** Name or ID. */
   readonly vm: string;
   /** Accepts that the content of a persistent root disk is lost. Default false. */
@@ -89,6 +89,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     checkUserData(spec.userData);
     if (input.principal !== undefined) requireHostAccess(input.principal, spec.network);
     const desiredState = input.stopped === true ? "stopped" : "running";
+    const { appliedFrom, secretReferences } = input;
     const { answer } = await admit(options, input, signal, {
       action: "create VM",
       content: contentOfCreate(input),
@@ -105,7 +106,10 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
         try {
           return describe(
             span,
-            await vms.create({ ...operation, name, spec, desiredState }, { signal, knownImage: image }),
+            await vms.create(
+              { ...operation, name, spec, desiredState, appliedFrom, secretReferences },
+              { signal, knownImage: image },
+            ),
           );
         } catch (error) {
           const isMissing = error instanceof BlixardError && error.code === "IMAGE_NOT_FOUND";
@@ -153,7 +157,9 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
       const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
       if (input.principal !== undefined)
         requireHostAccess(input.principal, values.network, wantedSettings(current).spec.network);
-      return planVmUpdate(cache.snapshot(), viewOf(current), { values, image, replaceRootDisk, timeMs: clock.now() });
+      const wanted = { values, image, replaceRootDisk, timeMs: clock.now() };
+      const { secretReferences = current.secretReferences } = input;
+      return { ...planVmUpdate(cache.snapshot(), viewOf(current), wanted), secretReferences };
     };
     const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
     // The expected network is left out, because a repeated command reads the result of its first attempt.

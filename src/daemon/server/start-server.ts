@@ -35,6 +35,7 @@ import { createMigrationRepository } from "#store/repositories/migration-reposit
 import { CONTROL_ROLE, createLeadership } from "#store/writes/leadership.ts";
 import { createQuotaGate } from "#store/writes/quota-gate.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
+import { createApplyLocks } from "#store/repositories/apply-locks.ts";
 import { createOrphanRepository } from "#store/repositories/orphan-repository.ts";
 import { createServerRepository } from "#store/repositories/server-repository.ts";
 import { writeSnapshot } from "#store/snapshot-file.ts";
@@ -198,6 +199,7 @@ function createServices(
       newObjectId: randomUUID,
     }),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, withinQuota) }),
+    applyLocks: createApplyLocks(store, clock),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),

@@ -2,6 +2,7 @@
 
 import type { GuestProcessor } from "../cluster/processor.ts";
 import { type ProjectObject, qualifiedName, SHARED } from "../project.ts";
+import type { ImageSource } from "./image-source.ts";
 import type { VmAssignment, VmIntent, VmSpec } from "../vm/vm.ts";
 
 /** `memory` and `devices`: of a saved guest, in templates. */
@@ -38,6 +39,9 @@ export interface ImageManifest {
   readonly guestAgent: boolean;
   readonly createTimeMs: number;
   readonly operationId: string;
+  readonly source?: ImageSource | undefined;
+  /** The set of the `blixard apply` that created it. */
+  readonly appliedFrom?: string | undefined;
   /** Templates only. */
   readonly guest?: SavedGuest | undefined;
 }

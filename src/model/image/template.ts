@@ -14,6 +14,13 @@ const decidedFields = [
   ...(["environment", "entrypoint", "command", "user"] as const),
 ] satisfies readonly VmFieldName[];
 
+/** What a file can say about the VM that is saved for a template. It has no other disks, and always the agent. */
+export const templateFields: readonly VmFieldName[] = [
+  "image",
+  "network",
+  ...decidedFields.filter((name) => name !== "disks" && name !== "guestAgent"),
+];
+
 /** The settings that all VMs of a template share. */
 export function sharedSettings(spec: VmSpecValues): readonly unknown[] {
   return [...decidedFields.map((name) => spec[name] ?? null), spec.network.kind];

@@ -23,7 +23,7 @@ export interface NewVmSpecInput {
   readonly template?: string | undefined;
 }
 
-export interface NewVm {
+export interface NewVm extends Pick<VmIntent, "appliedFrom" | "secretReferences"> {
   readonly project: string;
   readonly name: string;
   readonly spec: VmSpecValues;
@@ -97,6 +97,8 @@ export function newIntent(id: string, request: NewVm, image: ImageManifest | und
     origin: trace,
     operations: [{ operationId, kind: "create", trace, timeMs, caller }],
     createOperationId: operationId,
+    ...(request.appliedFrom && { appliedFrom: request.appliedFrom }),
+    ...(request.secretReferences && { secretReferences: request.secretReferences }),
   };
 }
 

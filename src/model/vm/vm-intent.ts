@@ -10,7 +10,7 @@ export interface IntentOperation extends VmOperation {
 }
 
 /** The result of an update. */
-export interface UpdatedSettings extends VmSettings {
+export interface UpdatedSettings extends VmSettings, Pick<VmIntent, "secretReferences"> {
   readonly pending: VmSettings | undefined;
 }
 

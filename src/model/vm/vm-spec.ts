@@ -13,6 +13,9 @@ import type { VmDiskInput } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
 
+/** Of equal VMs with numbered names. */
+export const MAXIMUM_COUNT = 1000;
+
 interface PartInputs {
   readonly network: VmNetworkInput;
   readonly disks: readonly VmDiskInput[];
@@ -96,8 +99,7 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
   if (values.entrypoint.length > 0 && programOf(values).length === 0) {
     throw invalid(`${field}.entrypoint`, "it is empty, and there is no command", "Give the command after `--`.");
   }
-  const guestAgent = values.guestAgent ?? (values.readyCommand === "" ? undefined : true);
-  const spec = decideVmSpec({ ...values, guestAgent }, context);
+  const spec = decideVmSpec({ ...values, guestAgent: guestAgentOf(values) }, context);
   if (spec.diskCopies > 1) requireCopyableDisks(values, spec, context, field);
   const kept = keptDisk(spec, context);
   if (spec.onNodeLoss === "hold" || kept === undefined || spec.acceptDiskLoss) return spec;
@@ -106,6 +108,11 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
     `restarting elsewhere would lose the content of disk "${kept}"`,
     `Use "hold"${kept === ROOT ? ", choose an ephemeral root disk," : ""} or set accept_disk_loss to say that the loss is accepted.`,
   );
+}
+
+/** Only the agent can run a ready command. */
+export function guestAgentOf({ guestAgent, readyCommand }: VmSpecValues): boolean | undefined {
+  return guestAgent ?? (readyCommand === "" ? undefined : true);
 }
 
 /** With copies, a VM never starts elsewhere without its data, so settings that allow this contradict them. */
@@ -179,6 +186,9 @@ export function decideVmSpec(values: VmSpecValues, context: SpecContext): VmSpec
     onNodeLoss: values.onNodeLoss ?? (kept === undefined || values.acceptDiskLoss ? "restart" : "hold"),
   };
 }
+
+/** Those that `withoutSecrets` removes. */
+export const secretFields: readonly VmFieldName[] = ["userData", "environment"];
 
 /** For replies, which viewers can read, and for records that outlive the VM: without what may contain passwords. */
 export function withoutSecrets(spec: VmSpec): VmSpec {

@@ -91,6 +91,10 @@ export interface VmIntent extends VmSettings {
   readonly createOperationId: string;
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
+  /** The set of the `blixard apply` that created it. */
+  readonly appliedFrom?: string | undefined;
+  /** Where the last apply had its secrets from, as in `VmDeclaration`. */
+  readonly secretReferences?: Readonly<Record<string, string>> | undefined;
 }
 export const MAXIMUM_OPERATIONS = 16;
 

@@ -68,6 +68,8 @@ export const operationKey = (operationId: string): string => `${STORE_PREFIX}ope
 export const traceRuleGuardKey = `${STORE_PREFIX}trace-rules`;
 /** The same for everything that grows in a project with quotas. See `quota-gate.ts`. */
 export const quotaGuardKey = `${STORE_PREFIX}quota-guard`;
+/** A lock with a lease. It is not a record either. */
+export const applyLockKey = (project: string): string => `${STORE_PREFIX}apply-locks/${encodeURIComponent(project)}`;
 export const authoritiesKey = `${STORE_PREFIX}authorities`;
 export const tokenKey = (tokenId: string): string => `${STORE_PREFIX}tokens/${tokenId}`;
 export const userKey = (name: string): string => `${STORE_PREFIX}users/${name}`;

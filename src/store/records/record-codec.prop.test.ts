@@ -74,6 +74,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "VmMove.reason": fc.constantFrom(...vmMoveReasons),
   "VmOperation.kind": fc.constantFrom(...vmOperationKinds),
   "VmRecord.spec": encodedSpec,
+  "VmSettingsRecord.spec": encodedSpec,
   // Only the API sends them.
   "VmStatus.refusals": fc.constant([]),
 };

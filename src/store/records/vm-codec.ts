@@ -6,11 +6,13 @@ import {
   type VmRecord,
   VmRecordSchema,
   type VmSettingsRecord,
+  VmSettingsRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
 import type { VmIntent, VmSettings } from "#model/vm/vm.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { desiredVmStateCodec } from "#wire/enum-codec.ts";
+import { keepUnknown, restoreUnknown } from "#wire/unknown-fields.ts";
 import { vmOperationFromMessage, vmOperationToMessage } from "#wire/vm-operation-codec.ts";
 import { type DecodeVmSpec, decodeVmSpec, encodeVmSpec } from "#wire/vm-spec-codec.ts";
 import { createRecordCodec } from "./record-codec.ts";
@@ -30,7 +32,7 @@ export const imageUserCodec = createRecordCodec(
 );
 
 export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec = decodeVmSpec): VmIntent {
-  return {
+  const intent: VmIntent = {
     id: message.id,
     project: projectOrDefault(message.project),
     name: message.name,
@@ -44,8 +46,12 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     origin: traceContextFromMessage(message.origin),
     operations: message.operations.map(vmOperationFromMessage),
     createOperationId: message.createOperationId,
+    ...(message.appliedFrom !== "" && { appliedFrom: message.appliedFrom }),
+    ...(Object.keys(message.secretReferences).length > 0 && { secretReferences: message.secretReferences }),
     ...(message.pending && { pending: settingsFromMessage(message.pending, decodeSpec) }),
   };
+  // Not with the pending settings, which later become a part of the VM's own record.
+  return message.pending === undefined ? intent : keepUnknown(intent, message.pending, "pending");
 }
 
 export function vmIntentToMessage(intent: VmIntent): VmRecord {
@@ -62,7 +68,11 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     origin: traceContextToMessage(intent.origin),
     operations: intent.operations.map(vmOperationToMessage),
     createOperationId: intent.createOperationId,
-    pending: intent.pending && settingsToMessage(intent.pending),
+    appliedFrom: intent.appliedFrom ?? "",
+    secretReferences: { ...intent.secretReferences },
+    pending:
+      intent.pending &&
+      restoreUnknown(intent, create(VmSettingsRecordSchema, settingsToMessage(intent.pending)), "pending"),
   });
 }
 

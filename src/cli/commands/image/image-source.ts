@@ -1,4 +1,5 @@
 /** Finds the files of an import on this machine, or downloads them to it. */
+import { createHash } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { basename, join, posix } from "node:path";
 import { DiskFirmware as DiskFirmwareEnum, ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
@@ -22,6 +23,8 @@ interface FoundFile {
   readonly isContainerImage: boolean;
   /** The image that the node takes from an archive with several. */
   readonly containerImage?: string | undefined;
+  /** Only for a container image from a registry. */
+  readonly digest?: string;
   /** Deletes a download that is no longer needed. */
   readonly remove?: () => Promise<void>;
 }
@@ -48,6 +51,8 @@ export interface SourceOptions {
 export interface ImageToSend extends SourceOptions {
   readonly cmdline: string | undefined;
   readonly guestAgent: boolean;
+  /** Its files are part of Blixard, so an export names no source. */
+  readonly isBuiltIn?: boolean;
 }
 
 const firmwares = { bios: DiskFirmwareEnum.BIOS, uefi: DiskFirmwareEnum.UEFI } as const;
@@ -96,6 +101,21 @@ export async function findKernel(
     found.push({ role, ...rest, ...(await findFile(source, options)) });
   }
   return found;
+}
+
+/** See `ImageSource.digest`. @throws BlixardError FILE_UNUSABLE; the signal's reason */
+export async function digestOfFiles(files: readonly ImportFile[], signal: AbortSignal): Promise<string> {
+  const digests: string[] = [];
+  for (const file of files) {
+    const hash = createHash("sha256");
+    for await (const piece of file.digest === undefined ? file.read() : []) {
+      signal.throwIfAborted();
+      hash.update(piece);
+    }
+    digests.push(file.digest ?? `sha256:${hash.digest("hex")}`);
+  }
+  const text = digests.join(" ");
+  return digests.length === 1 ? text : `sha256:${createHash("sha256").update(text).digest("hex")}`;
 }
 
 export function needsDownload({ kernel, initrd, disk }: SourceOptions): boolean {

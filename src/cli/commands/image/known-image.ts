@@ -58,5 +58,6 @@ export function findDemoImage(): ImageToSend {
     firmware: undefined,
     cmdline: readFileSync(cmdline, "utf8").trim(),
     guestAgent: true,
+    isBuiltIn: true,
   };
 }

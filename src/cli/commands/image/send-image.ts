@@ -7,12 +7,22 @@ import {
   type ImportImageResponse,
 } from "#gen/api/blixard/v1/image_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { BlixardError } from "#base/errors.ts";
+import { type ImageSource, withoutCredentials } from "#model/image/image-source.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { createProgress, type Progress } from "../../output/progress.ts";
+import { isContainerImageName, resolveSource } from "../../registry/image-name.ts";
 import type { RegistryOptions } from "../../registry/registry-client.ts";
 import { hasImage } from "./has-image.ts";
-import { findDisk, findKernel, type ImportFile, needsDownload, type ImageToSend } from "./image-source.ts";
+import {
+  digestOfFiles,
+  findDisk,
+  findKernel,
+  type ImportFile,
+  needsDownload,
+  type ImageToSend,
+} from "./image-source.ts";
 import { withContainerKernel } from "./known-image.ts";
 
 export interface ImageToImport {
@@ -21,13 +31,17 @@ export interface ImageToImport {
   readonly image: ImageToSend;
   /** Default: the usual credentials, and HTTPS. */
   readonly registry?: Pick<RegistryOptions, "authFile" | "plainHttp">;
+  /** Of the source. Other content is refused before it is sent. */
+  readonly digest?: string;
+  readonly appliedFrom?: string;
 }
 
 /** @throws BlixardError IMAGE_INVALID, DOWNLOAD_FAILED, DOWNLOAD_REFUSED, FILE_UNUSABLE; errors of the node */
 export async function sendImage(
   { node, io, signal }: Pick<CommandContext, "node" | "io" | "signal">,
-  { name, operationId, image: given, registry = { authFile: undefined, plainHttp: false } }: ImageToImport,
+  request: ImageToImport,
 ): Promise<ImportImageResponse> {
+  const { name, image: given, digest: expected = "", registry = { authFile: undefined, plainHttp: false } } = request;
   const images = await node.client(ImageService);
   const progress = createProgress(io, name);
   const { isTerminal } = io.stderr;
@@ -38,10 +52,20 @@ export async function sendImage(
     }
     const onProgress = createByteProgress(progress, "downloading", isTerminal);
     const options = { io, signal, onProgress, ...registry };
-    const disk = await findDisk(given, options);
+    const disk = await findDisk(pinned(given, expected), options);
     const image = disk?.isContainerImage === true ? withContainerKernel(given) : given;
     const files = [...(await findKernel(image, options)), ...(disk === undefined ? [] : [disk])];
-    const pieces = readPieces(headerOf(name, files, image, operationId), files, progress, isTerminal);
+    const own = given.kernel === undefined ? files.slice(-1) : files;
+    const digest = await digestOfFiles(own, signal);
+    if (expected !== "" && digest !== expected) {
+      await removeDownloads(files);
+      throw new BlixardError("IMAGE_INVALID", `the source of ${name} has the digest ${digest}, not ${expected}`, {
+        field: "digest",
+        hint: "If you trust the source, write its digest into the file.",
+      });
+    }
+    const source = given.isBuiltIn === true ? undefined : sourceOf(given, digest, registry.plainHttp);
+    const pieces = readPieces(headerOf({ ...request, image }, files, source), files, progress, isTerminal);
     const response = await images.importImage(pieces, { signal, timeoutMs: 0 }).catch(async (error: unknown) => {
       // Downloading again only helps if the file itself was refused.
       if (fromRpcError(error).code === "IMAGE_INVALID") await removeDownloads(files);
@@ -54,15 +78,29 @@ export async function sendImage(
   }
 }
 
+/** A tag may have moved on. The registry still has the image by its digest. */
+function pinned(image: ImageToSend, digest: string): ImageToSend {
+  const { disk = "", kernel } = image;
+  const isTag = isContainerImageName(disk) && !disk.includes("@") && kernel === undefined;
+  return isTag && digest !== "" ? { ...image, disk: `${disk}@${digest}` } : image;
+}
+
+function sourceOf(image: ImageToSend, digest: string, plainHttp: boolean): ImageSource {
+  const placeOf = (file: string | undefined): string =>
+    file === undefined ? "" : withoutCredentials(resolveSource(".", file));
+  const { cmdline: commandLine = "", firmware = "", guestAgent } = image;
+  const places = { disk: placeOf(image.disk), kernel: placeOf(image.kernel), initrd: placeOf(image.initrd) };
+  return { ...places, digest, commandLine, firmware, guestAgent, plainHttp };
+}
+
 async function removeDownloads(files: readonly ImportFile[]): Promise<void> {
   for (const file of files) await file.remove?.();
 }
 
 function headerOf(
-  name: string,
+  { name, operationId, appliedFrom = "", image: { cmdline = "", guestAgent } }: ImageToImport,
   files: readonly ImportFile[],
-  { cmdline = "", guestAgent }: ImageToSend,
-  operationId: string,
+  source: ImageSource | undefined,
 ): ImportImageRequest {
   return create(ImportImageRequestSchema, {
     message: {
@@ -80,6 +118,8 @@ function headerOf(
         commandLine: cmdline,
         guestAgent,
         operationId,
+        source,
+        appliedFrom,
       },
     },
   });

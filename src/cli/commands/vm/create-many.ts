@@ -1,13 +1,12 @@
 /** `blixard vm create --count`: several equal VMs with numbered names. */
 import type { CreateVmRequest, Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { parseOperationId, parseVmName } from "#model/names.ts";
+import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../usage-error.ts";
 import { wholeNumber } from "../../values.ts";
 import { changeSeveralVms } from "./several-vms.ts";
 import { resultSentence } from "./vm-operation.ts";
-
-const MAXIMUM_COUNT = 1000;
 
 /** @throws BlixardError USAGE */
 export function parseCount(text: string): number {

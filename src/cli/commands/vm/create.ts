@@ -15,17 +15,21 @@ import { anyText, defineCommand, flag, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { mergeVmDrafts } from "../../vm/vm-draft.ts";
-import { readVmFileInput } from "../../vm/vm-input.ts";
 import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
 import { hasImage } from "../image/has-image.ts";
 import { createMany, parseCount } from "./create-many.ts";
 import { DEFAULT_WAIT_TIMEOUT_MS, operationOptions, runVmOperation } from "./vm-operation.ts";
 
 const createOptions = {
-  file: option("FILE", "VM file (TOML), or `-` for standard input. Options on the command line override it.", anyText, {
-    short: "f",
-    complete: "file",
-  }),
+  file: option(
+    "FILE",
+    "File with one [[vm]], as for `blixard apply`, or `-` for standard input. Options on the command line override it.",
+    anyText,
+    {
+      short: "f",
+      complete: "file",
+    },
+  ),
   ...vmSpecOptions,
   template: option("TEMPLATE", "Template whose guest the VM continues, instead of an image.", anyText, {
     complete: "template",
@@ -39,7 +43,7 @@ export const vmCreate = defineCommand({
     "The command returns as soon as the request is stored; with --wait, it returns when the guest is ready. `blixard vm trace NAME` shows how long each step took.",
   arguments: {
     name: {
-      description: "Name of the VM: lower-case letters, digits and '-'. Optional if the VM file contains it.",
+      description: "Name of the VM: lower-case letters, digits and '-'. Optional if the file contains it.",
       optional: true,
     },
     command: containerCommand,
@@ -83,22 +87,24 @@ export const vmCreate = defineCommand({
     trace.setAttribute("blixard.vm.name", chosenName);
     trace.setAttribute("blixard.operation.id", operationId);
     const stopped = options.stopped || file?.stopped === true;
+    const draft = vmDraftFromOptions({ ...options, command }, io.environment);
+    const template = options.template ?? (draft.image === undefined ? file?.template : undefined);
+    const count = options.count ?? file?.count;
     const request = create(CreateVmRequestSchema, {
+      project: options.project ?? file?.project ?? "",
       name: chosenName,
       operationId,
       stopped,
-      template: options.template ?? "",
-      spec: vmSpecToMessage(
-        mergeVmDrafts(vmDraftFromOptions({ ...options, command }, io.environment), file?.spec ?? {}, options.template),
-      ),
+      template: template ?? "",
+      spec: vmSpecToMessage(mergeVmDrafts(draft, file?.spec ?? {}, template)),
     });
     const createVm = async (numbered: CreateVmRequest): Promise<CreateVmResponse> => {
       const vms = await context.node.client(VmService);
       return withKnownImage(context, numbered.spec?.image ?? "", () => vms.createVm(numbered, { signal }));
     };
-    if (options.count !== undefined) {
+    if (count !== undefined) {
       const waitMs = options.wait ? (options.timeout ?? DEFAULT_WAIT_TIMEOUT_MS) : undefined;
-      await createMany(context, { count: options.count, request, waitMs, createVm });
+      await createMany(context, { count, request, waitMs, createVm });
       return;
     }
     await runVmOperation(context, {
@@ -140,13 +146,28 @@ async function importDemoImage(context: CommandContext): Promise<void> {
   await sendImage(context, { name: "demo", image: findDemoImage(), operationId: context.io.randomHex(16) });
 }
 
-async function loadFile(path: string | undefined, { io, signal }: CommandContext) {
+async function loadFile(path: string | undefined, context: CommandContext) {
   if (path === undefined) return undefined;
-  const { loadVmFile, parseVmFile } = await import("../../vm/vm-file.ts");
-  const { vm, warnings } =
-    path === "-"
-      ? parseVmFile("standard input", await readVmFileInput(io.stdin, signal), io.environment)
-      : await loadVmFile(path, io.environment);
-  for (const warning of warnings) await io.stderr.write(`warning: ${warning}\n`);
-  return vm;
+  const [{ loadFiles }, { vmDraftOf }] = await Promise.all([
+    import("../../file/read-file.ts"),
+    import("../../file/file-format.ts"),
+  ]);
+  const { tables, path: shown } = await loadFiles(path, context);
+  const [table] = tables;
+  if (table?.declaration.content.case !== "vm" || tables.length > 1) {
+    return usageError(
+      `${shown} must declare one VM and nothing else`,
+      `Begin it with [[vm]]. For more, use \`blixard apply -f ${path}\`.`,
+    );
+  }
+  const { name, project, content } = table.declaration;
+  const { template, count, stopped } = content.value;
+  return {
+    name: name || undefined,
+    project,
+    template: template || undefined,
+    count: count || undefined,
+    stopped,
+    spec: vmDraftOf(table.values),
+  };
 }

@@ -28,7 +28,7 @@ test("a VM file on standard input refers to files from the working directory", a
   await using node = await acceptCreates(requests);
   const file = join(node.directory, "words");
   await writeFile(file, "quiet\n");
-  const input = [`name = "web"\nimage = "debian"\nuser_data = "`, `#!/bin/sh \${file:${relative("", file)}}"`];
+  const input = [`[[vm]]\nname = "web"\nimage = "debian"\nuser_data = "`, `#!/bin/sh \${file:${relative("", file)}}"`];
   const { exitCode, io } = await runOn(node, ["vm", "create", "-f", "-"], { input });
   assert.equal(exitCode, 0, io.errors);
   assert.equal(requests[0]?.spec?.userData, "#!/bin/sh quiet");
@@ -191,7 +191,7 @@ test("vm create reads a file, and options override it", async () => {
   const file = join(node.directory, "vm.toml");
   await writeFile(
     file,
-    `name = "web"\nimage = "demo"\nmemory = "1GiB"\n[labels]\na = "1"\nb = "2"\n[network]\npublish = ["8080:80"]\n[[disks]]\nname = "data"\nsize = "1GiB"\n`,
+    `[[vm]]\nname = "web"\nimage = "demo"\nmemory = "1GiB"\npublish = ["8080:80"]\n[vm.labels]\na = "1"\nb = "2"\n[[vm.disks]]\nname = "data"\nsize = "1GiB"\n`,
   );
   const { exitCode, io } = await runOn(node, ["vm", "create", "-f", file, "--memory", "256MiB", "--label", "b=3"]);
   assert.equal(exitCode, 0, io.errors);
@@ -208,7 +208,7 @@ test("options change one variable of a VM file, or its network, and keep the oth
   await using node = await acceptCreates(requests);
   const file = join(node.directory, "vm.toml");
   const createWith = async (network: string, ...options: readonly string[]) => {
-    await writeFile(file, `name = "web"\nimage = "app"\nenvironment = ["A=1", "PASSWORD=x"]\n[network]\n${network}\n`);
+    await writeFile(file, `[[vm]]\nname = "web"\nimage = "app"\nenvironment = ["A=1", "PASSWORD=x"]\n${network}\n`);
     const { exitCode, io } = await runOn(node, ["vm", "create", "-f", file, ...options]);
     assert.equal(exitCode, 0, io.errors);
     return requests.pop()?.spec;
@@ -217,21 +217,21 @@ test("options change one variable of a VM file, or its network, and keep the oth
   assert.deepEqual((await createWith(ports, "--env", "A=2"))?.environment, ["A=2", "PASSWORD=x"]);
   assert.equal((await createWith(ports, "--network", "none"))?.network?.kind.case, "none");
   assert.equal((await createWith(ports, "--network", "bridge=br0"))?.network?.kind.case, "bridge");
-  assert.equal((await createWith('kind = "none"', "--publish", "80"))?.network?.kind.case, "user");
+  assert.equal((await createWith('network = "none"', "--publish", "80"))?.network?.kind.case, "user");
 });
 
 test("an invalid VM file lists every problem with its line, and nothing is created", async () => {
   const directory = await mkdtemp(join(tmpdir(), "blixard-vm-file-"));
   try {
     const file = join(directory, "vm.toml");
-    await writeFile(file, `nam = "web"\nvcpus = 0\nmemory = 256\n[[disks]]\nname = "data"\nsiz = "1GiB"\n`);
+    await writeFile(file, `[[vm]]\nnam = "web"\nvcpus = 0\nmemory = 256\n[[vm.disks]]\nname = "data"\nsiz = "1GiB"\n`);
     await using node = await FakeNode.start({});
     const { exitCode, io } = await runOn(node, ["vm", "create", "web", "-f", file]);
     assert.equal(exitCode, 2);
     assert.match(io.errors, /vm\.toml has 5 problems \(CONFIG_INVALID\):/);
-    assert.match(io.errors, /vm\.toml:1:1: unknown key at the top of a VM file, found "nam"; did you mean "name"\?/);
-    assert.match(io.errors, /vm\.toml:2:9: vcpus: expected an integer from 1 to 64, found 0/);
-    assert.match(io.errors, /vm\.toml:6:1: disks: unknown key of a disk \(did you mean "size"\?\)/);
+    assert.match(io.errors, /vm\.toml:2:1: unknown key in \[\[vm\]\], found "nam"; did you mean "name"\?/);
+    assert.match(io.errors, /vm\.toml:3:9: vcpus: expected an integer from 1 to 64, found 0/);
+    assert.match(io.errors, /vm\.toml:7:1: disks: unknown key of a disk \(did you mean "size"\?\)/);
     assert.match(io.errors, /disks: a disk needs "size"/);
     assert.equal(node.calls.length, 0);
   } finally {
@@ -309,7 +309,7 @@ test("vm create accepts variables, a user and a command for a container image, l
   const folder = await mkdtemp(join(tmpdir(), "blixard-vm-"));
   try {
     const file = join(folder, "vm.toml");
-    await writeFile(file, 'name = "db"\nimage = "app"\nenvironment = ["A=2"]\ncommand = ["one", ""]\n');
+    await writeFile(file, '[[vm]]\nname = "db"\nimage = "app"\nenvironment = ["A=2"]\ncommand = ["one", ""]\n');
     await runOn(node, ["vm", "create", "-f", file]);
     await runOn(node, ["vm", "create", "-f", file, "--", "two"]);
     assert.deepEqual(

@@ -136,7 +136,7 @@ test("vm create reads keys and user data from files", async () => {
     await writeFile(file("cloud.yaml"), "#cloud-config\npackages: [nginx]\n");
     await writeFile(
       file("vm.toml"),
-      `image = "debian"\nssh_keys = ["ssh-ed25519 ${ed25519}"]\nuser_data = "\${file:cloud.yaml}"\n`,
+      `[[vm]]\nimage = "debian"\nssh_keys = ["ssh-ed25519 ${ed25519}"]\nuser_data = "\${file:cloud.yaml}"\n`,
     );
     const specs: unknown[] = [];
     await using node = await FakeNode.start({

@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/image.proto.
  */
 export const file_blixard_v1_image: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2ltYWdlLnByb3RvEgpibGl4YXJkLnYxInEKEkltcG9ydEltYWdlUmVxdWVzdBIvCgZoZWFkZXIYASABKAsyHS5ibGl4YXJkLnYxLkltcG9ydEltYWdlSGVhZGVySAASDgoEZGF0YRgCIAEoDEgAEg8KB3Byb2plY3QYDyABKAlCCQoHbWVzc2FnZSKOAQoRSW1wb3J0SW1hZ2VIZWFkZXISDAoEbmFtZRgBIAEoCRIqCgVmaWxlcxgCIAMoCzIbLmJsaXhhcmQudjEuSW1wb3J0SW1hZ2VGaWxlEhQKDGNvbW1hbmRfbGluZRgDIAEoCRIUCgxvcGVyYXRpb25faWQYBCABKAkSEwoLZ3Vlc3RfYWdlbnQYBSABKAgiswEKD0ltcG9ydEltYWdlRmlsZRInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGc2hhMjU2GAMgASgJEg4KBnNoYTUxMhgEIAEoCRIqCghmaXJtd2FyZRgFIAEoDjIYLmJsaXhhcmQudjEuRGlza0Zpcm13YXJlEhcKD2NvbnRhaW5lcl9pbWFnZRgGIAEoCSI3ChNJbXBvcnRJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSLtAQoFSW1hZ2USDAoEbmFtZRgBIAEoCRIOCgZkaWdlc3QYAiABKAkSJAoFZmlsZXMYAyADKAsyFS5ibGl4YXJkLnYxLkltYWdlRmlsZRIUCgxjb21tYW5kX2xpbmUYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIvCgtjcmVhdGVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEwoLZ3Vlc3RfYWdlbnQYByABKAgSDwoHdXNlZF9ieRgIIAMoCRIPCgdwcm9qZWN0GA4gASgJEg4KBnNoYXJlZBgPIAEoCCLiAQoJSW1hZ2VGaWxlEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBBIOCgZzaGEyNTYYAyABKAkSKwoLZGlza19mb3JtYXQYBCABKA4yFi5ibGl4YXJkLnYxLkRpc2tGb3JtYXQSEwoLY2h1bmtfY291bnQYBSABKA0SGgoSdmlydHVhbF9zaXplX2J5dGVzGAYgASgEEioKCGZpcm13YXJlGAcgASgOMhguYmxpeGFyZC52MS5EaXNrRmlybXdhcmUiMAoPR2V0SW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgPIAEoCSI0ChBHZXRJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSJhChFMaXN0SW1hZ2VzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIPCgdwcm9qZWN0GA8gASgJEhQKDGFsbF9wcm9qZWN0cxgOIAEoCCJQChJMaXN0SW1hZ2VzUmVzcG9uc2USIQoGaW1hZ2VzGAEgAygLMhEuYmxpeGFyZC52MS5JbWFnZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiGgoYTGlzdENhdGFsb2dJbWFnZXNSZXF1ZXN0IkUKGUxpc3RDYXRhbG9nSW1hZ2VzUmVzcG9uc2USKAoGaW1hZ2VzGAEgAygLMhguYmxpeGFyZC52MS5DYXRhbG9nSW1hZ2UiWQoMQ2F0YWxvZ0ltYWdlEgwKBG5hbWUYASABKAkSDQoFdGl0bGUYAiABKAkSDAoEZGlzaxgDIAEoCRIOCgZzaGEyNTYYBCABKAkSDgoGc2hhNTEyGAUgASgJIkgKEVNoYXJlSW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg8KB3Byb2plY3QYDyABKAkiNgoSU2hhcmVJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSI5ChNVbnNoYXJlSW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhYKFFVuc2hhcmVJbWFnZVJlc3BvbnNlIkkKEkRlbGV0ZUltYWdlUmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIPCgdwcm9qZWN0GA8gASgJIhUKE0RlbGV0ZUltYWdlUmVzcG9uc2UquwEKDUltYWdlRmlsZVJvbGUSHwobSU1BR0VfRklMRV9ST0xFX1VOU1BFQ0lGSUVEEAASGgoWSU1BR0VfRklMRV9ST0xFX0tFUk5FTBABEhoKFklNQUdFX0ZJTEVfUk9MRV9JTklUUkQQAhIYChRJTUFHRV9GSUxFX1JPTEVfRElTSxADEhoKFklNQUdFX0ZJTEVfUk9MRV9NRU1PUlkQBBIbChdJTUFHRV9GSUxFX1JPTEVfREVWSUNFUxAFKl0KDERpc2tGaXJtd2FyZRIdChlESVNLX0ZJUk1XQVJFX1VOU1BFQ0lGSUVEEAASFgoSRElTS19GSVJNV0FSRV9CSU9TEAESFgoSRElTS19GSVJNV0FSRV9VRUZJEAIqVQoKRGlza0Zvcm1hdBIbChdESVNLX0ZPUk1BVF9VTlNQRUNJRklFRBAAEhMKD0RJU0tfRk9STUFUX1JBVxABEhUKEURJU0tfRk9STUFUX1FDT1cyEAIyigUKDEltYWdlU2VydmljZRJaCgtJbXBvcnRJbWFnZRIeLmJsaXhhcmQudjEuSW1wb3J0SW1hZ2VSZXF1ZXN0Gh8uYmxpeGFyZC52MS5JbXBvcnRJbWFnZVJlc3BvbnNlIgj6yhgECAMQASgBEk0KCEdldEltYWdlEhsuYmxpeGFyZC52MS5HZXRJbWFnZVJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldEltYWdlUmVzcG9uc2UiBvrKGAIIAhJTCgpMaXN0SW1hZ2VzEh0uYmxpeGFyZC52MS5MaXN0SW1hZ2VzUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdEltYWdlc1Jlc3BvbnNlIgb6yhgCCAISagoRTGlzdENhdGFsb2dJbWFnZXMSJC5ibGl4YXJkLnYxLkxpc3RDYXRhbG9nSW1hZ2VzUmVxdWVzdBolLmJsaXhhcmQudjEuTGlzdENhdGFsb2dJbWFnZXNSZXNwb25zZSII+soYBAgCKAISVwoKU2hhcmVJbWFnZRIdLmJsaXhhcmQudjEuU2hhcmVJbWFnZVJlcXVlc3QaHi5ibGl4YXJkLnYxLlNoYXJlSW1hZ2VSZXNwb25zZSIK+soYBggEEAEoARJbCgxVbnNoYXJlSW1hZ2USHy5ibGl4YXJkLnYxLlVuc2hhcmVJbWFnZVJlcXVlc3QaIC5ibGl4YXJkLnYxLlVuc2hhcmVJbWFnZVJlc3BvbnNlIgj6yhgECAQQARJYCgtEZWxldGVJbWFnZRIeLmJsaXhhcmQudjEuRGVsZXRlSW1hZ2VSZXF1ZXN0Gh8uYmxpeGFyZC52MS5EZWxldGVJbWFnZVJlc3BvbnNlIgj6yhgECAMQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2ltYWdlLnByb3RvEgpibGl4YXJkLnYxInEKEkltcG9ydEltYWdlUmVxdWVzdBIvCgZoZWFkZXIYASABKAsyHS5ibGl4YXJkLnYxLkltcG9ydEltYWdlSGVhZGVySAASDgoEZGF0YRgCIAEoDEgAEg8KB3Byb2plY3QYDyABKAlCCQoHbWVzc2FnZSLNAQoRSW1wb3J0SW1hZ2VIZWFkZXISDAoEbmFtZRgBIAEoCRIqCgVmaWxlcxgCIAMoCzIbLmJsaXhhcmQudjEuSW1wb3J0SW1hZ2VGaWxlEhQKDGNvbW1hbmRfbGluZRgDIAEoCRIUCgxvcGVyYXRpb25faWQYBCABKAkSEwoLZ3Vlc3RfYWdlbnQYBSABKAgSJwoGc291cmNlGAYgASgLMhcuYmxpeGFyZC52MS5JbWFnZVNvdXJjZRIUCgxhcHBsaWVkX2Zyb20YByABKAkinAEKC0ltYWdlU291cmNlEgwKBGRpc2sYASABKAkSDgoGa2VybmVsGAIgASgJEg4KBmluaXRyZBgDIAEoCRIOCgZkaWdlc3QYBCABKAkSFAoMY29tbWFuZF9saW5lGAUgASgJEhAKCGZpcm13YXJlGAYgASgJEhMKC2d1ZXN0X2FnZW50GAcgASgIEhIKCnBsYWluX2h0dHAYCCABKAgiswEKD0ltcG9ydEltYWdlRmlsZRInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGc2hhMjU2GAMgASgJEg4KBnNoYTUxMhgEIAEoCRIqCghmaXJtd2FyZRgFIAEoDjIYLmJsaXhhcmQudjEuRGlza0Zpcm13YXJlEhcKD2NvbnRhaW5lcl9pbWFnZRgGIAEoCSI3ChNJbXBvcnRJbWFnZVJlc3BvbnNlEiAKBWltYWdlGAEgASgLMhEuYmxpeGFyZC52MS5JbWFnZSKWAgoFSW1hZ2USDAoEbmFtZRgBIAEoCRIOCgZkaWdlc3QYAiABKAkSJAoFZmlsZXMYAyADKAsyFS5ibGl4YXJkLnYxLkltYWdlRmlsZRIUCgxjb21tYW5kX2xpbmUYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIvCgtjcmVhdGVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEwoLZ3Vlc3RfYWdlbnQYByABKAgSDwoHdXNlZF9ieRgIIAMoCRIPCgdwcm9qZWN0GA4gASgJEg4KBnNoYXJlZBgPIAEoCBInCgZzb3VyY2UYECABKAsyFy5ibGl4YXJkLnYxLkltYWdlU291cmNlIuIBCglJbWFnZUZpbGUSJwoEcm9sZRgBIAEoDjIZLmJsaXhhcmQudjEuSW1hZ2VGaWxlUm9sZRISCgpzaXplX2J5dGVzGAIgASgEEg4KBnNoYTI1NhgDIAEoCRIrCgtkaXNrX2Zvcm1hdBgEIAEoDjIWLmJsaXhhcmQudjEuRGlza0Zvcm1hdBITCgtjaHVua19jb3VudBgFIAEoDRIaChJ2aXJ0dWFsX3NpemVfYnl0ZXMYBiABKAQSKgoIZmlybXdhcmUYByABKA4yGC5ibGl4YXJkLnYxLkRpc2tGaXJtd2FyZSIwCg9HZXRJbWFnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GA8gASgJIjQKEEdldEltYWdlUmVzcG9uc2USIAoFaW1hZ2UYASABKAsyES5ibGl4YXJkLnYxLkltYWdlImEKEUxpc3RJbWFnZXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg8KB3Byb2plY3QYDyABKAkSFAoMYWxsX3Byb2plY3RzGA4gASgIIlAKEkxpc3RJbWFnZXNSZXNwb25zZRIhCgZpbWFnZXMYASADKAsyES5ibGl4YXJkLnYxLkltYWdlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIaChhMaXN0Q2F0YWxvZ0ltYWdlc1JlcXVlc3QiRQoZTGlzdENhdGFsb2dJbWFnZXNSZXNwb25zZRIoCgZpbWFnZXMYASADKAsyGC5ibGl4YXJkLnYxLkNhdGFsb2dJbWFnZSJZCgxDYXRhbG9nSW1hZ2USDAoEbmFtZRgBIAEoCRINCgV0aXRsZRgCIAEoCRIMCgRkaXNrGAMgASgJEg4KBnNoYTI1NhgEIAEoCRIOCgZzaGE1MTIYBSABKAkiSAoRU2hhcmVJbWFnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDwoHcHJvamVjdBgPIAEoCSI2ChJTaGFyZUltYWdlUmVzcG9uc2USIAoFaW1hZ2UYASABKAsyES5ibGl4YXJkLnYxLkltYWdlIjkKE1Vuc2hhcmVJbWFnZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiFgoUVW5zaGFyZUltYWdlUmVzcG9uc2UiSQoSRGVsZXRlSW1hZ2VSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEg8KB3Byb2plY3QYDyABKAkiFQoTRGVsZXRlSW1hZ2VSZXNwb25zZSq7AQoNSW1hZ2VGaWxlUm9sZRIfChtJTUFHRV9GSUxFX1JPTEVfVU5TUEVDSUZJRUQQABIaChZJTUFHRV9GSUxFX1JPTEVfS0VSTkVMEAESGgoWSU1BR0VfRklMRV9ST0xFX0lOSVRSRBACEhgKFElNQUdFX0ZJTEVfUk9MRV9ESVNLEAMSGgoWSU1BR0VfRklMRV9ST0xFX01FTU9SWRAEEhsKF0lNQUdFX0ZJTEVfUk9MRV9ERVZJQ0VTEAUqXQoMRGlza0Zpcm13YXJlEh0KGURJU0tfRklSTVdBUkVfVU5TUEVDSUZJRUQQABIWChJESVNLX0ZJUk1XQVJFX0JJT1MQARIWChJESVNLX0ZJUk1XQVJFX1VFRkkQAipVCgpEaXNrRm9ybWF0EhsKF0RJU0tfRk9STUFUX1VOU1BFQ0lGSUVEEAASEwoPRElTS19GT1JNQVRfUkFXEAESFQoRRElTS19GT1JNQVRfUUNPVzIQAjKKBQoMSW1hZ2VTZXJ2aWNlEloKC0ltcG9ydEltYWdlEh4uYmxpeGFyZC52MS5JbXBvcnRJbWFnZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkltcG9ydEltYWdlUmVzcG9uc2UiCPrKGAQIAxABKAESTQoIR2V0SW1hZ2USGy5ibGl4YXJkLnYxLkdldEltYWdlUmVxdWVzdBocLmJsaXhhcmQudjEuR2V0SW1hZ2VSZXNwb25zZSIG+soYAggCElMKCkxpc3RJbWFnZXMSHS5ibGl4YXJkLnYxLkxpc3RJbWFnZXNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0SW1hZ2VzUmVzcG9uc2UiBvrKGAIIAhJqChFMaXN0Q2F0YWxvZ0ltYWdlcxIkLmJsaXhhcmQudjEuTGlzdENhdGFsb2dJbWFnZXNSZXF1ZXN0GiUuYmxpeGFyZC52MS5MaXN0Q2F0YWxvZ0ltYWdlc1Jlc3BvbnNlIgj6yhgECAIoAhJXCgpTaGFyZUltYWdlEh0uYmxpeGFyZC52MS5TaGFyZUltYWdlUmVxdWVzdBoeLmJsaXhhcmQudjEuU2hhcmVJbWFnZVJlc3BvbnNlIgr6yhgGCAQQASgBElsKDFVuc2hhcmVJbWFnZRIfLmJsaXhhcmQudjEuVW5zaGFyZUltYWdlUmVxdWVzdBogLmJsaXhhcmQudjEuVW5zaGFyZUltYWdlUmVzcG9uc2UiCPrKGAQIBBABElgKC0RlbGV0ZUltYWdlEh4uYmxpeGFyZC52MS5EZWxldGVJbWFnZVJlcXVlc3QaHy5ibGl4YXJkLnYxLkRlbGV0ZUltYWdlUmVzcG9uc2UiCPrKGAQIAxABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.ImportImageRequest
@@ -83,6 +83,20 @@ export type ImportImageHeader = Message<"blixard.v1.ImportImageHeader"> & {
    * @generated from field: bool guest_agent = 5;
    */
   guestAgent: boolean;
+
+  /**
+   * Stored with the image, for exports. The node does not verify it.
+   *
+   * @generated from field: blixard.v1.ImageSource source = 6;
+   */
+  source?: ImageSource | undefined;
+
+  /**
+   * As in Metadata.
+   *
+   * @generated from field: string applied_from = 7;
+   */
+  appliedFrom: string;
 };
 
 /**
@@ -91,6 +105,67 @@ export type ImportImageHeader = Message<"blixard.v1.ImportImageHeader"> & {
  */
 export const ImportImageHeaderSchema: GenMessage<ImportImageHeader> = /*@__PURE__*/
   messageDesc(file_blixard_v1_image, 1);
+
+/**
+ * Where an image came from, with the options of `blixard image import`.
+ *
+ * @generated from message blixard.v1.ImageSource
+ */
+export type ImageSource = Message<"blixard.v1.ImageSource"> & {
+  /**
+   * Absolute paths on the importer's machine, or addresses without their credentials and queries.
+   *
+   * @generated from field: string disk = 1;
+   */
+  disk: string;
+
+  /**
+   * @generated from field: string kernel = 2;
+   */
+  kernel: string;
+
+  /**
+   * @generated from field: string initrd = 3;
+   */
+  initrd: string;
+
+  /**
+   * "sha256:…" of the file as it is published, or the digest of a container image in its registry. For several files: of
+   * their digests. Unlike the digest of the image, it does not depend on the tools and the release that imported it.
+   *
+   * @generated from field: string digest = 4;
+   */
+  digest: string;
+
+  /**
+   * @generated from field: string command_line = 5;
+   */
+  commandLine: string;
+
+  /**
+   * "bios", "uefi" or empty.
+   *
+   * @generated from field: string firmware = 6;
+   */
+  firmware: string;
+
+  /**
+   * @generated from field: bool guest_agent = 7;
+   */
+  guestAgent: boolean;
+
+  /**
+   * @generated from field: bool plain_http = 8;
+   */
+  plainHttp: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.ImageSource.
+ * Use `create(ImageSourceSchema)` to create a new message.
+ */
+export const ImageSourceSchema: GenMessage<ImageSource> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_image, 2);
 
 /**
  * @generated from message blixard.v1.ImportImageFile
@@ -140,7 +215,7 @@ export type ImportImageFile = Message<"blixard.v1.ImportImageFile"> & {
  * Use `create(ImportImageFileSchema)` to create a new message.
  */
 export const ImportImageFileSchema: GenMessage<ImportImageFile> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 2);
+  messageDesc(file_blixard_v1_image, 3);
 
 /**
  * @generated from message blixard.v1.ImportImageResponse
@@ -157,7 +232,7 @@ export type ImportImageResponse = Message<"blixard.v1.ImportImageResponse"> & {
  * Use `create(ImportImageResponseSchema)` to create a new message.
  */
 export const ImportImageResponseSchema: GenMessage<ImportImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 3);
+  messageDesc(file_blixard_v1_image, 4);
 
 /**
  * @generated from message blixard.v1.Image
@@ -220,6 +295,13 @@ export type Image = Message<"blixard.v1.Image"> & {
    * @generated from field: bool shared = 15;
    */
   shared: boolean;
+
+  /**
+   * Absent for the demo image, and if the importer did not say it.
+   *
+   * @generated from field: blixard.v1.ImageSource source = 16;
+   */
+  source?: ImageSource | undefined;
 };
 
 /**
@@ -227,7 +309,7 @@ export type Image = Message<"blixard.v1.Image"> & {
  * Use `create(ImageSchema)` to create a new message.
  */
 export const ImageSchema: GenMessage<Image> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 4);
+  messageDesc(file_blixard_v1_image, 5);
 
 /**
  * @generated from message blixard.v1.ImageFile
@@ -280,7 +362,7 @@ export type ImageFile = Message<"blixard.v1.ImageFile"> & {
  * Use `create(ImageFileSchema)` to create a new message.
  */
 export const ImageFileSchema: GenMessage<ImageFile> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 5);
+  messageDesc(file_blixard_v1_image, 6);
 
 /**
  * @generated from message blixard.v1.GetImageRequest
@@ -304,7 +386,7 @@ export type GetImageRequest = Message<"blixard.v1.GetImageRequest"> & {
  * Use `create(GetImageRequestSchema)` to create a new message.
  */
 export const GetImageRequestSchema: GenMessage<GetImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 6);
+  messageDesc(file_blixard_v1_image, 7);
 
 /**
  * @generated from message blixard.v1.GetImageResponse
@@ -321,7 +403,7 @@ export type GetImageResponse = Message<"blixard.v1.GetImageResponse"> & {
  * Use `create(GetImageResponseSchema)` to create a new message.
  */
 export const GetImageResponseSchema: GenMessage<GetImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 7);
+  messageDesc(file_blixard_v1_image, 8);
 
 /**
  * @generated from message blixard.v1.ListImagesRequest
@@ -357,7 +439,7 @@ export type ListImagesRequest = Message<"blixard.v1.ListImagesRequest"> & {
  * Use `create(ListImagesRequestSchema)` to create a new message.
  */
 export const ListImagesRequestSchema: GenMessage<ListImagesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 8);
+  messageDesc(file_blixard_v1_image, 9);
 
 /**
  * @generated from message blixard.v1.ListImagesResponse
@@ -379,7 +461,7 @@ export type ListImagesResponse = Message<"blixard.v1.ListImagesResponse"> & {
  * Use `create(ListImagesResponseSchema)` to create a new message.
  */
 export const ListImagesResponseSchema: GenMessage<ListImagesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 9);
+  messageDesc(file_blixard_v1_image, 10);
 
 /**
  * @generated from message blixard.v1.ListCatalogImagesRequest
@@ -392,7 +474,7 @@ export type ListCatalogImagesRequest = Message<"blixard.v1.ListCatalogImagesRequ
  * Use `create(ListCatalogImagesRequestSchema)` to create a new message.
  */
 export const ListCatalogImagesRequestSchema: GenMessage<ListCatalogImagesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 10);
+  messageDesc(file_blixard_v1_image, 11);
 
 /**
  * @generated from message blixard.v1.ListCatalogImagesResponse
@@ -411,7 +493,7 @@ export type ListCatalogImagesResponse = Message<"blixard.v1.ListCatalogImagesRes
  * Use `create(ListCatalogImagesResponseSchema)` to create a new message.
  */
 export const ListCatalogImagesResponseSchema: GenMessage<ListCatalogImagesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 11);
+  messageDesc(file_blixard_v1_image, 12);
 
 /**
  * @generated from message blixard.v1.CatalogImage
@@ -454,7 +536,7 @@ export type CatalogImage = Message<"blixard.v1.CatalogImage"> & {
  * Use `create(CatalogImageSchema)` to create a new message.
  */
 export const CatalogImageSchema: GenMessage<CatalogImage> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 12);
+  messageDesc(file_blixard_v1_image, 13);
 
 /**
  * @generated from message blixard.v1.ShareImageRequest
@@ -483,7 +565,7 @@ export type ShareImageRequest = Message<"blixard.v1.ShareImageRequest"> & {
  * Use `create(ShareImageRequestSchema)` to create a new message.
  */
 export const ShareImageRequestSchema: GenMessage<ShareImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 13);
+  messageDesc(file_blixard_v1_image, 14);
 
 /**
  * @generated from message blixard.v1.ShareImageResponse
@@ -500,7 +582,7 @@ export type ShareImageResponse = Message<"blixard.v1.ShareImageResponse"> & {
  * Use `create(ShareImageResponseSchema)` to create a new message.
  */
 export const ShareImageResponseSchema: GenMessage<ShareImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 14);
+  messageDesc(file_blixard_v1_image, 15);
 
 /**
  * @generated from message blixard.v1.UnshareImageRequest
@@ -522,7 +604,7 @@ export type UnshareImageRequest = Message<"blixard.v1.UnshareImageRequest"> & {
  * Use `create(UnshareImageRequestSchema)` to create a new message.
  */
 export const UnshareImageRequestSchema: GenMessage<UnshareImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 15);
+  messageDesc(file_blixard_v1_image, 16);
 
 /**
  * @generated from message blixard.v1.UnshareImageResponse
@@ -535,7 +617,7 @@ export type UnshareImageResponse = Message<"blixard.v1.UnshareImageResponse"> & 
  * Use `create(UnshareImageResponseSchema)` to create a new message.
  */
 export const UnshareImageResponseSchema: GenMessage<UnshareImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 16);
+  messageDesc(file_blixard_v1_image, 17);
 
 /**
  * @generated from message blixard.v1.DeleteImageRequest
@@ -564,7 +646,7 @@ export type DeleteImageRequest = Message<"blixard.v1.DeleteImageRequest"> & {
  * Use `create(DeleteImageRequestSchema)` to create a new message.
  */
 export const DeleteImageRequestSchema: GenMessage<DeleteImageRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 17);
+  messageDesc(file_blixard_v1_image, 18);
 
 /**
  * @generated from message blixard.v1.DeleteImageResponse
@@ -577,7 +659,7 @@ export type DeleteImageResponse = Message<"blixard.v1.DeleteImageResponse"> & {
  * Use `create(DeleteImageResponseSchema)` to create a new message.
  */
 export const DeleteImageResponseSchema: GenMessage<DeleteImageResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_image, 18);
+  messageDesc(file_blixard_v1_image, 19);
 
 /**
  * @generated from enum blixard.v1.ImageFileRole

@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { ConfigError } from "#config/problem.ts";
 import { formatSize } from "#base/quantity.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { parseVmFile } from "./vm-file.ts";
-import { formatPublishedPort, parseDisk, parsePublishedPorts } from "./vm-input.ts";
+import { vmDraftOf } from "./file-format.ts";
+import { parseFile } from "./read-file.ts";
+import { formatPublishedPort, parseDisk, parsePublishedPorts } from "../vm/vm-input.ts";
 import { anyCharacter } from "#test/support/any-character.ts";
 
-const complete = `name = "web"
+const complete = `[[vm]]
+name = "web"
 image = "demo"
 hostname = "www"
 vcpus = 2
@@ -21,29 +22,28 @@ boot_timeout = "30s"
 stop_timeout = "5s"
 guest_agent = true
 stopped = false
-
-[labels]
-tier = "web"
-owner = "\${env:OWNER}"
-
-[network]
-kind = "user"
+network = "user"
 publish = ["8080:80", "0.0.0.0:53:53/udp"]
 egress = true
 
-[[disks]]
+[vm.labels]
+tier = "web"
+owner = "\${env:OWNER}"
+
+[[vm.disks]]
 name = "data"
 size = "1GiB"
 persistent = true
 
-[[disks]]
+[[vm.disks]]
 name = "scratch"
 size = "64MiB"
 `;
 
 test("a VM file with all fields is read", () => {
-  const { vm, warnings } = parseVmFile("vm.toml", complete, { OWNER: "ann" });
-  assert.deepEqual(warnings, []);
+  const { tables, problems } = parseFile("vm.toml", complete, { OWNER: "ann" });
+  assert.deepEqual(problems, []);
+  const vm = { spec: vmDraftOf(tables[0]?.values ?? {}) };
   assert.equal(vm.spec.hostname, "www");
   assert.equal(vm.spec.memoryBytes, 512 * 1024 ** 2);
   assert.equal(vm.spec.bootTimeoutMs, 30_000);
@@ -58,8 +58,12 @@ test("a VM file with all fields is read", () => {
   ]);
 });
 
-test("an empty VM file is valid, because options can set everything", () => {
-  assert.equal(parseVmFile("vm.toml", "", {}).vm.spec.image, undefined);
+test("common mistakes get a hint", () => {
+  const problemOf = (text: string): string => parseFile("vm.toml", text, {}).problems[0]?.message ?? "";
+  assert.match(problemOf('[vm]\nname = "web"'), /expected \[\[vm\]\]/);
+  assert.match(problemOf('name = "web"'), /unknown key outside of .*\[\[vm\]\]/);
+  assert.match(problemOf('project = "shop"'), /write default_project/);
+  assert.match(problemOf('[[vm]]\nnetwork = "bridge=br0"\negress = true'), /need the network user/);
 });
 
 test("every problem is found at once", () => {
@@ -70,16 +74,11 @@ test("every problem is found at once", () => {
     .replace('"0.0.0.0:53:53/udp"', '"x:80"')
     .replace("persistent = true", "persistant = true")
     .replace('tier = "web"', "tier = 7");
-  try {
-    parseVmFile("vm.toml", wrong, { OWNER: "ann" });
-    assert.fail("it loaded");
-  } catch (error) {
-    assert.ok(error instanceof ConfigError);
-    assert.deepEqual(
-      error.problems.map(({ place }) => place.kind === "file" && place.line),
-      [4, 5, 16, 21, 27],
-    );
-  }
+  const { problems } = parseFile("vm.toml", wrong, { OWNER: "ann" });
+  assert.deepEqual(
+    problems.map(({ place }) => place.kind === "file" && place.line),
+    [5, 6, 16, 20, 26],
+  );
 });
 
 test("any change to a VM file results in a valid file or a clear error", () => {
@@ -92,11 +91,7 @@ test("any change to a VM file results in a valid file or a clear error", () => {
     fc.property(fc.array(change, { minLength: 1, maxLength: 5 }), (changes) => {
       let text = complete;
       for (const [at, insert, cut] of changes) text = text.slice(0, at) + insert + text.slice(at + cut);
-      try {
-        parseVmFile("vm.toml", text, {});
-      } catch (error) {
-        if (!(error instanceof ConfigError)) throw error;
-      }
+      parseFile("vm.toml", text, { OWNER: "ann" });
     }),
     { numRuns: 300 },
   );

@@ -1,0 +1,131 @@
+/** ApplyService: collects the declarations of a request, and passes them to control. */
+import { toBinary } from "@bufbuild/protobuf";
+import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
+import {
+  type ApplyRequest,
+  type ApplyService,
+  type Declaration,
+  DeclarationsSchema,
+  type DiffRequest,
+} from "#gen/api/blixard/v1/apply_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { createTurns, flatMapInTurns } from "#base/turns.ts";
+import { createApplier } from "#control/apply/applier.ts";
+import { exportProject } from "#control/apply/export-project.ts";
+import { type ApplyInput, MAXIMUM_OBJECTS, type Plan } from "#control/apply/plan-apply.ts";
+import type { ObjectAdmission } from "#control/objects/object-admission.ts";
+import type { VmAdmission } from "#control/vm/vm-admission.ts";
+import type { Kind, Verb } from "#kinds/kind.ts";
+import { projectKind } from "#kinds/project.ts";
+import { defaultProjectOf, describePrincipal, hasRole, mayCall, type Principal } from "#model/access/principal.ts";
+import { invalid } from "#model/names.ts";
+import { projectNotFound } from "#model/not-found.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
+import { vmToMessage } from "#wire/vm-message.ts";
+import { principalOf } from "../call/call.ts";
+import { rulesOf } from "../call/method-rules.ts";
+import { createImageDeletion, type ImageHandlerOptions } from "./image-handler.ts";
+
+export interface ApplyHandlerOptions extends Omit<ImageHandlerOptions, "listCatalog"> {
+  readonly admission: VmAdmission;
+  readonly objects: ObjectAdmission;
+  readonly applyLocks: ApplyLocks;
+}
+
+const MAXIMUM_REQUEST_BYTES = 16 * 2 ** 20;
+const DECLARATIONS_PER_MESSAGE = 100;
+
+export function createApplyHandler(options: ApplyHandlerOptions): ServiceImpl<typeof ApplyService> {
+  const { admission, objects, applyLocks, cache, clock } = options;
+  const deleteImage = createImageDeletion(options);
+  const applier = createApplier({
+    writers: {
+      vms: admission,
+      objects,
+      deleteImage: (image, signal) => deleteImage({ ...image, operationId: "" }, signal),
+    },
+    ...{ locks: applyLocks, cache, clock },
+  });
+
+  async function answer({ steps, problems, targets, unchanged, appliedFrom, prunedVmIds }: Plan, signal: AbortSignal) {
+    const view = cache.snapshot();
+    const vms = [
+      ...targets.flatMap(({ kind, name, project }) => (kind === "vm" ? (view.findVm(name, project) ?? []) : [])),
+      ...prunedVmIds.flatMap((id) => view.vm(id) ?? []).filter(({ intent }) => intent.desiredState === "deleted"),
+    ];
+    const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), vmToMessage);
+    const changes = steps.map(({ change }) => change);
+    return { plan: { changes, unchanged, problems: [...problems], appliedFrom, unsettledVms } };
+  }
+
+  return {
+    diff: async (requests, context) =>
+      answer(await applier.diff(await readInput(requests, context), context.signal), context.signal),
+    apply: async (requests, context) =>
+      answer(await applier.apply(await readInput(requests, context), context.signal), context.signal),
+    async *export({ project, allProjects }, { values, signal }) {
+      const all = cache
+        .snapshot()
+        .objects(projectKind)
+        .map(({ metadata }) => metadata.name);
+      const names = all
+        .filter((name) => (allProjects ? hasRole(principalOf(values), "operator", name) : name === project))
+        .toArray();
+      if (names.length === 0) throw projectNotFound(project);
+      for (const name of names) {
+        const declarations = await exportProject(cache.snapshot(), name, createTurns(clock, signal));
+        for (let start = 0; start < declarations.length; start += DECLARATIONS_PER_MESSAGE) {
+          yield { declarations: declarations.slice(start, start + DECLARATIONS_PER_MESSAGE) };
+        }
+      }
+    },
+  };
+}
+
+function isUnsettled({ intent, status }: Vm): boolean {
+  return (
+    intent.pending !== undefined ||
+    status.state !== intent.desiredState ||
+    status.observedGeneration < intent.generation
+  );
+}
+
+/** @throws BlixardError INVALID_ARGUMENT, REQUEST_TOO_LARGE */
+async function readInput(
+  requests: AsyncIterable<DiffRequest | ApplyRequest>,
+  { values }: HandlerContext,
+): Promise<ApplyInput> {
+  const wrongOrder = (): BlixardError =>
+    invalid("header", "it must be the first message, and only that", "Send the header, then the declarations.");
+  const declarations: Declaration[] = [];
+  let [first, bytes] = [undefined as DiffRequest | ApplyRequest | undefined, 0];
+  for await (const request of requests) {
+    const { message } = request;
+    if (message.case !== (first === undefined ? "header" : "declarations")) throw wrongOrder();
+    first ??= request;
+    if (message.case !== "declarations") continue;
+    declarations.push(...message.value.items);
+    bytes += 1 + toBinary(DeclarationsSchema, message.value).length;
+    if (declarations.length > MAXIMUM_OBJECTS || bytes > MAXIMUM_REQUEST_BYTES) {
+      throw new BlixardError("REQUEST_TOO_LARGE", "too much is declared", {
+        hint: `Apply at most ${MAXIMUM_OBJECTS} objects and ${MAXIMUM_REQUEST_BYTES / 2 ** 20} MiB at once.`,
+      });
+    }
+  }
+  if (first?.message.case !== "header") throw wrongOrder();
+  const principal = principalOf(values);
+  const project = first.project || defaultProjectOf(principal);
+  const authorize: ApplyInput["authorize"] = (kind, verb, name) => requireCall(principal, kind, verb, name);
+  return { header: first.message.value, project, declarations, principal, authorize };
+}
+
+/** As if the caller had used the kind's own service. */
+function requireCall(principal: Principal, kind: Kind, verb: Verb, project: string): void {
+  const { requiredRole: role, scope } = rulesOf(kind.methods[verb]);
+  const isInProject = scope === "project" && role !== "public" && role !== "node";
+  if (isInProject ? hasRole(principal, role, project) : mayCall(principal, role, scope)) return;
+  throw new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not ${verb} a ${kind.name}`, {
+    hint: `That needs the role ${role}${isInProject ? "" : " in the whole cluster"}.`,
+  });
+}

@@ -1,0 +1,130 @@
+/**
+ * `blixard apply`. The node validates and writes. This command does what needs the user's machine, or takes long:
+ *
+ *   apply ─► import missing images and templates, apply again ─► restart, wait ─► apply again, to prune
+ *
+ * Each call compares the files with the cluster anew, so a repeated command continues where an earlier one ended.
+ */
+import { create } from "@bufbuild/protobuf";
+import {
+  type ApplyHeader,
+  type ApplyPlan,
+  ApplyResponseSchema,
+  ApplyService,
+  type PlannedChange,
+} from "#gen/api/blixard/v1/apply_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
+import { defineCommand, flag, option } from "../../command.ts";
+import type { CommandContext } from "../../context.ts";
+import { printable } from "../../output/text.ts";
+import { durationMs } from "../../values.ts";
+import { changeLines, pendingLines, subjectOf, summaryLine } from "./plan-view.ts";
+import { type FileRequest, fileOptions, messagesOf, readRequest, throwProblems } from "./send-files.ts";
+
+const AGAIN = "Run the same command again: it does only what is left.";
+
+export const apply = defineCommand({
+  description:
+    "Everything is validated before anything is written. Missing images are imported. Most changes of a running VM are pending until its next start. If the command ends early, run it again: it does only what is left.",
+  arguments: {},
+  options: {
+    wait: flag("Wait until all VMs of the file are ready, and prune only then.", { short: "w" }),
+    restart: flag(
+      "Restart running VMs with pending changes, one at a time. Stop at the first that does not become ready.",
+    ),
+    timeout: option("DURATION", "Maximum time for --wait, and for each VM of --restart (default: 15m).", durationMs),
+    replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
+    deleteDisks: flag("Accept that --prune deletes VMs with persistent disks, and their data."),
+    ...fileOptions,
+  },
+  examples: [
+    { command: "blixard apply -f shop.toml --wait", explanation: "Create or change what the file declares" },
+    { command: "blixard apply -f shop.toml --restart --replace-root-disk", explanation: "Roll out a new image" },
+    { command: "blixard apply -f shop/ --prune", explanation: "Apply a folder, and delete what was removed from it" },
+  ],
+  run: async (context, _arguments, options) => {
+    const { wait, restart, timeout, replaceRootDisk, deleteDisks } = options;
+    const request = await readRequest(context, options);
+    const header = { ...request.header, replaceRootDisk, deleteDisks, deferPruning: wait || restart };
+    const run = createRun(context, request);
+    let plan = await run.apply(header);
+    const { unchanged } = plan;
+    const missing = plan.changes.filter(isMissingImage);
+    if (missing.length > 0) {
+      const { provide } = await import("./provide-images.ts");
+      for (const change of missing) {
+        await provide(context, request, change, plan.appliedFrom);
+        await run.report([{ ...change, done: true }]);
+      }
+      plan = await run.apply(header);
+      if (plan.changes.some(isMissingImage)) {
+        throw new BlixardError("IMAGE_NOT_FOUND", "an image was deleted during the apply", { hint: AGAIN });
+      }
+    }
+    if ((wait || restart) && plan.unsettledVms.length > 0) {
+      const { rollOut } = await import("./roll-out.ts");
+      plan = {
+        ...plan,
+        unsettledVms: await rollOut(context, plan.unsettledVms, { wait, restart, timeoutMs: timeout }),
+      };
+    }
+    const pruning = { ...header, deferPruning: false };
+    if (header.deferPruning && isUnfinished(plan)) plan = await run.apply(pruning);
+    if (header.prune && (wait || isUnfinished(plan))) {
+      // What they use can only be deleted when they are gone.
+      const { awaitDeletions } = await import("./roll-out.ts");
+      if ((await awaitDeletions(context, plan.unsettledVms, timeout)) && isUnfinished(plan))
+        plan = await run.apply(pruning);
+    }
+    const left = plan.changes.filter(({ done }) => !done);
+    const response = create(ApplyResponseSchema, { plan: { ...plan, unchanged, changes: [...run.done, ...left] } });
+    await context.printer.message(ApplyResponseSchema, response, () => [
+      summaryLine(run.done, unchanged, "done"),
+      ...pendingLines(plan),
+      ...left.map((change) =>
+        printable(`${subjectOf(change)} is still in use. The next apply with --prune deletes it.`),
+      ),
+    ]);
+  },
+});
+
+function isMissingImage({ action, kind }: PlannedChange): boolean {
+  return action === "create" && (kind === "image" || kind === "template");
+}
+
+function isUnfinished({ changes }: ApplyPlan): boolean {
+  return changes.some(({ done }) => !done);
+}
+
+/** Prints each change when it is made, so that the user knows what was done before a failure. */
+function createRun({ node, printer, signal }: CommandContext, request: FileRequest) {
+  const done: PlannedChange[] = [];
+
+  async function report(changes: readonly PlannedChange[]): Promise<void> {
+    done.push(...changes);
+    if (printer.format === "table")
+      await printer.lines(changes.flatMap((change) => changeLines(change, printer.style)));
+  }
+
+  return {
+    done,
+    report,
+    async apply(header: ApplyHeader): Promise<ApplyPlan> {
+      const client = await node.client(ApplyService);
+      const { plan } = await client.apply(messagesOf(request, header), { signal, timeoutMs: 0 }).catch(explainLoss);
+      if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
+      await report(plan.changes.filter((change) => change.done));
+      const isCertain = done.length === 0 && plan.changes.length === 0;
+      throwProblems(request, plan, `Fix the problems above. ${isCertain ? "Nothing was changed." : AGAIN}`);
+      return plan;
+    },
+  };
+}
+
+function explainLoss(error: unknown): never {
+  const { code, fault, message, hint, cause } = fromRpcError(error);
+  if (fault === "user") throw error;
+  const next = [hint, "A part of the file may be applied.", AGAIN].filter(Boolean).join(" ");
+  throw new BlixardError(code, message, { cause, hint: next });
+}

@@ -1,0 +1,76 @@
+/** Imports the images and saves the templates that an apply lacks. Their sources are on this machine, or it downloads them. */
+import type { PlannedChange } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { ImageSource } from "#gen/api/blixard/v1/image_pb.ts";
+import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
+import type { CommandContext } from "../../context.ts";
+import { vmDraftOf } from "../../file/file-format.ts";
+import type { LoadedFiles } from "../../file/read-file.ts";
+import { usageError } from "../../usage-error.ts";
+import { type ImageToSend, requireImportable } from "../image/image-source.ts";
+import { findKnownImage } from "../image/known-image.ts";
+import { sendImage } from "../image/send-image.ts";
+import { withSourceVm } from "../template/source-vm.ts";
+import { problemText } from "./send-files.ts";
+
+/** @throws BlixardError with the place in the file */
+export async function provide(
+  command: CommandContext,
+  files: LoadedFiles,
+  { name, project, declaration }: PlannedChange,
+  appliedFrom: string,
+): Promise<void> {
+  const table = files.tables[declaration ?? -1];
+  if (table === undefined) throw new BlixardError("INTERNAL", `the node asks for ${name}, which is not declared`);
+  await using node = command.node.inProject(project);
+  const context = { ...command, node };
+  const { content } = table.declaration;
+  try {
+    if (content.case === "image") {
+      const { digest, plainHttp } = content.value;
+      const image = await findSource(context, name, content.value);
+      const registry = { authFile: undefined, plainHttp };
+      await sendImage(context, { name, image, digest, registry, appliedFrom, operationId: context.io.randomHex(16) });
+      return;
+    }
+    const templates = await node.client(TemplateService);
+    const draft = vmDraftOf(table.values);
+    const source = { name, draft, after: draft.readyCommand, operationId: undefined, timeoutMs: undefined };
+    await withSourceVm(context, source, (vm, operationId) =>
+      templates.createTemplate(
+        { name, vm, operationId, appliedFrom, fromImage: true },
+        { signal: context.signal, timeoutMs: 0 },
+      ),
+    );
+  } catch (error) {
+    const { code, field = "", message, hint, cause } = fromRpcError(error);
+    throw new BlixardError(code, problemText(files, { declaration, field, message }), { hint, cause });
+  }
+}
+
+async function findSource(context: CommandContext, name: string, source: ImageSource): Promise<ImageToSend> {
+  const [disk, kernel, initrd, cmdline] = [source.disk, source.kernel, source.initrd, source.commandLine].map(
+    (text) => text || undefined,
+  );
+  if ((disk ?? kernel ?? initrd) === undefined) {
+    const known = await findKnownImage(context, name);
+    return (
+      known ??
+      usageError("the image is missing, and has no source", "Add `source`, or import it with `blixard image import`.")
+    );
+  }
+  const firmware = (["bios", "uefi"] as const).find((each) => each === source.firmware);
+  const image = {
+    disk,
+    kernel,
+    initrd,
+    cmdline,
+    firmware,
+    guestAgent: source.guestAgent,
+    sha256: undefined,
+    sha512: undefined,
+  };
+  requireImportable(image);
+  return image;
+}

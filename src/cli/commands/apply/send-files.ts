@@ -1,0 +1,127 @@
+/** What `diff` and `apply` share: their options, the request, and its problems as places in the files. */
+import { createHash } from "node:crypto";
+import { hostname } from "node:os";
+import { basename, resolve } from "node:path";
+import { create, toBinary } from "@bufbuild/protobuf";
+import {
+  type ApplyHeader,
+  ApplyHeaderSchema,
+  type ApplyPlan,
+  type ApplyProblem,
+  type Declaration,
+  DeclarationSchema,
+} from "#gen/api/blixard/v1/apply_pb.ts";
+import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
+import { formatPlace, MAXIMUM_SHOWN_PROBLEMS } from "#config/problem.ts";
+import { anyText, flag, option, type OptionValues } from "../../command.ts";
+import type { CommandContext } from "../../context.ts";
+import {
+  fileError,
+  keyOf,
+  type LoadedFiles,
+  loadFiles,
+  placeOf,
+  STANDARD_INPUT,
+  withHint,
+} from "../../file/read-file.ts";
+import { nodeOptions } from "../../node-options.ts";
+import { usageError } from "../../usage-error.ts";
+
+export const fileOptions = {
+  file: option("PATH", "A file, a folder with .toml files, or `-` for standard input.", anyText, {
+    short: "f",
+    complete: "file",
+  }),
+  prune: flag("Delete what an earlier apply of this file or folder created, and what it no longer declares."),
+  ...nodeOptions,
+};
+
+export interface FileRequest extends LoadedFiles {
+  readonly header: ApplyHeader;
+}
+
+/** A message may have 10,000 elements, and each takes at least two bytes. */
+const BATCH_BYTES = 16_000;
+
+/** @throws BlixardError USAGE, CONFIG_UNREADABLE; ConfigError */
+export async function readRequest(
+  context: CommandContext,
+  { file, prune, project }: OptionValues<typeof fileOptions>,
+): Promise<FileRequest> {
+  if (file === undefined) usageError("there is no file", "Give a file or a folder with -f.");
+  const loaded = await loadFiles(file, context);
+  const { path, files, tables, isFolder } = loaded;
+  const nameless = tables.filter(({ declaration }) => declaration.name === "");
+  if (nameless.length > 0) {
+    throw fileError(
+      path,
+      nameless.map((table) => ({ place: placeOf(table, ""), message: `this [[${table.format.kind}]] needs "name"` })),
+    );
+  }
+  const [set = "", otherSet] = new Set(files.flatMap((each) => each.set ?? []));
+  if (otherSet !== undefined) usageError(`${path} has the sets "${set}" and "${otherSet}"`, "Give a folder one set.");
+  const other = files.find(({ defaultProject = project }) => project !== undefined && defaultProject !== project);
+  if (other !== undefined) {
+    usageError(
+      `${path} is for project ${other.defaultProject}, not for ${project}`,
+      "Remove default_project from the file, or leave out --project.",
+    );
+  }
+  const isInput = path === STANDARD_INPUT && file === "-";
+  if (isInput && prune && set === "") {
+    usageError("--prune cannot know what the standard input has created before", 'Begin it with `set = "NAME"`.');
+  }
+  const name = isInput ? path : `${basename(resolve(path))}${isFolder ? "/" : ""}`;
+  const location = isInput
+    ? ""
+    : createHash("sha256")
+        .update(`${hostname()}:${resolve(path)}`)
+        .digest("hex")
+        .slice(0, 12);
+  return { ...loaded, header: create(ApplyHeaderSchema, { name, set, location, prune }) };
+}
+
+/** The messages of a request. */
+export async function* messagesOf({ tables }: LoadedFiles, header: ApplyHeader) {
+  yield { message: { case: "header", value: header } } as const;
+  const batchOf = (items: Declaration[]) => ({ message: { case: "declarations", value: { items } } }) as const;
+  let [items, bytes] = [[] as Declaration[], 0];
+  for (const { declaration } of tables) {
+    const { length } = toBinary(DeclarationSchema, declaration);
+    if (bytes + length > BATCH_BYTES && items.length > 0) {
+      yield batchOf(items);
+      [items, bytes] = [[], 0];
+    }
+    items.push(declaration);
+    bytes += length;
+  }
+  if (items.length > 0) yield batchOf(items);
+}
+
+/** @throws BlixardError with the code of the first problem */
+export function throwProblems(files: LoadedFiles, { problems }: ApplyPlan, hint: string): void {
+  const [first] = problems;
+  if (first === undefined) return;
+  const count = problems.length === 1 ? "1 problem" : `${problems.length} problems`;
+  const lines = problems.slice(0, MAXIMUM_SHOWN_PROBLEMS).map((problem) => `  ${problemText(files, problem)}`);
+  const more = problems.length > lines.length ? ["  … and more"] : [];
+  const code = Object.hasOwn(errorCodes, first.code) ? (first.code as ErrorCode) : "INVALID_ARGUMENT";
+  throw new BlixardError(code, [`${files.path} has ${count}:`, ...lines, ...more].join("\n"), { hint });
+}
+
+/** `shop.toml:12:1: vm web: memory: …` */
+export function problemText(
+  { path, tables }: LoadedFiles,
+  {
+    declaration,
+    field,
+    message,
+    hint,
+  }: Pick<ApplyProblem, "declaration" | "field" | "message"> & { readonly hint?: string },
+): string {
+  const table = tables[declaration ?? -1];
+  const text = withHint(field === "" ? message : message.replace(`${field}: `, ""), hint);
+  if (table === undefined) return `${path}: ${text}`;
+  const subject = `${table.format.kind} ${table.declaration.name}`;
+  return [formatPlace(placeOf(table, field)), subject, keyOf(table, field)?.name, text].filter(Boolean).join(": ");
+}

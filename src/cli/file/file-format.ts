@@ -1,0 +1,266 @@
+/**
+ * The format of the files of `apply`, `diff`, `export` and `vm create -f`: one `[[table]]` for each object. The tables
+ * follow from the fields of VMs and from the declared kinds. Pure.
+ */
+import { create, fromJson, type JsonObject, type MessageInitShape, toJson } from "@bufbuild/protobuf";
+import { type Declaration, DeclarationSchema, type VmDeclaration } from "#gen/api/blixard/v1/apply_pb.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
+import type { Kind } from "#kinds/kind.ts";
+import { buildSpec, type FieldValue, isSet, readField } from "#kinds/spec.ts";
+import { templateFields } from "#model/image/template.ts";
+import { requestFieldName, vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { MAXIMUM_PUBLISHED_PORTS, type VmNetwork } from "#model/vm/vm-network.ts";
+import { isAbsent, MAXIMUM_COUNT, secretFields } from "#model/vm/vm-spec.ts";
+import { vmSpecFromMessage, vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { resolveSource } from "../registry/image-name.ts";
+import { mergeNetworks, type VmDraft } from "../vm/vm-draft.ts";
+import { formatPublishedPort, parsePublishedPorts } from "../vm/vm-input.ts";
+import { networkOf } from "../vm/vm-options.ts";
+import * as keys from "./file-keys.ts";
+import { anyText, type FileKey, fileKey, flagValue } from "./file-keys.ts";
+
+/** By the names of the keys. Absent and undefined: not given. */
+export type TableValues = Readonly<Record<string, unknown>>;
+type Content = NonNullable<MessageInitShape<typeof DeclarationSchema>["content"]>;
+
+export interface TableFormat {
+  /** Name of the table, and of the kind. */
+  readonly kind: string;
+  readonly description: string;
+  readonly keys: readonly FileKey[];
+  /**
+   * @param directory of the file, for relative paths
+   * @throws BlixardError USAGE if the values contradict each other
+   */
+  toContent(values: TableValues, directory: string): Content;
+  /** Undefined: the declaration is of another kind. */
+  fromContent(content: Declaration["content"]): TableValues | undefined;
+}
+
+/** Keys at the top of a file. */
+export const fileKeys: readonly FileKey[] = [
+  fileKey(
+    "default_project",
+    anyText,
+    "Project of the objects in this file that name none (default: that of the command).",
+  ),
+  fileKey(
+    "set",
+    anyText,
+    "Name by which `--prune` recognises the objects that this file or folder has created, also after it was renamed.",
+  ),
+];
+
+const nameKey = fileKey("name", anyText, "Name of the object, unique among those of its kind in its project.");
+const commonKeys = [nameKey, fileKey("project", anyText, "Its project (default: `default_project`).")];
+
+// --- VMs and templates
+
+const PORT = '[[address:]host port:]guest port[/udp], such as "8080:80" or "8000-8010:8000-8010"';
+const portValue = keys.textValue(PORT, (port) => parsePublishedPorts(port) !== undefined, { examples: ["8080:80"] });
+const networkKeys = [
+  fileKey(
+    "network",
+    { ...anyText, schema: { type: "string", examples: ["none", "user", "bridge=br0"] } },
+    "As `--network` of `vm create` (default: `none`, or `user` when ports are published or egress is allowed).",
+  ),
+  fileKey(
+    "publish",
+    keys.listValue(keys.orInteger(portValue), MAXIMUM_PUBLISHED_PORTS),
+    'Host ports to forward to the guest, for example `["8080:80"]`.',
+    "network",
+  ),
+  fileKey("egress", flagValue, "Allow outgoing connections to other machines.", "network"),
+  fileKey("mac_address", anyText, "MAC address on the bridge (default: derived from the VM's ID).", "network"),
+];
+
+const keysOfFields = vmFieldEntries.map(([name, field]) => ({
+  name,
+  own:
+    field.kind === "network"
+      ? networkKeys
+      : [keys.keyOfField(requestFieldName(name), field, secretFields.includes(name))],
+}));
+
+/** The values are those that the keys of a VM have read. @throws BlixardError USAGE */
+export function vmDraftOf(values: TableValues): VmDraft {
+  const {
+    network,
+    publish,
+    egress,
+    mac_address: macAddress,
+  } = values as {
+    network?: string;
+    publish?: readonly string[];
+    egress?: boolean;
+    mac_address?: string;
+  };
+  const ports = publish?.flatMap((port) => parsePublishedPorts(port) ?? []);
+  const plain = keysOfFields.map(({ name, own: [key] }) => [name, values[key?.name ?? ""]] as const);
+  const named = network === undefined ? {} : networkOf(network);
+  return { ...Object.fromEntries(plain), network: { ...named, ports, egress, macAddress } };
+}
+
+function vmContentOf(values: TableValues) {
+  const { network = {}, ...draft } = vmDraftOf(values);
+  const { template = "", stopped = false, count = 0 } = values as Partial<VmDeclaration>;
+  return { spec: vmSpecToMessage({ ...draft, network: mergeNetworks(network, {}) }), template, stopped, count };
+}
+
+function vmValuesOf({ spec = vmSpecToMessage({}), template, stopped, count }: VmDeclaration): TableValues {
+  const [given, complete] = [vmSpecInputFromMessage(spec), vmSpecFromMessage(spec)];
+  const plain = keysOfFields.filter(({ name }) => name !== "network" && !isAbsent(given, name));
+  return {
+    ...Object.fromEntries(plain.map(({ name, own: [key] }) => [key?.name ?? "", complete[name]])),
+    ...(given.network && networkValuesOf(complete.network)),
+    template: template || undefined,
+    stopped: stopped || undefined,
+    count: count || undefined,
+  };
+}
+
+function networkValuesOf(network: VmNetwork): TableValues {
+  switch (network.kind) {
+    case "none":
+      return { network: network.kind };
+    case "user": {
+      const publish = network.ports.length === 0 ? undefined : network.ports.map(formatPublishedPort);
+      return { network: network.kind, publish, egress: network.egress || undefined };
+    }
+    case "bridge":
+      return { network: `bridge=${network.bridge}`, mac_address: network.macAddress };
+    case "private":
+      return { network: network.network };
+  }
+}
+
+export const vmFormat: TableFormat = {
+  kind: "vm",
+  description: "A VM, or several equal ones. The keys are the options of `vm create`.",
+  keys: [
+    ...commonKeys,
+    fileKey(
+      "count",
+      keys.integerValue({ minimum: 1, maximum: MAXIMUM_COUNT }),
+      "Number of equal VMs, named NAME-1 to NAME-N.",
+    ),
+    fileKey("template", anyText, "Template whose guest the VM continues, instead of an image."),
+    ...keysOfFields.flatMap(({ own }) => own),
+    fileKey("stopped", flagValue, "The VM should be stopped (default: it should run)."),
+  ],
+  toContent: (values) => ({ case: "vm", value: vmContentOf(values) }),
+  fromContent: (content) => (content.case === "vm" ? vmValuesOf(content.value) : undefined),
+};
+
+const templateFormat: TableFormat = {
+  kind: "template",
+  description:
+    "A template. If it is missing, a VM with these settings boots, and is saved when it is ready. Without `image`, the template must exist. A template cannot change.",
+  keys: [
+    ...commonKeys,
+    ...keysOfFields
+      .flatMap(({ name, own }) => (templateFields.includes(name) ? own : []))
+      .filter(({ name }) => name !== "publish" && name !== "mac_address"),
+  ],
+  toContent: (values) => ({ case: "template", value: vmContentOf(values) }),
+  fromContent: (content) => (content.case === "template" ? vmValuesOf(content.value) : undefined),
+};
+
+// --- Images
+
+const DIGEST = "^sha256:[0-9a-f]{64}$";
+const digestValue = keys.textValue('"sha256:" and 64 hexadecimal digits', (digest) => new RegExp(DIGEST).test(digest), {
+  pattern: DIGEST,
+});
+const imageKeys = [
+  fileKey(
+    "source",
+    anyText,
+    "A disk or a container image, as for `image import`: a path from this file's folder, `https://…` or `docker://…`.",
+    "disk",
+  ),
+  fileKey(
+    "digest",
+    digestValue,
+    "SHA-256 of the source as it is published, or the digest of the container image. `export` writes it. Other content is refused.",
+  ),
+  fileKey("kernel", anyText, "Path or address of a kernel."),
+  fileKey("initrd", anyText, "Path or address of an initial ramdisk."),
+  fileKey("command_line", anyText, "Kernel command line for every VM that uses this image.", "commandLine"),
+  fileKey(
+    "firmware",
+    keys.choiceValue(["bios", "uefi"]),
+    "Firmware that starts the disk (default: what the disk needs).",
+  ),
+  fileKey("guest_agent", flagValue, "The image runs Blixard's guest agent.", "guestAgent"),
+  fileKey("plain_http", flagValue, "Use HTTP instead of HTTPS for the registry.", "plainHttp"),
+];
+
+const imageFormat: TableFormat = {
+  kind: "image",
+  description:
+    "An image, which is imported if it is missing. Without a source or a kernel, it is `demo` or from `image catalog`. An image cannot change: give a new version a new name.",
+  keys: [...commonKeys, ...imageKeys],
+  toContent(values, directory) {
+    const given = imageKeys.map(({ name, field }) => {
+      const value = values[name];
+      const isFile = typeof value === "string" && ["source", "kernel", "initrd"].includes(name);
+      return [field, isFile ? resolveSource(directory, value) : value] as const;
+    });
+    return { case: "image", value: Object.fromEntries(given) };
+  },
+  fromContent(content) {
+    if (content.case !== "image") return undefined;
+    const source: TableValues = { ...content.value };
+    return Object.fromEntries(imageKeys.map(({ name, field }) => [name, source[field] || undefined]));
+  },
+};
+
+// --- Declared kinds
+
+function formatOfKind(kind: Kind): TableFormat {
+  const own = new Map(kind.fields.map((each) => [each, keys.keyOfField(each.name, each.field, each.isSecret)]));
+  return {
+    kind: kind.name,
+    description: kind.summary,
+    keys: [
+      ...(kind.isProject ? [nameKey] : commonKeys),
+      fileKey("labels", keys.labelsValue, `Labels of the ${kind.name}.`),
+      ...own.values(),
+    ],
+    toContent(values) {
+      const spec = buildSpec(kind, (field) => values[own.get(field)?.name ?? ""] as FieldValue);
+      const labels = (values["labels"] ?? {}) as Record<string, string>;
+      return { case: "object", value: { kind: kind.name, labels, spec: toJson(kind.specSchema, spec) as JsonObject } };
+    },
+    fromContent(content) {
+      if (content.case !== "object" || content.value.kind !== kind.name) return undefined;
+      const { labels } = content.value;
+      const spec = fromJson(kind.specSchema, content.value.spec ?? {});
+      const given = [...own].filter(([field]) => isSet(spec, field));
+      return {
+        labels: Object.keys(labels).length === 0 ? undefined : labels,
+        ...Object.fromEntries(given.map(([field, key]) => [key.name, readField(spec, field)])),
+      };
+    },
+  };
+}
+
+export const tableFormats: readonly TableFormat[] = [
+  ...allKinds.map(formatOfKind),
+  imageFormat,
+  templateFormat,
+  vmFormat,
+];
+
+/** The values of a declaration as TOML, by key. Undefined: its kind is unknown, because the node is newer. */
+export function writeValues({ name, project, content }: Declaration = create(DeclarationSchema)) {
+  for (const format of tableFormats) {
+    const own = format.fromContent(content);
+    if (own === undefined) continue;
+    const values: TableValues = { ...own, name: name || undefined, project: project || undefined };
+    const given = format.keys.filter((key) => values[key.name] !== undefined);
+    return { format, texts: new Map(given.map((key) => [key.name, key.write(values[key.name] as never)])) };
+  }
+  return undefined;
+}

@@ -1,0 +1,205 @@
+/** The keys of a file's tables: how each is read and written, and how the JSON Schema describes it. Pure. */
+import type { JsonObject } from "@bufbuild/protobuf";
+import { formatDuration, formatSize } from "#base/quantity.ts";
+import { list } from "#config/collection-kinds.ts";
+import { labels } from "#config/label-kind.ts";
+import { type Key, type ObjectOf, optional, required, withDefault } from "#config/schema-types.ts";
+import { tableList } from "#config/table-list-kind.ts";
+import { boolean, choice, customText, decimal, duration, integer, quote, size, text } from "#config/value-kinds.ts";
+import type { ValueKind } from "#config/value-kinds.ts";
+import type { Field } from "#kinds/kind.ts";
+import { diskSizeLimits, MAXIMUM_DISKS, type VmDisk } from "#model/vm/vm-disk.ts";
+import { describeField, MAXIMUM_TERMS, MAXIMUM_WORDS } from "#model/vm/vm-field-kinds.ts";
+import type { VmField } from "#model/vm/vm-fields.ts";
+
+/** A type of value in a file. */
+export interface FileValue {
+  readonly kind: ValueKind<unknown, string>;
+  readonly schema: JsonObject;
+  /** As TOML. Reading it gives the same value. */
+  write(value: never): string;
+}
+
+export interface FileKey extends FileValue {
+  /** In the file. */
+  readonly name: string;
+  /** The field of requests that it belongs to, for example `memoryBytes`. */
+  readonly field: string;
+  readonly description: string;
+}
+
+export function fileKey(name: string, value: FileValue, description: string, field = name): FileKey {
+  return { ...value, name, field, description };
+}
+
+export function readerKeyOf({ kind, description }: FileKey): Key<unknown> {
+  return optional(kind, description);
+}
+
+/** What looks like a reference gets a second `$`, so that it is read as it is. */
+function writeText(value: string): string {
+  return quote(value.replaceAll(/\$\{(?:env|file):[^}]*\}/g, (reference) => `$${reference}`));
+}
+
+/** The node checks the limits of strings, together with the rest of the object. */
+export function textValue(
+  expectation: string,
+  isValid: (value: string) => boolean,
+  schema: JsonObject = {},
+): FileValue {
+  const parse = (value: string): string | undefined => (isValid(value) ? value : undefined);
+  const kind = customText({ type: "string", expectation: `expected ${expectation}`, parse, show: (value) => value });
+  return { kind, schema: { type: "string", ...schema }, write: writeText };
+}
+
+/** A port needs no quotes. */
+export function orInteger(value: FileValue): FileValue {
+  const fromToml: FileValue["kind"]["fromToml"] = (node, context) =>
+    value.kind.fromToml(node.kind === "integer" ? { ...node, kind: "string", value: node.text } : node, context);
+  return { ...value, kind: { ...value.kind, fromToml }, schema: { ...value.schema, type: ["string", "integer"] } };
+}
+
+export const anyText = textValue("a string that is not empty", (value) => value !== "", { minLength: 1 });
+const word = orInteger(textValue("a string", () => true));
+export const flagValue: FileValue = { kind: boolean, schema: { type: "boolean" }, write: String };
+
+export const labelsValue: FileValue = {
+  kind: labels,
+  schema: { type: "object", additionalProperties: { type: "string" } },
+  write(values: Readonly<Record<string, string>>) {
+    const pairs = Object.entries(values).map(
+      ([key, value]) => `${/^[\w-]+$/.test(key) ? key : quote(key)} = ${writeText(value)}`,
+    );
+    return `{ ${pairs.toSorted().join(", ")} }`;
+  },
+};
+
+export function listValue(item: FileValue, maxItems = MAXIMUM_WORDS): FileValue {
+  return {
+    kind: list({ ...item.kind, unit: "" }, maxItems),
+    schema: { type: "array", items: item.schema, maxItems },
+    write: (items: readonly never[]) => `[${items.map((each) => item.write(each)).join(", ")}]`,
+  };
+}
+
+/** One condition on labels needs no brackets: `select = "app=web"`. */
+function termsValue(): FileValue {
+  const { kind, schema, ...others } = listValue(anyText, MAXIMUM_TERMS);
+  const fromToml: FileValue["kind"]["fromToml"] = (node, context) =>
+    kind.fromToml(node.kind === "string" ? { ...node, kind: "array", items: [node] } : node, context);
+  return {
+    ...others,
+    kind: { ...kind, type: "string or list of strings", fromToml },
+    schema: { anyOf: [anyText.schema, schema] },
+  };
+}
+
+export function integerValue({ minimum, maximum }: { readonly minimum: number; readonly maximum: number }): FileValue {
+  return { kind: integer({ minimum, maximum }), schema: { type: "integer", minimum, maximum }, write: String };
+}
+
+export function choiceValue(choices: readonly string[]): FileValue {
+  return { kind: choice(...choices), schema: { type: "string", enum: [...choices] }, write: quote };
+}
+
+function sizeKind({ minimum, maximum, multipleOf }: { minimum: number; maximum: number; multipleOf: number }) {
+  return size({ minimumBytes: minimum, maximumBytes: maximum, multipleOf });
+}
+
+const sizeSchema = { type: "string", examples: ["512MiB", "2GiB"] };
+
+function sizeValue(limits: Parameters<typeof sizeKind>[0]): FileValue {
+  return { kind: sizeKind(limits), schema: sizeSchema, write: (bytes: number) => quote(formatSize(bytes)) };
+}
+
+const diskKeys = {
+  name: required(text(), "Name of the disk, which is also its serial number in the guest."),
+  size: required(sizeKind(diskSizeLimits), "Size of the disk."),
+  persistent: withDefault(boolean, false, "Keep the disk and its content on its node."),
+} as const;
+const diskRows = tableList(diskKeys, { noun: "disk", maximumItems: MAXIMUM_DISKS });
+
+const disksValue: FileValue = {
+  kind: { ...diskRows, fromToml: (node, context) => diskRows.fromToml(node, context)?.map(diskOf) },
+  schema: {
+    type: "array",
+    maxItems: MAXIMUM_DISKS,
+    items: {
+      type: "object",
+      properties: {
+        name: { type: "string", description: diskKeys.name.description },
+        size: { ...sizeSchema, description: diskKeys.size.description },
+        persistent: { type: "boolean", description: diskKeys.persistent.description },
+      },
+      required: ["name", "size"],
+      additionalProperties: false,
+    },
+  },
+  write(disks: readonly VmDisk[]) {
+    const rows = disks.map(({ name, sizeBytes, kind }) => {
+      const persistent = kind === "persistent" ? ", persistent = true" : "";
+      return `{ name = ${quote(name)}, size = ${quote(formatSize(sizeBytes))}${persistent} }`;
+    });
+    return `[${rows.join(", ")}]`;
+  },
+};
+
+function diskOf({ name, sizeBytes, persistent }: ObjectOf<typeof diskKeys>): VmDisk {
+  return { name, sizeBytes, kind: persistent ? "persistent" : "ephemeral" };
+}
+
+type PlainField = Field | Exclude<VmField, { readonly kind: "network" }>;
+
+function valueOf(field: PlainField): FileValue {
+  switch (field.kind) {
+    case "integer":
+      return integerValue(field);
+    case "size":
+      return sizeValue(field);
+    case "limit": {
+      const { unit, minimum, maximum } = field;
+      if (unit === "bytes") return sizeValue({ minimum, maximum, multipleOf: 1 });
+      return unit === "cpus"
+        ? { kind: decimal(field), schema: { type: "number", minimum, maximum }, write: String }
+        : integerValue(field);
+    }
+    case "duration":
+      return {
+        kind: duration({ minimumMs: field.minimum, maximumMs: field.maximum }),
+        schema: { type: "string", examples: ["30s", "2m"] },
+        write: (timeMs: number) => quote(formatDuration(timeMs)),
+      };
+    case "text":
+    case "document":
+      return anyText;
+    case "choice":
+      return choiceValue(field.choices);
+    case "flag":
+      return flagValue;
+    case "labels":
+      return labelsValue;
+    case "keys":
+    case "words":
+      return listValue(word);
+    case "terms":
+      return termsValue();
+    case "disks":
+      return disksValue;
+  }
+}
+
+/** Problems do not show the value. An export has a reference in its place, which must stay one. */
+function asSecret(value: FileValue): FileValue {
+  const write = (references: string | readonly string[]): string =>
+    typeof references === "string" ? quote(references) : `[${references.map(quote).join(", ")}]`;
+  return { ...value, kind: { ...value.kind, secret: true }, write };
+}
+
+/** @param name of the field in requests */
+export function keyOfField(name: string, field: PlainField, isSecret: boolean): FileKey {
+  const plain = name.replace(/(Ms|Bytes)$/, "").replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+  const value = valueOf(field);
+  const note = isSecret ? " It is a secret: `${env:NAME}` and `${file:PATH}` keep it out of the file." : "";
+  const key = ("fileKey" in field ? field.fileKey : undefined) ?? plain;
+  return fileKey(key, isSecret ? asSecret(value) : value, `${describeField(field)}${note}`, name);
+}

@@ -1,0 +1,178 @@
+/** Reads files like the configuration: all problems at once, with line and column. */
+import { readdir, stat } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
+import { create } from "@bufbuild/protobuf";
+import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
+import { toBlixardError } from "#base/errors.ts";
+import { ConfigError, formatProblem, type Place, type Problem } from "#config/problem.ts";
+import { readTable } from "#config/read-section.ts";
+import type { SectionKeys } from "#config/schema-types.ts";
+import { readSubstitute, readTextFile } from "#config/text-files.ts";
+import { parseTomlDocument, type Position, type TomlNode, type TomlTable } from "#config/toml-document.ts";
+import { isSecretReference } from "#model/applied.ts";
+import type { CommandContext } from "../context.ts";
+import { usageError } from "../usage-error.ts";
+import { readVmFileInput } from "../vm/vm-input.ts";
+import { fileKeys, type TableFormat, tableFormats, type TableValues } from "./file-format.ts";
+import { type FileKey, readerKeyOf } from "./file-keys.ts";
+
+/** One `[[table]]`. */
+export interface Table {
+  readonly file: string;
+  readonly format: TableFormat;
+  readonly node: TomlTable;
+  readonly values: TableValues;
+  /** Its name is empty if the table has none. */
+  readonly declaration: Declaration;
+}
+
+export interface ParsedFile {
+  readonly set: string | undefined;
+  readonly defaultProject: string | undefined;
+  readonly tables: readonly Table[];
+  readonly problems: readonly Problem[];
+  readonly warnings: readonly string[];
+}
+
+export interface LoadedFiles {
+  /** As the user wrote it. */
+  readonly path: string;
+  readonly isFolder: boolean;
+  readonly files: readonly ParsedFile[];
+  readonly tables: readonly Table[];
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+export const STANDARD_INPUT = "standard input";
+const MAXIMUM_FILES = 1000;
+
+const sectionOf = (keys: readonly FileKey[]): SectionKeys =>
+  Object.fromEntries(keys.map((key) => [key.name, readerKeyOf(key)]));
+const sections = new Map(tableFormats.map((format) => [format, sectionOf(format.keys)]));
+
+/**
+ * Reads a file, the `.toml` files directly in a folder, or the standard input (`-`). Prints warnings.
+ * @throws BlixardError CONFIG_UNREADABLE, USAGE; ConfigError
+ */
+export async function loadFiles(
+  path: string,
+  { io, signal }: Pick<CommandContext, "io" | "signal">,
+): Promise<LoadedFiles> {
+  const isFolder = path !== "-" && (await stat(path).catch(() => undefined))?.isDirectory() === true;
+  const files: ParsedFile[] = [];
+  if (path === "-") files.push(parseFile(STANDARD_INPUT, await readVmFileInput(io.stdin, signal), io.environment));
+  else {
+    for (const file of isFolder ? await listFolder(path) : [path]) {
+      files.push(parseFile(file, await readTextFile(file, { expected: "a TOML file", signal }), io.environment));
+    }
+  }
+  const shown = path === "-" ? STANDARD_INPUT : path;
+  const problems = files.flatMap((file) => file.problems);
+  if (problems.length > 0) throw fileError(shown, problems);
+  for (const warning of files.flatMap((file) => file.warnings)) await io.stderr.write(`warning: ${warning}\n`);
+  return { path: shown, isFolder, files, tables: files.flatMap((file) => file.tables) };
+}
+
+export function fileError(path: string, problems: readonly Problem[]): ConfigError {
+  return new ConfigError(path, problems, "Fix the problems above. Nothing was changed.");
+}
+
+/** Without hidden files, which editors leave behind. */
+async function listFolder(path: string): Promise<readonly string[]> {
+  const names = (await readdir(path)).filter((name) => name.endsWith(".toml") && !name.startsWith("."));
+  if (names.length > MAXIMUM_FILES) usageError(`${path} has ${names.length} files`, `Use at most ${MAXIMUM_FILES}.`);
+  return names.toSorted().map((name) => join(path, name));
+}
+
+/** Never throws because of the text's content. */
+export function parseFile(file: string, text: string, environment: Environment): ParsedFile {
+  const document = parseTomlDocument(file, text);
+  const problems = [...document.problems];
+  const baseDirectory = dirname(resolve(file));
+  const read = (node: TomlTable, keys: SectionKeys, where: string): TableValues => {
+    const values = readTable(node, keys, {
+      file,
+      baseDirectory,
+      environment,
+      readSubstitute,
+      subject: "",
+      where,
+      problems,
+      warnings: [],
+    });
+    return Object.fromEntries(values.entries().map(([key, { value }]) => [key, value]));
+  };
+  const entries = document.structureKnown ? [...document.root.entries] : [];
+  const formatOf = (name: string): TableFormat | undefined => tableFormats.find(({ kind }) => kind === name);
+  const top = { ...document.root, entries: new Map(entries.filter(([name]) => formatOf(name) === undefined)) };
+  const kinds = tableFormats.map(({ kind }) => `[[${kind}]]`).join(", ");
+  const { set, default_project: defaultProject } = read(top, sectionOf(fileKeys), `outside of ${kinds}`) as Record<
+    string,
+    string | undefined
+  >;
+
+  function readObject(format: TableFormat, node: TomlTable): readonly Table[] {
+    const known = problems.length;
+    const values = read(node, sections.get(format) ?? {}, `in [[${format.kind}]]`);
+    if (problems.length > known) return [];
+    try {
+      const { name = "", project = defaultProject ?? "" } = values as Partial<Declaration>;
+      const content = format.toContent(values, baseDirectory);
+      const declaration = create(DeclarationSchema, { name, project, content, file: basename(file) });
+      if (declaration.content.case === "vm" || declaration.content.case === "template") {
+        declaration.content.value.secretReferences = secretReferencesOf(node);
+      }
+      return [{ file, format, node, values, declaration }];
+    } catch (error) {
+      const { message, hint } = toBlixardError(error);
+      problems.push({ place: placeOf({ file, format, node }, "network"), message: withHint(message, hint) });
+      return [];
+    }
+  }
+
+  const tables = entries.flatMap(([name, { keyAt, node }]) => {
+    const format = formatOf(name);
+    if (format === undefined) return [];
+    const items = node.kind === "array" ? node.items : undefined;
+    if (items?.every((item) => item.kind === "table")) return items.flatMap((item) => readObject(format, item));
+    const other =
+      name === "project" && node.kind === "string" ? ". For the project of all objects, write default_project" : "";
+    problems.push({ place: at(file, keyAt), message: `expected [[${name}]], one table for each ${name}${other}` });
+    return [];
+  });
+  return { set, defaultProject, tables, problems, warnings: document.warnings.map(formatProblem) };
+}
+
+export function withHint(message: string, hint: string | undefined): string {
+  return hint === undefined || hint === "" ? message : `${message}. ${hint}`;
+}
+
+/** The key that a field of the request comes from, if the table has it. @param field for example `spec.disks[0].name` */
+export function keyOf({ format, node }: Pick<Table, "format" | "node">, field: string): FileKey | undefined {
+  const [name] = field.replace(/^spec\./, "").split(/[.[]/, 1);
+  const given = format.keys.filter((key) => key.field === name && node.entries.has(key.name));
+  return given.find((key) => key.name === "publish" && field.includes(".ports")) ?? given[0];
+}
+
+/** Of that key, otherwise of the table. */
+export function placeOf(table: Pick<Table, "file" | "format" | "node">, field: string): Place {
+  const { file, node } = table;
+  return at(file, node.entries.get(keyOf(table, field)?.name ?? "")?.keyAt ?? node.at);
+}
+
+function at(file: string, position: Position): Place {
+  return { kind: "file", file, ...position };
+}
+
+/** Only whole references, because text around them may be a secret too. */
+function secretReferencesOf({ entries }: TomlTable): Record<string, string> {
+  const written = (node: TomlNode | undefined): string => (node?.kind === "string" ? node.value : "");
+  const environment = entries.get("environment")?.node;
+  const variables = (environment?.kind === "array" ? environment.items : []).map((item) => {
+    const [, name = "", value = ""] = /^([^=$]+)=(.*)$/.exec(written(item)) ?? [];
+    return [`environment.${name}`, value] as const;
+  });
+  const all = [["userData", written(entries.get("user_data")?.node)] as const, ...variables];
+  return Object.fromEntries(all.filter(([, value]) => isSecretReference(value)));
+}

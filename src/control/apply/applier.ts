@@ -1,0 +1,108 @@
+/**
+ * Carries out an apply: lock ─► plan ─► write. It keeps no record of its progress. The next plan finds what is left.
+ */
+import { type ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { Clock } from "#base/clock.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { BlixardError } from "#base/errors.ts";
+import { createTurns } from "#base/turns.ts";
+import { projectKind } from "#kinds/project.ts";
+import { describePrincipal, hasRole } from "#model/access/principal.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
+import { type ApplyInput, type Plan, planApply, problemOf } from "./plan-apply.ts";
+import { checkHeader } from "./plan-prune.ts";
+import type { Step, Writers } from "./steps.ts";
+
+export interface Applier {
+  /** @throws BlixardError INVALID_ARGUMENT for the header. Everything else is a problem in the plan */
+  diff(input: ApplyInput, signal: AbortSignal): Promise<Plan>;
+  /** Marks the changes that it has made as `done`. @throws BlixardError as `diff`; APPLY_IN_PROGRESS, STORE_* */
+  apply(input: ApplyInput, signal: AbortSignal): Promise<Plan>;
+}
+
+export interface ApplierOptions {
+  readonly writers: Writers;
+  readonly locks: ApplyLocks;
+  readonly cache: Pick<WatchCache, "snapshot" | "waitForRevision">;
+  readonly clock: Clock;
+}
+
+const CONCURRENT_VMS = 16;
+
+export function createApplier({ writers, locks, cache, clock }: ApplierOptions): Applier {
+  async function diff(input: ApplyInput, signal: AbortSignal): Promise<Plan> {
+    checkHeader(input.header);
+    return planApply(cache.snapshot(), input, clock.now(), createTurns(clock, signal));
+  }
+
+  /** The cluster may have changed since the plan. The first refusal ends the apply. */
+  async function write(
+    input: ApplyInput,
+    steps: readonly Step[],
+    signal: AbortSignal,
+  ): Promise<readonly ApplyProblem[]> {
+    const { principal, header, declarations } = input;
+    const problems: ApplyProblem[] = [];
+    for (const group of inGroups(steps)) {
+      await forEachConcurrently(group, CONCURRENT_VMS, async ({ change, write: run }) => {
+        if (problems.length > 0) return;
+        const file = declarations[change.declaration ?? -1]?.file || header.name;
+        const caller = `${describePrincipal(principal)}${file === "" ? "" : ` (${file})`}`;
+        try {
+          await run?.(writers, { principal, caller, project: change.project }, signal);
+          change.done = true;
+        } catch (error) {
+          signal.throwIfAborted();
+          if (!(error instanceof BlixardError) || error.fault !== "user") throw error;
+          // A VM is still being deleted, or has not restarted yet.
+          const waits = change.action === "delete" && (error.code === "IMAGE_IN_USE" || error.code === "OBJECT_IN_USE");
+          if (!waits) problems.push(problemOf(error, change.declaration));
+        }
+      });
+    }
+    return problems;
+  }
+
+  return {
+    diff,
+    async apply(input, cancelled) {
+      checkHeader(input.header);
+      const holder = `${describePrincipal(input.principal)} (${input.header.name})`;
+      await using lock = await locks.acquire(lockedProjects(input), holder, cancelled);
+      const signal = AbortSignal.any([cancelled, lock.lost]);
+      // The plan must see all that an earlier apply has written, also through another server.
+      await readBack(cache, clock, lock.revision, signal);
+      const plan = await diff(input, signal);
+      const isImageMissing = plan.steps.some((step) => step.write === undefined);
+      const due = plan.steps.filter(({ change }) =>
+        change.action === "delete"
+          ? !isImageMissing && !input.header.deferPruning
+          : !isImageMissing || change.kind === projectKind.name,
+      );
+      return { ...plan, problems: [...plan.problems, ...(await write(input, due, signal))] };
+    },
+  };
+}
+
+/** Nobody can block a project in which they may change nothing. */
+function lockedProjects({ declarations, project = "", principal }: ApplyInput): readonly string[] {
+  const named = declarations.map(({ content, ...each }) =>
+    content.case === "object" && content.value.kind === projectKind.name ? each.name : each.project || project,
+  );
+  return [...new Set(named)].filter((name) => name !== "" && hasRole(principal, "operator", name));
+}
+
+/** VMs do not depend on each other, so those in a row are written together. */
+function inGroups(steps: readonly Step[]): readonly (readonly Step[])[] {
+  const groups: Step[][] = [];
+  for (const step of steps) {
+    const [last, { kind, action }] = [groups.at(-1), step.change];
+    const first = last?.[0]?.change;
+    if (kind === "vm" && first?.kind === "vm" && (first.action === "delete") === (action === "delete"))
+      last?.push(step);
+    else groups.push([step]);
+  }
+  return groups;
+}

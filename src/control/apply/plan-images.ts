@@ -1,0 +1,93 @@
+/** Plans an apply for images and templates. Neither can change, because disks and saved guests depend on them. */
+import { BlixardError } from "#base/errors.ts";
+import { pathOf } from "#kinds/kind.ts";
+import { type ImageSource, parseImageSource } from "#model/image/image-source.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+import { templateFields } from "#model/image/template.ts";
+import { fitToImage, parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { imageNotFound, templateNotFound } from "#model/not-found.ts";
+import { requestFieldName, vmFields } from "#model/vm/vm-fields.ts";
+import { differingFields } from "#model/vm/vm-update.ts";
+import { requireHostAccess } from "#model/access/host-access.ts";
+import { lookUpImage } from "#store/cache/find.ts";
+import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
+import { checkUserData } from "../vm/user-data.ts";
+import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
+
+export function planImage({ view }: Planning, target: Target): Step | undefined {
+  const { content } = target.declaration;
+  const wanted = parseImageSource(content.case === "image" ? content.value : undefined, "spec");
+  const image = lookUpImage(view, target)?.value;
+  if (image === undefined) return stepFor("create", target, undefined);
+  if (image.guest !== undefined) throw cannotChange(target, "name", "it is a template");
+  const difference = wanted && findDifference(wanted, image);
+  if (difference !== undefined) throw cannotChange(target, ...difference);
+  return undefined;
+}
+
+/** The field, and what the image has. */
+function findDifference(wanted: ImageSource, { source, digest }: ImageManifest): readonly [string, string] | undefined {
+  const known = source?.digest ?? digest;
+  if (wanted.digest !== "" && wanted.digest !== known) return ["digest", `its digest is ${known}`];
+  if (source === undefined || (wanted.disk === "" && wanted.kernel === "")) return undefined;
+  // With the same digest, the place does not matter. Another checkout has its files in another folder.
+  const files = wanted.digest === "" ? (["disk", "kernel", "initrd"] as const) : [];
+  const placeOf = (file: string): string => (file.includes("://") ? file : file.slice(file.lastIndexOf("/") + 1));
+  const field =
+    files.find((name) => placeOf(wanted[name]) !== placeOf(source[name])) ??
+    (["commandLine", "firmware", "guestAgent"] as const).find((name) => wanted[name] !== source[name]);
+  return field && [field, `it was imported with ${JSON.stringify(source[field])}`];
+}
+
+export function planTemplate(planning: Planning, target: Target): Step | undefined {
+  const { content } = target.declaration;
+  const spec = vmSpecInputFromMessage(content.case === "template" ? content.value.spec : undefined);
+  const existing = lookUpImage(planning.view, target)?.value;
+  if (!spec.image) {
+    if (existing?.guest === undefined) throw templateNotFound(target.name, "name", existing !== undefined);
+    return undefined;
+  }
+  const values = parseNewVmSpec({ spec }, undefined);
+  if (existing === undefined) {
+    const image = findUsedImage(planning, target, values.image, "spec.image");
+    if (image !== undefined) fitToImage(values, image);
+    checkUserData(values.userData);
+    requireHostAccess(planning.principal, values.network);
+    return stepFor("create", target, undefined);
+  }
+  if (existing.guest?.fromImage !== true) {
+    throw cannotChange(target, "name", existing.guest ? "it was saved from a running VM" : "it is an image");
+  }
+  const field = differingFields(existing.guest.spec, values).find((name) => templateFields.includes(name));
+  if (field === undefined) return undefined;
+  throw cannotChange(target, `spec.${requestFieldName(field)}`, `it has another value of "${vmFields[field].title}"`);
+}
+
+/**
+ * The image or template that a declaration names. Undefined: it is declared, and still missing.
+ * @throws BlixardError IMAGE_NOT_FOUND, TEMPLATE_NOT_FOUND
+ */
+export function findUsedImage(
+  planning: Planning,
+  target: Target,
+  name: string,
+  field: string,
+): ImageManifest | undefined {
+  const { project } = target;
+  const used = ["image", "template"].map((kind) => ({ kind, project, name, field }));
+  for (const each of used) planning.use(target, each);
+  const image = lookUpImage(planning.view, { project, name })?.value;
+  if (image !== undefined || used.some((each) => planning.targets.has(pathOf(each)))) return image;
+  const { code, message } = field === "template" ? templateNotFound(name, field) : imageNotFound(name, field);
+  throw new BlixardError(code, message, {
+    field,
+    hint: `Declare it in the same project, with [[${field === "template" ? field : "image"}]].`,
+  });
+}
+
+function cannotChange({ kind, name }: Target, field: string, reason: string): BlixardError {
+  return new BlixardError("IMAGE_NAME_TAKEN", `${name} exists and cannot change: ${reason}`, {
+    field,
+    hint: `Give the new ${kind} another name, for example with its version.`,
+  });
+}

@@ -1,0 +1,200 @@
+/** Plans an apply for VMs, with the rules of `vm create` and `vm update`. Changes nothing. */
+import { createHash } from "node:crypto";
+import { create } from "@bufbuild/protobuf";
+import {
+  type Declaration,
+  DeclarationSchema,
+  type VmDeclaration,
+  VmDeclarationSchema,
+} from "#gen/api/blixard/v1/apply_pb.ts";
+import { pathOf } from "#kinds/kind.ts";
+import { requireHostAccess } from "#model/access/host-access.ts";
+import { parseSecretReferences } from "#model/applied.ts";
+import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
+import { checkFitsTemplate } from "#model/image/template.ts";
+import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { invalid } from "#model/names.ts";
+import type { Vm, VmIntent, VmSettings, VmSpec } from "#model/vm/vm.ts";
+import { requestFieldName, type VmFieldName, type VmSpecValues } from "#model/vm/vm-fields.ts";
+import { wantedSettings } from "#model/vm/vm-intent.ts";
+import { fixedPortsOf } from "#model/vm/vm-network.ts";
+import { decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { costOf, differingFields, findRootChange } from "#model/vm/vm-update.ts";
+import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { createPortClaims } from "../scheduler/port-claims.ts";
+import { stateConflict } from "../vm/operation-legality.ts";
+import { planSettings, planVmUpdate } from "../vm/plan-vm-update.ts";
+import { checkUserData } from "../vm/user-data.ts";
+import { findUsedImage } from "./plan-images.ts";
+import { createQuotaCheck } from "./plan-quotas.ts";
+import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
+
+/** What all VMs of one declaration have in common. */
+interface Wanted {
+  readonly declared: VmDeclaration;
+  readonly input: VmSpecInput;
+  readonly values: VmSpecValues;
+  /** Undefined: it is still missing. The next call validates what depends on it. */
+  readonly image: ImageManifest | undefined;
+  readonly settings: VmSettings;
+  /** The cache shares equal specs, so each is compared once. */
+  readonly differences: Map<VmSpec, readonly VmFieldName[]>;
+}
+
+export function createVmPlanner(planning: Planning): (target: Target) => Step | undefined {
+  const { view, principal } = planning;
+  const parsed = new Map<string, Wanted>();
+  const ports = createPortClaims([]);
+  const requireQuota = createQuotaCheck(planning);
+
+  function requireOwnPorts(target: Target, { network }: VmSpecValues): void {
+    const publisher = {
+      vmId: pathOf(target),
+      vmName: target.name,
+      project: target.project,
+      ports: fixedPortsOf(network),
+    };
+    const taken = ports.findTaken(publisher);
+    if (taken !== undefined)
+      throw invalid("spec.network.user.ports", taken, "Leave out the host port: the node then chooses one.");
+    ports.add(publisher);
+  }
+
+  function planCreation(target: Target, { declared, input, values, image, settings }: Wanted): Step {
+    if (image !== undefined) checkFitsTemplate(values, image);
+    checkUserData(values.userData);
+    requireHostAccess(principal, values.network);
+    requireQuota(target, undefined, settings);
+    const { template, stopped, secretReferences } = declared;
+    const vm = {
+      name: target.name,
+      spec: input,
+      template,
+      stopped,
+      secretReferences,
+      appliedFrom: planning.appliedFrom,
+    };
+    return stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal));
+  }
+
+  function planChange(target: Target, vm: Vm, wanted: Wanted): Step | undefined {
+    const { intent } = vm;
+    if (intent.desiredState === "deleted") throw stateConflict("update", vm);
+    const { declared, input, values, image, settings, differences } = wanted;
+    const before = wantedSettings(intent);
+    const changed = differences.getOrInsertComputed(before.spec, () => differingFields(before.spec, settings.spec));
+    const wasStopped = intent.desiredState === "stopped";
+    if (changed.length === 0 && wasStopped === declared.stopped) return undefined;
+    const { replaceRootDisk, timeMs } = planning;
+    if (changed.length > 0) {
+      requireHostAccess(principal, values.network, before.spec.network);
+      if (image === undefined) planSettings(intent, settings, { replaceRootDisk, timeMs });
+      requireQuota(
+        target,
+        intent,
+        image ? planVmUpdate(view, vm, { values, image, replaceRootDisk, timeMs }) : { ...intent, pending: settings },
+      );
+    }
+    const write: Step["write"] = async ({ vms }, request, signal) => {
+      const named = { ...request, vm: intent.id };
+      const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
+      if (changed.length > 0)
+        await vms.updateVm({ ...named, ...whole, secretReferences: declared.secretReferences }, signal);
+      if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
+    };
+    return stepFor("update", target, write, {
+      fields: [
+        ...changed.map((name) => fieldChangeOf(name, before, settings)),
+        ...(wasStopped === declared.stopped ? [] : [{ name: "stopped", cost: "at-once" }]),
+      ],
+      before: showFields(before.spec, changed, wasStopped),
+      after: showFields(settings.spec, changed, declared.stopped),
+      lostDisks: losesRootDisk(intent, settings) ? ["root"] : [],
+    });
+  }
+
+  return (target) => {
+    const found = view.findVm(target.name, target.project);
+    const vm = found?.intent.name === target.name ? found : undefined;
+    // An image of the project may hide the shared one that a VM has, and keeps.
+    const own = vm && view.images.get(imageOfVm({ ...vm.intent, ...wantedSettings(vm.intent) }))?.value;
+    const wanted = parsed.getOrInsertComputed(`${target.index} ${own?.digest}`, () =>
+      parseWanted(planning, target, own),
+    );
+    requireOwnPorts(target, wanted.values);
+    return vm === undefined ? planCreation(target, wanted) : planChange(target, vm, wanted);
+  };
+}
+
+function parseWanted(planning: Planning, target: Target, own: ImageManifest | undefined): Wanted {
+  const { content } = target.declaration;
+  const declared = content.case === "vm" ? content.value : create(VmDeclarationSchema);
+  const { template, count } = declared;
+  parseSecretReferences(declared.secretReferences);
+  const input = vmSpecInputFromMessage(declared.spec);
+  const name = imageNameOf({ spec: input, template });
+  const named = findUsedImage(planning, target, name, template === "" ? "spec.image" : "template");
+  const image = own?.name === name ? own : named;
+  const values = parseNewVmSpec({ spec: input, template }, image);
+  const { network } = values;
+  if (network.kind === "private") {
+    planning.use(target, { kind: "network", project: target.project, name: network.network, field: "spec.network" });
+  }
+  if (count > 1 && network.kind === "bridge" && network.macAddress !== undefined) {
+    throw invalid("spec.network.bridge.macAddress", "each VM needs its own MAC address", "Leave it out.");
+  }
+  const settings = image === undefined ? guessSettings(planning, target, values, own) : fitToImage(values, image);
+  return { declared, input, values, image, settings, differences: new Map() };
+}
+
+/** Without the image. Its source says whether it has a disk. Without a source, it is like the VM's present image. */
+function guessSettings(
+  { targets }: Planning,
+  { project }: Target,
+  values: VmSpecValues,
+  own: ImageManifest | undefined,
+): VmSettings {
+  const content = targets.get(pathOf({ kind: "image", project, name: values.image }))?.declaration.content;
+  const { disk = "", kernel = "" } = content?.case === "image" ? content.value : {};
+  const imageHasDisk = disk !== "" || (kernel === "" && own?.files.some(({ role }) => role === "disk") === true);
+  return {
+    spec: decideVmSpec({ ...values, guestAgent: guestAgentOf(values) }, { imageHasDisk }),
+    imageDigest: "",
+    isImageShared: false,
+    imageDiskBytes: imageHasDisk ? Math.max(1, values.diskSizeBytes) : 0,
+    isNodeLossDefault: values.onNodeLoss === undefined,
+  };
+}
+
+function losesRootDisk(intent: VmIntent, next: VmSettings): boolean {
+  const hasData = intent.imageDiskBytes > 0 && intent.spec.rootDisk === "persistent";
+  return (
+    hasData && findRootChange(intent, next) !== undefined && findRootChange(wantedSettings(intent), next) !== undefined
+  );
+}
+
+function fieldChangeOf(name: VmFieldName, before: VmSettings, after: VmSettings) {
+  const variables = name === "environment" ? differingVariables(before.spec.environment, after.spec.environment) : [];
+  // It can only change together with the image.
+  const cost = costOf(name === "rootDisk" ? "image" : name, before, after);
+  return { name: requestFieldName(name), cost, secret: secretFields.includes(name), variables };
+}
+
+function differingVariables(before: readonly string[], after: readonly string[]): string[] {
+  const hashesOf = (variables: readonly string[]) =>
+    new Map(
+      variables.map((variable) => [
+        variable.split("=", 1)[0] ?? "",
+        createHash("sha256").update(variable).digest("hex"),
+      ]),
+    );
+  const [old, next] = [hashesOf(before), hashesOf(after)];
+  return [...new Set([...old.keys(), ...next.keys()])].filter((name) => old.get(name) !== next.get(name));
+}
+
+function showFields(spec: VmSpec, fields: readonly VmFieldName[], stopped: boolean): Declaration {
+  const shown = fields.filter((name) => !secretFields.includes(name)).map((name) => [name, spec[name]] as const);
+  return create(DeclarationSchema, {
+    content: { case: "vm", value: { spec: vmSpecToMessage(Object.fromEntries(shown)), stopped } },
+  });
+}

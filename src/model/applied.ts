@@ -1,0 +1,28 @@
+/** What objects remember of the `blixard apply` that wrote them. Pure. */
+import { describe, hasControlCharacter, invalid } from "./names.ts";
+
+const MAXIMUM_LENGTH = 300;
+const MAXIMUM_REFERENCES = 257;
+
+/** Whether the whole text stands for a variable or a file. It then contains no secret. */
+export function isSecretReference(text: string): boolean {
+  return text.length <= MAXIMUM_LENGTH && /^\$\{(?:env|file):[^}\p{Cc}]+\}$/u.test(text);
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function parseSecretReferences(references: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+  const pairs = Object.entries(references);
+  const areValid = pairs.every(([key, reference]) => key.length <= MAXIMUM_LENGTH && isSecretReference(reference));
+  if (areValid && pairs.length <= MAXIMUM_REFERENCES) return references;
+  throw invalid(
+    "secretReferences",
+    "these are not references",
+    "Write ${env:NAME} or ${file:PATH}, once for each secret.",
+  );
+}
+
+/** The name of a file or of a set of objects. It may be empty. @throws BlixardError INVALID_ARGUMENT */
+export function parseOrigin(text: string, field: string, maximumLength = MAXIMUM_LENGTH): string {
+  if (text.length <= maximumLength && !hasControlCharacter(text)) return text;
+  throw invalid(field, `${describe(text)} cannot be used`, `Use at most ${maximumLength} characters on one line.`);
+}

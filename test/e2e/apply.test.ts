@@ -1,0 +1,96 @@
+/** `blixard apply` with a whole node: it waits, restarts and prunes in the right order. */
+import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { vmTable } from "#test/support/apply-scene.ts";
+import { aKernel } from "#test/support/image-files.ts";
+import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
+
+interface ListedVm {
+  readonly name: string;
+  readonly spec: { readonly image: string };
+  readonly pending?: object;
+  readonly status: { readonly state: string; readonly startTime: string };
+  readonly operations: readonly { readonly time: string }[];
+}
+
+function applyAt(node: TestNode) {
+  const path = join(node.directory, "shop.toml");
+  return {
+    async apply(text: string, ...options: readonly string[]) {
+      await writeFile(path, text);
+      return node.cli(["apply", "-f", path, ...options]);
+    },
+    list: async () => (await node.json<{ vms: readonly ListedVm[] }>(["vm", "list"])).vms,
+  };
+}
+
+test("a new image is rolled out one VM at a time, and the old one is pruned last", async () => {
+  await using node = await TestNode.start({ toml: SIMULATED_NODE });
+  const { apply, list } = applyAt(node);
+  for (const [index, name] of ["v1", "v2"].entries())
+    await writeFile(join(node.directory, name), aKernel(5000 + index));
+  const service = (image: string, ...lines: readonly string[]) =>
+    `[[image]]\nname = "${image}"\nkernel = "${image}"\n${vmTable("web", `image = "${image}"`, ...lines)}`;
+  const first = await apply(service("v1", "count = 4", 'on_node_loss = "hold"'), "--wait");
+  assert.equal(first.exitCode, 0, first.stderr);
+  assert.deepEqual(new Set((await list()).map(({ status }) => status.state)), new Set(["VM_STATE_RUNNING"]));
+
+  const pending = await apply(service("v2", "count = 3"), "--prune");
+  assert.match(
+    pending.stdout,
+    /^- vm web-4$.*pending until the next start of web-1, web-2, web-3.*image v1 is still in use/ms,
+  );
+  assert.deepEqual(
+    (await list()).map(({ spec }) => spec.image),
+    ["v1", "v1", "v1"],
+  );
+
+  const rolled = await apply(service("v2", "count = 3"), "--restart", "--prune");
+  assert.match(
+    rolled.stdout,
+    /^web-1 is restarted\nweb-2 is restarted\nweb-3 is restarted\n- image v1\n/,
+    rolled.stderr,
+  );
+  const vms = await list();
+  assert.ok(vms.every((vm) => vm.spec.image === "v2" && vm.pending === undefined));
+  for (const [index, { operations }] of vms.slice(1).entries()) {
+    assert.ok(Date.parse(operations[0]?.time ?? "") >= Date.parse(vms[index]?.status.startTime ?? ""));
+  }
+});
+
+test("with real guests, restarts stop at the first VM that does not become ready, also in a second run", async () => {
+  await using node = await TestNode.start();
+  const { apply, list } = applyAt(node);
+  const service = (...lines: readonly string[]) =>
+    `[[image]]\nname = "demo"\n${vmTable("web", 'image = "demo"', "count = 2", 'memory = "128MiB"', 'restart = "never"', ...lines)}`;
+  const first = await apply(service(), "--wait");
+  assert.equal(first.exitCode, 0, first.stderr);
+  const untouched = (await list())[1]?.status;
+
+  for (let run = 0; run < 2; run++) {
+    const { exitCode, stderr } = await apply(service('ready_command = "false"', 'boot_timeout = "1s"'), "--restart");
+    assert.equal(exitCode, 1, stderr);
+    assert.match(stderr, /The restarts have stopped.*error: web-1 /s);
+    assert.deepEqual((await list())[1]?.status, untouched);
+  }
+
+  const back = await apply(service(), "--restart");
+  assert.match(back.stdout, /web-1 is restarted\n0 created, 2 updated/, back.stderr);
+  assert.deepEqual((await list())[1]?.status, untouched);
+});
+
+test("a template in a file is saved from a real guest, and an export names its settings", async () => {
+  await using node = await TestNode.start();
+  const text = `[[image]]\nname = "demo"\n\n[[template]]\nname = "ready"\nimage = "demo"\nmemory = "128MiB"\n\n${vmTable("job", 'template = "ready"')}`;
+  const { apply } = applyAt(node);
+  const { stdout, stderr } = await apply(text, "--wait");
+  assert.match(stdout, /^\+ image demo\n\+ template ready\n\+ vm job\n/, stderr);
+  assert.equal((await node.cli(["export"])).stdout, text);
+  assert.match((await apply(text)).stdout, /3 unchanged/);
+  assert.match(
+    (await apply(text.replace("128MiB", "256MiB"))).stderr,
+    /shop\.toml:7:1: template ready: memory: .*cannot change/,
+  );
+});

@@ -1,0 +1,339 @@
+/** `apply`, `diff` and `export` against the real API. test/e2e/apply.test.ts has what needs a node. */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { dirname } from "node:path";
+import { describe, test } from "node:test";
+import { BlixardError } from "#base/errors.ts";
+import { STORE_PREFIX } from "#store/kv/keys.ts";
+import { addImages, type ApplyScene, createApplyScene, vmTable } from "#test/support/apply-scene.ts";
+import { aKernel } from "#test/support/image-files.ts";
+
+const DATA = 'disks = [{ name = "data", size = "1GiB", persistent = true }]';
+
+async function storedRecords({ api }: ApplyScene): Promise<readonly string[]> {
+  return (await api.store.range(STORE_PREFIX)).entries.map(({ key, modRevision }) => `${key} ${modRevision}`);
+}
+
+/** The command fails, and the store stays as it was. Returns its error. */
+async function refused(scene: ApplyScene, text: string, ...options: readonly string[]): Promise<string> {
+  const before = await storedRecords(scene);
+  const { exitCode, errors } = await scene.apply(text, ...options);
+  assert.notEqual(exitCode, 0);
+  assert.deepEqual(await storedRecords(scene), before);
+  return errors;
+}
+
+async function applied(scene: ApplyScene, text: string, ...options: readonly string[]): Promise<string> {
+  return scene.succeed("apply", "-f", await scene.write("shop.toml", text), ...options);
+}
+
+describe("apply", () => {
+  test("creates what is declared in any order, and a second run writes nothing", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.write("vmlinux", aKernel(5000));
+    const text = `default_project = "shop"\n${vmTable("web", 'image = "tiny"', "count = 2")}
+      [[image]]\nname = "tiny"\nkernel = "vmlinux"\n[[project]]\nname = "shop"\nmax_memory = "1GiB"`;
+    const { exitCode, output } = await scene.diff(text);
+    const changes = "+ project shop\n+ image shop/tiny\n+ vm shop/web-1\n+ vm shop/web-2\n";
+    assert.deepEqual([exitCode, output], [1, `${changes}4 to create, 0 to update, 0 to delete, 0 unchanged\n`]);
+    assert.equal(await applied(scene, text), `${changes}4 created, 0 updated, 0 deleted, 0 unchanged\n`);
+    assert.deepEqual(scene.vmNames("shop"), ["web-1", "web-2"]);
+    const before = await storedRecords(scene);
+    assert.equal(await applied(scene, text), "0 created, 0 updated, 0 deleted, 4 unchanged\n");
+    assert.deepEqual(await storedRecords(scene), before);
+    assert.equal((await scene.diff(text)).exitCode, 0);
+  });
+
+  test("compares after defaults, and gives a key that was removed its default again", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.succeed("vm", "create", "web", "--image", "app", "--vcpus", "2");
+    assert.equal((await scene.diff(vmTable("web", "vcpus = 2", 'memory = "0.25GiB"', 'network = "none"'))).exitCode, 0);
+    assert.match(await applied(scene, vmTable("web")), /vcpus: 2 → 1/);
+  });
+
+  test("says what each change costs, and never shows a secret", async (t) => {
+    const scene = await createApplyScene(t);
+    Object.assign(scene.environment, { PASSWORD: "first-secret" });
+    const secrets = 'environment = ["MODE=fast", "PASSWORD=${env:PASSWORD}"]';
+    await applied(scene, vmTable("web", secrets) + vmTable("db", 'image = "v1"', 'user_data = "#!/bin/sh old-secret"'));
+    Object.assign(scene.environment, { PASSWORD: "second-secret" });
+    const web = vmTable(
+      "web",
+      secrets,
+      'memory = "2GiB"',
+      "publish = [80]",
+      'labels = { app = "web" }',
+      "stopped = true",
+    );
+    const text = web + vmTable("db", 'image = "v2"', 'user_data = "#!/bin/sh new-secret"');
+    assert.equal(
+      (await scene.diff(text)).output,
+      `~ vm web
+    memory: "256MiB" → "2GiB" (at the next start)
+    environment: PASSWORD changed, not shown (at the next start)
+    network: "none" → "user" (at the next start)
+    publish: not set → ["127.0.0.1:0:80"] (at the next start)
+    labels: not set → { app = "web" } (at once)
+    stopped: not set → true (at once)
+~ vm db (loses the data on: root)
+    image: "v1" → "v2" (new root disk at the next start)
+    user_data: changed, not shown (new root disk at the next start)
+0 to create, 2 to update, 0 to delete, 0 unchanged
+`,
+    );
+    const shown = [
+      (await scene.diff(text, "-o", "json")).output,
+      await applied(scene, text, "--replace-root-disk", "-o", "json"),
+      await scene.succeed("export"),
+      (await scene.apply(vmTable("web", 'environment = "PASSWORD=third-secret"'))).errors,
+    ];
+    assert.doesNotMatch(shown.join(""), /-secret|fast/);
+  });
+
+  test("replaces a persistent root disk only with its flag, and never removes or shrinks another disk", async (t) => {
+    const scene = await createApplyScene(t);
+    await applied(scene, vmTable("db", 'image = "v1"', DATA));
+    const next = vmTable("new") + vmTable("db", 'image = "v2"', DATA);
+    assert.match(await refused(scene, next), /shop\.toml:6:1: vm db: image: .*new root disk.*--replace-root-disk/);
+    const flags = ["--replace-root-disk", "--delete-disks"];
+    assert.match(await refused(scene, vmTable("db", 'image = "v1"'), ...flags), /disks cannot be removed/);
+    assert.match(
+      await refused(scene, vmTable("db", 'image = "v1"', DATA.replace("1GiB", "1MiB")), ...flags),
+      /cannot shrink/,
+    );
+    // Also before the download of an image that is still missing.
+    const missing = `${vmTable("db", 'image = "v3"', DATA)}[[image]]\nname = "v3"\nsource = "https://images.example/v3"`;
+    assert.match(await refused(scene, missing), /DISK_WOULD_BE_LOST/);
+    await applied(scene, next, "--replace-root-disk");
+  });
+
+  test("is one trace, and explain names the file", async (t) => {
+    const scene = await createApplyScene(t);
+    const folder = dirname(await scene.write("shop/web.toml", vmTable("web")));
+    await scene.write("shop/db.toml", vmTable("db"));
+    await scene.succeed("apply", "-f", folder);
+    const traceIds = scene.api.cache
+      .snapshot()
+      .vms()
+      .map(({ intent }) => intent.origin?.traceId)
+      .toArray();
+    assert.deepEqual(traceIds, [traceIds[0] ?? "a trace", traceIds[0]]);
+    assert.match(await scene.succeed("explain", "vm", "db"), /owner \(db\.toml\) +created db/);
+  });
+
+  test("takes more declarations than fit one message", async (t) => {
+    const scene = await createApplyScene(t);
+    const text = Array.from({ length: 1500 }, (_, n) => vmTable(`vm${n}`, `labels = { a = "${n}", b = "" }`)).join("");
+    assert.match((await scene.diff(text)).output, /^1500 to create/m);
+  });
+});
+
+describe("images in a file", () => {
+  test("are imported from their source, which an export names with its digest", async (t) => {
+    const [scene, other] = [await createApplyScene(t), await createApplyScene(t)];
+    let kernel = aKernel(5000);
+    const digest = `sha256:${createHash("sha256").update(kernel).digest("hex")}`;
+    const site = createServer((_request, response) => response.end(kernel)).listen(0, "127.0.0.1");
+    await once(site, "listening");
+    t.after(() => site.close());
+    const url = `http://127.0.0.1:${(site.address() as AddressInfo).port}/vmlinux`;
+    await scene.succeed("image", "import", "tiny", "--kernel", `${url}?signature=secret`, "--cmdline", "quiet");
+    const text = await scene.succeed("export");
+    assert.ok(text.includes(`name = "tiny"\ndigest = "${digest}"\nkernel = "${url}"\ncommand_line = "quiet"\n`), text);
+
+    const published = kernel;
+    kernel = aKernel(6000);
+    assert.match(await refused(other, text), /shop\.toml:\d+:1: image tiny: digest: the source of tiny has the digest/);
+    kernel = published;
+    await applied(other, text);
+    assert.equal(await other.succeed("export"), text);
+  });
+
+  test("cannot change, and must have a source if they are missing", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.write("one", aKernel(5000));
+    const image = (...lines: readonly string[]) => ['[[image]]\nname = "tiny"', ...lines].join("\n");
+    assert.match(await refused(scene, image()), /shop\.toml:1:3: image tiny: the image is missing, and has no source/);
+    await applied(scene, image('kernel = "one"'));
+    assert.match(await refused(scene, image('kernel = "two"')), /shop\.toml:3:1: .*cannot change.*another name/);
+    assert.match(await refused(scene, image(`digest = "sha256:${"0".repeat(64)}"`)), /its digest is sha256:/);
+    await scene.succeed("diff", "-f", await scene.write("elsewhere/shop.toml", image('kernel = "one"')));
+  });
+});
+
+describe("bad input", () => {
+  test("gets all its problems with file and line, and nothing is written", async (t) => {
+    const scene = await createApplyScene(t);
+    const unknown = await refused(scene, `${vmTable("web", 'memroy = "1GiB"')}[[vms]]\n[[vm]]\nvcpus = 0`);
+    assert.match(unknown, /shop\.toml:4:1: unknown key in \[\[vm\]\], found "memroy"; did you mean "memory"\?/);
+    assert.match(unknown, /shop\.toml:5:3: unknown key outside of .*found "vms"/);
+    assert.match(unknown, /shop\.toml:7:9: vcpus: expected an integer/);
+    const tables = [
+      vmTable("good"),
+      vmTable("web", "count = 2"),
+      vmTable("web-2"),
+      vmTable("lost", 'image = "nowhere"'),
+      vmTable("foreign", 'image = "other/app"'),
+      vmTable("ports", "count = 2", 'publish = ["8080:80"]'),
+      vmTable("away", 'project = "missing"'),
+    ];
+    const errors = await refused(scene, tables.join(""));
+    for (const expected of [
+      /shop\.toml has 5 problems/,
+      /:9:1: vm web-2: name: VM web-2 is declared twice/,
+      /:13:1: vm lost: image: there is no image named nowhere/,
+      /:16:1: vm foreign: image: "other\/app" is not/,
+      /:21:1: vm ports: publish: port 8080\/tcp is published by VM ports-1/,
+      /:25:1: vm away: project: there is no project missing/,
+      /Nothing was changed/,
+    ]) {
+      assert.match(errors, expected);
+    }
+  });
+
+  test("makes diff end with 2, because 1 means a difference", async (t) => {
+    const scene = await createApplyScene(t);
+    for (const text of ["not TOML", vmTable("web", 'image = "nowhere"'), vmTable("web", 'user = "${env:MISSING}"')]) {
+      const { exitCode, errors } = await scene.diff(text, "-o", "json");
+      assert.deepEqual([exitCode, errors.includes('"exitCode":2')], [2, true], errors);
+    }
+  });
+
+  test("a quota that would be reached halfway refuses everything, unless the same file raises it", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.succeed("project", "create", "shop", "--max-vms", "3");
+    await addImages(scene.api, "shop");
+    await scene.succeed("vm", "create", "old", "--image", "app", "--project", "shop");
+    const text = `default_project = "shop"\n${vmTable("web", "count = 3")}`;
+    assert.match(
+      await refused(scene, text),
+      /shop\.toml:2:3: vm web: with VM web-3, the apply exceeds the quota.*VM old/,
+    );
+    await applied(scene, `${text}[[project]]\nname = "shop"\nmax_vms = 4`);
+    assert.equal(scene.vmNames("shop").length, 4);
+  });
+
+  test("two applies at once leave one version of the file, also through two servers", async (t) => {
+    const one = await createApplyScene(t);
+    const other = await createApplyScene(t, { store: one.api.store });
+    const version = (n: number) => vmTable("web", "count = 40", `labels = { version = "${n}" }`);
+    await Promise.all([applied(one, version(1)), applied(other, version(2))]);
+    const exitCodes = async () => [(await one.diff(version(1))).exitCode, (await one.diff(version(2))).exitCode];
+    await one.api.cache.waitForRevision((await one.api.store.range(STORE_PREFIX)).revision);
+    assert.deepEqual(
+      (await exitCodes()).toSorted((a, b) => a - b),
+      [0, 1],
+    );
+  });
+
+  test("a store that fails halfway leaves what a second run finishes", async (t) => {
+    const scene = await createApplyScene(t);
+    const { vms } = scene.api;
+    const create = vms.create.bind(vms);
+    let calls = 0;
+    const failing = t.mock.method(vms, "create", (...args: Parameters<typeof create>) =>
+      ++calls > 5 ? Promise.reject(new BlixardError("QUORUM_LOST", "no majority")) : create(...args),
+    );
+    const { exitCode, errors } = await scene.apply(vmTable("web", "count = 30"));
+    assert.deepEqual([exitCode, scene.vmNames().length], [3, 5]);
+    assert.match(errors, /A part of the file may be applied\. Run the same command again/);
+    failing.mock.restore();
+    assert.match(await applied(scene, vmTable("web", "count = 30")), /25 created, 0 updated, 0 deleted, 5 unchanged/);
+  });
+});
+
+describe("--prune", () => {
+  const prune = async (scene: ApplyScene, name: string, text: string, ...more: readonly string[]) =>
+    scene.succeed("apply", "-f", await scene.write(name, text), "--prune", ...more);
+
+  test("deletes only what the same file has created", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.succeed("vm", "create", "by-hand", "--image", "app");
+    await prune(scene, "blog/vms.toml", vmTable("blog"));
+    await prune(scene, "shop/vms.toml", vmTable("web", "count = 3") + vmTable("by-hand", "vcpus = 2"));
+    await scene.succeed("apply", "-f", await scene.write("shop/vms.toml", vmTable("web", "count = 1")));
+    assert.equal(scene.vmNames().length, 5, "nothing is deleted without the flag");
+    await prune(scene, "shop/vms.toml", vmTable("renamed"));
+    assert.deepEqual(scene.vmNames(), ["blog", "by-hand", "renamed"]);
+  });
+
+  test("recognises the file or folder in another checkout, and a set under any name", async (t) => {
+    const scene = await createApplyScene(t);
+    await prune(scene, "ada/shop.toml", vmTable("web") + vmTable("old"));
+    await prune(scene, "bob/shop.toml", vmTable("web") + vmTable("new"));
+    assert.deepEqual(scene.vmNames(), ["new", "web"]);
+    await prune(scene, "ada/shop.toml", `set = "shop"\n${vmTable("web")}${vmTable("named")}`);
+    await prune(scene, "other.toml", `set = "shop"\n${vmTable("last")}`);
+    assert.deepEqual(scene.vmNames(), ["last", "web"]);
+
+    await scene.write("one/b.toml", vmTable("b"));
+    await scene.succeed("apply", "-f", dirname(await scene.write("one/a.toml", vmTable("a"))));
+    await prune(scene, "one/a.toml", vmTable("a"));
+    assert.ok(scene.vmNames().includes("b"), "one file of a folder does not prune the others");
+    await scene.succeed("apply", "-f", dirname(await scene.write("two/a.toml", vmTable("a"))), "--prune");
+    assert.deepEqual(scene.vmNames(), ["a", "last", "web"]);
+  });
+
+  test("stays in its project when one file is applied to several", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.succeed("project", "create", "test");
+    await addImages(scene.api, "test");
+    await prune(scene, "shop.toml", vmTable("web", "count = 2"));
+    await prune(scene, "shop.toml", vmTable("web", "count = 1"), "--project", "test");
+    assert.deepEqual([scene.vmNames(), scene.vmNames("test")], [["web-1", "web-2"], ["web-1"]]);
+  });
+
+  test("deletes persistent disks only with its own flag, and refuses an empty file", async (t) => {
+    const scene = await createApplyScene(t);
+    await applied(scene, vmTable("web") + vmTable("db", DATA) + vmTable("mail", 'image = "v1"'));
+    assert.match(await refused(scene, "# nothing", "--prune", "--delete-disks"), /nothing is declared/);
+    const errors = await refused(scene, vmTable("web", "vcpus = 2"), "--prune", "--replace-root-disk");
+    assert.match(
+      errors,
+      /VM db with its persistent disks: data.*--delete-disks.*VM mail with its persistent disks: root/s,
+    );
+    assert.match((await scene.diff(vmTable("web"), "--prune")).output, /^- vm db \(loses the data on: data\)$/m);
+    await applied(scene, vmTable("web"), "--prune", "--delete-disks");
+    assert.deepEqual(scene.vmNames(), ["web"]);
+  });
+
+  test("refuses to delete a project that has other objects, or what the file still uses", async (t) => {
+    const scene = await createApplyScene(t);
+    const project = (name: string) => `[[project]]\nname = "${name}"\n`;
+    await applied(scene, project("shop") + project("empty") + vmTable("web"));
+    await addImages(scene.api, "shop");
+    assert.match(await refused(scene, vmTable("web"), "--prune"), /project shop still has image app/);
+    const uses = vmTable("web") + vmTable("inside", 'project = "shop"');
+    assert.match(
+      await refused(scene, uses, "--prune"),
+      /shop\.toml:7:1: vm inside: project: --prune would delete project shop/,
+    );
+    assert.match(await applied(scene, project("shop") + vmTable("web"), "--prune"), /^- project empty$/m);
+  });
+});
+
+test("an export writes the references of the applied file, and one that cannot be resolved is an error", async (t) => {
+  const scene = await createApplyScene(t);
+  Object.assign(scene.environment, { DB_PASSWORD: "secret" });
+  await scene.write("cloud.yaml", "#cloud-config\n{}\n");
+  await applied(
+    scene,
+    vmTable("web", "count = 2", 'environment = ["PASSWORD=${env:DB_PASSWORD}"]', 'user_data = "${file:cloud.yaml}"'),
+  );
+  const text = await scene.succeed("export");
+  assert.ok(
+    text.endsWith(
+      'count = 2\nimage = "app"\nuser_data = "${file:cloud.yaml}"\nenvironment = ["PASSWORD=${env:DB_PASSWORD}"]\n',
+    ),
+    text,
+  );
+  assert.equal((await scene.diff(text)).exitCode, 0);
+  await scene.succeed("vm", "create", "by-hand", "--image", "app", "--env", "PATH=/bin");
+  assert.match(
+    await refused(scene, await scene.succeed("export")),
+    /shop\.toml:\d+:\d+: environment: the environment variable BY_HAND_PATH is not set/,
+  );
+});
