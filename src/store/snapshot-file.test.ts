@@ -55,7 +55,7 @@ test("a snapshot restores every record, without leases", async () => {
 test("a snapshot contains records of every kind that outlives its members, also the certificate authorities", async () => {
   const store = createMemoryKeyValueStore({ clock });
   for (const kind of recordKinds) {
-    const forms = ["", "/a", "/a/b"].map((parts) => `${STORE_PREFIX}${kind}${parts}`);
+    const forms = [0, 1, 2, 3, 4].map((parts) => `${STORE_PREFIX}${kind}${"/a".repeat(parts)}`);
     const key = forms.find((form) => parseKey(form) !== undefined) ?? assert.fail(kind);
     await store.transact({ compare: [], success: [{ kind: "put", key, value: new Uint8Array(1) }] });
   }

@@ -19,6 +19,7 @@ import { BlixardError } from "#base/errors.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { collectionOf, kindPrefix, type RecordKind, recordKinds } from "./kv/keys.ts";
 import type { KeyValue, KeyValueStore, StoreOperation } from "./kv/key-value-store.ts";
+import { checkStoreFormat, STORE_FORMAT } from "./kv/store-format.ts";
 import type { Cluster } from "./records/cluster-codec.ts";
 
 export interface SnapshotInfo {
@@ -64,7 +65,7 @@ export async function* writeSnapshot(
   hash.update(MAGIC);
   yield MAGIC;
   const header = { clusterId: id, clusterName: name, version, createTime: timeToMessage(createTimeMs) };
-  yield encode({ case: "header", value: create(SnapshotHeaderSchema, header) });
+  yield encode({ case: "header", value: create(SnapshotHeaderSchema, { ...header, storeFormat: STORE_FORMAT }) });
   let entryCount = 0;
   for await (const page of store.pages(savedPrefixes, { signal, timeoutMs: LIST_TIMEOUT_MS, collection: "all" })) {
     const lasting = page.entries.filter(({ leaseId }) => leaseId === undefined);
@@ -98,7 +99,7 @@ function* groupEntries(entries: readonly KeyValue[]): Generator<EntryMessage[], 
   if (group.length > 0) yield group;
 }
 
-/** Validates the whole file without changing anything. @throws BlixardError SNAPSHOT_INVALID */
+/** Validates the whole file without changing anything. @throws BlixardError SNAPSHOT_INVALID, VERSION_UNSUPPORTED */
 export async function checkSnapshot(file: AsyncIterable<Uint8Array>): Promise<SnapshotSummary> {
   const hash = createHash("sha256");
   let header: SnapshotHeader | undefined;
@@ -108,6 +109,7 @@ export async function checkSnapshot(file: AsyncIterable<Uint8Array>): Promise<Sn
     if (part.case === "entries") count += part.value.entries.length;
     if (part.case !== "end") continue;
     if (header === undefined || BigInt(count) !== part.value.entryCount) break;
+    checkStoreFormat(header.storeFormat, "the snapshot");
     const { clusterId, clusterName, version, createTime } = header;
     return { clusterId, clusterName, version, createTimeMs: timeFromMessage(createTime), entryCount: count };
   }

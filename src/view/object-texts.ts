@@ -1,10 +1,9 @@
 /** What people read about an object of any kind, in the terminal and in the browser. Pure. */
-import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import type { Kind, ObjectOf, SpecField } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
-import { secondText } from "./time.ts";
+import { changeText } from "./time.ts";
 
 /** Titles with values, some of which are empty: the metadata, every field, and the kind's other columns. */
 export function objectProperties(kind: Kind, object: ObjectOf): readonly (readonly [string, string])[] {
@@ -30,12 +29,6 @@ export function objectProperties(kind: Kind, object: ObjectOf): readonly (readon
 export function labelsText(labels: Readonly<Record<string, string>>): string {
   const pairs = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
   return pairs.toSorted().join(" ");
-}
-
-/** When, and by whom. */
-export function changeText(change: Change | undefined): string {
-  if (change === undefined) return "";
-  return change.caller === "" ? secondText(change.time) : `${secondText(change.time)} by ${change.caller}`;
 }
 
 function fieldText({ spec }: ObjectOf, specField: SpecField): string {

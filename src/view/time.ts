@@ -1,4 +1,5 @@
 /** Formats times for humans. */
+import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
 
 /** A short duration in seconds or larger: `340ms`, `2.31s`, `4m10s`, `3h5m`, `12d`. */
 export function shortDuration(durationMs: number): string {
@@ -46,4 +47,10 @@ export function ageText(
   if (timeMs === undefined) return "";
   const age = shortDuration(Math.max(0, nowMs - timeMs));
   return /ms|µs/.test(age) ? "0s" : age.replace(/\.\d+s$/, "s");
+}
+
+/** When, and by whom. */
+export function changeText(change: Change | undefined): string {
+  if (change === undefined) return "";
+  return change.caller === "" ? timestampText(change.time) : `${timestampText(change.time)} by ${change.caller}`;
 }

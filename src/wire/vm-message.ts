@@ -8,14 +8,15 @@ import {
   VmSchema,
   type Vm as VmMessage,
 } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type Change, ChangeSchema, type Metadata, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { Vm, VmDiskCopy, VmIntent, VmMigration } from "#model/vm/vm.ts";
+import type { Vm, VmDiskCopy, VmIntent, VmMigration, VmOperation } from "#model/vm/vm.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { needsStop } from "#model/vm/vm-intent.ts";
 import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
 import { timeToMessage, traceContextToMessage } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
-import { statusWithHistory } from "#model/vm/vm-history.ts";
+import { creationOf, statusWithHistory } from "#model/vm/vm-history.ts";
 import { moveToMessage } from "./vm-move-codec.ts";
 import { vmOperationToMessage } from "./vm-operation-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
@@ -28,6 +29,7 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
   const refusals = status.state === "pending" ? (placement?.refusals ?? []) : [];
   const shown = vmStatusToMessage(statusWithHistory({ intent, placement, status }), refusals);
   return create(VmSchema, {
+    metadata: metadataOf(intent),
     id: intent.id,
     project: intent.project,
     name: intent.name,
@@ -45,6 +47,22 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
     olderDisks: olderDisksOf(placement).map(olderDisksToMessage),
     pending: pendingToMessage(intent),
+  });
+}
+
+function metadataOf(intent: VmIntent): Metadata {
+  const { id, name, project, generation, spec, operations } = intent;
+  const creation = creationOf(intent);
+  const [created, updated] = [changeOf(creation), changeOf(operations[0] ?? creation)];
+  return create(MetadataSchema, { id, name, project, generation, labels: spec.labels, created, updated });
+}
+
+function changeOf({ operationId, timeMs, caller, trace }: VmOperation): Change {
+  return create(ChangeSchema, {
+    operationId,
+    caller,
+    time: timeToMessage(timeMs),
+    trace: traceContextToMessage(withoutBaggage(trace)),
   });
 }
 
@@ -78,16 +96,17 @@ function withoutBaggage(context: TraceContext | undefined): TraceContext | undef
 // Size of a typical VM message, without operations.
 const BASE_BYTES = 490;
 const OPERATION_BYTES = 200;
+const METADATA_BYTES = 180 + 2 * OPERATION_BYTES;
 
 /** Estimates the size of the message without creating it. Rather too large than too small. */
 export function estimateVmBytes({ intent, placement, status }: Vm): number {
   const { spec } = intent;
-  let bytes = BASE_BYTES + intent.operations.length * OPERATION_BYTES;
+  let bytes = BASE_BYTES + METADATA_BYTES + intent.operations.length * OPERATION_BYTES;
   for (const term of [...spec.constraints, ...spec.affinity, ...spec.antiAffinity]) bytes += 4 + 3 * term.length;
   bytes += spec.cpu.length;
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
   for (const key of spec.sshKeys) bytes += 4 + 3 * key.length;
-  for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
+  for (const [key, value] of Object.entries(spec.labels)) bytes += 2 * (8 + key.length + 3 * value.length);
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
   if (status.machine !== undefined) bytes += 32 + status.machine.cpu.length;
   for (const warning of status.warnings ?? []) bytes += 4 + 3 * warning.length;

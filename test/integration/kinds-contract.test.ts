@@ -5,10 +5,11 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, test, type TestContext } from "node:test";
-import { getOption } from "@bufbuild/protobuf";
+import { fromJsonString, getOption } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { GetVmResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { type Kind, nameOf, pathOf } from "#kinds/kind.ts";
 import { usesOf } from "#kinds/links.ts";
@@ -19,6 +20,7 @@ import { fromRpcError } from "#wire/rpc-error.ts";
 import { runCli } from "#cli/run-cli.ts";
 import { type ApiFixture, startApi } from "#test/support/api-server.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { anImage } from "#test/support/store-fixtures.ts";
 
 async function run({ addresses }: ApiFixture, ...argv: readonly string[]) {
   const io = new FakeCliIo({ environment: { BLIXARD_ENDPOINT: `unix:${addresses.unix}` } });
@@ -203,3 +205,15 @@ for (const kind of allKinds) {
     });
   });
 }
+
+test("a VM has the same metadata as every other object", async (context) => {
+  const api = await startApi(context);
+  await api.cache.waitForRevision((await api.manifests.create(anImage())).revision);
+  await succeed(api, "vm", "create", "web", "--image", "demo", "--operation-id", "first");
+  await succeed(api, "vm", "update", "web", "--label", "team=web", "--operation-id", "second");
+  const { vm } = fromJsonString(GetVmResponseSchema, await succeed(api, "vm", "get", "web", "-o", "json"));
+  const { id, name, project, labels, generation, created, updated } = vm?.metadata ?? assert.fail("there is none");
+  assert.deepEqual([id, name, project, labels, generation], [vm?.id, "web", "default", { team: "web" }, 2]);
+  assert.deepEqual([created?.operationId, updated?.operationId, updated?.caller], ["first", "second", "owner"]);
+  assert.match(await succeed(api, "vm", "get", "web"), /^Changed .* by owner$/m);
+});

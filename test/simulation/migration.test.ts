@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
+import { explainVm } from "#control/explain/explain-vm.ts";
 import { explainDrain } from "#control/moves/plan-drain.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -47,7 +48,9 @@ function vmOf(cluster: SimulatedCluster, name: string): Vm {
 
 async function migrate(cluster: SimulatedCluster, vm: string, node = ""): Promise<void> {
   const { tracing } = cluster.telemetry;
-  const asked = ask(cluster, ({ migrations }) => tracing.run(createTrace, () => migrations.migrate({ vm, node })));
+  const asked = ask(cluster, ({ migrations }) =>
+    tracing.run(createTrace, () => migrations.migrate({ vm, node, caller: "user ada" })),
+  );
   await cluster.pass(500);
   await asked;
 }
@@ -76,6 +79,9 @@ describe("a running VM", () => {
     assert.deepEqual([moved.placement?.move?.reason, moved.placement?.move?.fromNodeId], ["requested", status.nodeId]);
     assert.equal(moved.placement?.epoch, (placement?.epoch ?? 0) + 1);
     assert.equal(moved.status.restarts, 0);
+    const { summary, entries } = explainVm(await ask(cluster, async ({ cache }) => cache.snapshot()), moved);
+    assert.match(summary, /user ada asked for the move$/);
+    assert.equal(entries.find(({ kind }) => kind === "moved")?.actor, "user ada");
     // Both nodes' parts belong to the trace of the move.
     const { traceId } = moved.placement?.move?.trace ?? assert.fail("the move has a trace");
     const names = cluster.telemetry.spans.filter((span) => span.traceId === traceId).map(({ name }) => name);

@@ -6,9 +6,8 @@ import type { PlacementEvent, Vm, VmExit, VmMove, VmMoveReason, VmOperation, VmO
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { planRestart } from "#model/vm/restart-policy.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
-import { exitsOf } from "#model/vm/vm-history.ts";
+import { creationOf, exitsOf } from "#model/vm/vm-history.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { creationOf } from "../scheduler/plan-assignment.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";

@@ -366,6 +366,28 @@ describe("a control loop", () => {
     assert.deepEqual(loop.passes(), [], "another node leads now");
   });
 
+  test("is woken by objects of the kinds that its reconciler names, and by no others", async () => {
+    const passes: unknown[] = [];
+    const { clock, loop, feed } = loopOver({
+      name: "networks",
+      kinds: ["network"],
+      reconcile: async ({ objectIds }) => {
+        passes.push(objectIds);
+        return nothingDone;
+      },
+    });
+    const over = new AbortController();
+    const acting = loop.act(term(over.signal));
+    for (const kind of ["project", "network"]) {
+      await clock.advance(10);
+      feed.publish(1n, [{ kind: "object", of: kind, ids: [`a ${kind}`] }]);
+    }
+    await clock.advance(10);
+    assert.deepEqual(passes, [undefined, new Set(["a network"])]);
+    over.abort();
+    await acting;
+  });
+
   test("pauses after errors of the store, for longer each time, and continues afterwards", async () => {
     let passes = 0;
     const { clock, loop, telemetry } = loopOver({

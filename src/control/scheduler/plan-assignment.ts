@@ -1,6 +1,7 @@
 /** Creates the assignment for a node from the intent and the placement, with the trace context of the cause. Pure. */
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmAssignment, VmIntent, VmOperation } from "#model/vm/vm.ts";
+import { creationOf } from "#model/vm/vm-history.ts";
 
 export function planAssignment(intent: VmIntent, cause: TraceContext | undefined, epoch: number): VmAssignment {
   const operation = newestOperation(intent);
@@ -29,12 +30,4 @@ export function planAssignment(intent: VmIntent, cause: TraceContext | undefined
 /** The operation that decided the desired state. Every intent has at least the creation. */
 export function newestOperation(intent: VmIntent): VmOperation {
   return intent.operations.find(({ kind }) => kind !== "update") ?? creationOf(intent);
-}
-
-/** Also if it was removed from the list of operations. */
-export function creationOf({ operations, createOperationId, origin, createTimeMs }: VmIntent): VmOperation {
-  const creation = operations.find(({ kind }) => kind === "create" || kind === "adopt");
-  return (
-    creation ?? { operationId: createOperationId, kind: "create", trace: origin, timeMs: createTimeMs, caller: "" }
-  );
 }

@@ -80,6 +80,14 @@ test("a damaged identity file is reported and not changed", async () => {
   }
 });
 
+test("the directory of a newer release is refused and not changed", async () => {
+  const directory = join(parent, "newer");
+  await ensureDataDirectory(directory);
+  await writeFile(join(directory, "node.json"), '{"schemaVersion":2}');
+  await assert.rejects(ensureNodeIdentity(directory, "node-1"), codeOf("VERSION_UNSUPPORTED"));
+  assert.equal(await readFile(join(directory, "node.json"), "utf8"), '{"schemaVersion":2}');
+});
+
 test("a lost identity is read from the node's certificate, and never replaced by a new one", async () => {
   const directory = join(parent, "lost");
   await ensureDataDirectory(directory);

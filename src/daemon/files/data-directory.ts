@@ -79,7 +79,7 @@ export async function ensureNodeIdentity(
     const nodeId = configuredId ?? generateNodeId(hostname());
     return save({ nodeId, clusterId: await newClusterId(nodeId) });
   }
-  const known = parseIdentity(text ?? "");
+  const known = parseIdentity(text ?? "", directory);
   const identity = known ?? (await readCertifiedIdentity(directory));
   if (identity === undefined) {
     throw new BlixardError("DATA_DIRECTORY_CORRUPT", `${path} is ${text === undefined ? "missing" : "damaged"}`, {
@@ -114,7 +114,8 @@ async function readCertifiedIdentity(directory: string): Promise<NodeIdentity | 
   }
 }
 
-function parseIdentity(text: string): NodeIdentity | undefined {
+/** @throws BlixardError VERSION_UNSUPPORTED */
+function parseIdentity(text: string, directory: string): NodeIdentity | undefined {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -123,6 +124,11 @@ function parseIdentity(text: string): NodeIdentity | undefined {
   }
   if (typeof value !== "object" || value === null) return undefined;
   const { schemaVersion, nodeId, clusterId } = value as Readonly<Record<string, unknown>>;
+  if (typeof schemaVersion === "number" && schemaVersion > 1) {
+    throw new BlixardError("VERSION_UNSUPPORTED", `a newer release of Blixard has written ${directory}`, {
+      hint: "Use that release. Nothing was changed, and no disk was touched.",
+    });
+  }
   const isUuid = typeof clusterId === "string" && /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(clusterId);
   return schemaVersion === 1 && typeof nodeId === "string" && isUuid ? { nodeId, clusterId } : undefined;
 }

@@ -4,7 +4,7 @@
  * It is part of records that are written anyway: placements in `placements/<vm>`, guest exits in `status/<node>/<vm>`.
  * So it needs no additional writes, and at most a few KiB per VM.
  */
-import type { PlacementEvent, Vm, VmCounts, VmExit, VmStatus } from "./vm.ts";
+import type { PlacementEvent, Vm, VmCounts, VmExit, VmStatus, VmIntent, VmOperation } from "./vm.ts";
 
 export const vmHistoryLimits = {
   placements: 8,
@@ -74,4 +74,12 @@ export function exitsOf(status: Pick<VmStatus, "lastExit" | "earlierExits"> | un
 function shorten(text: string): string {
   const line = text.split("\n", 1)[0] ?? "";
   return line.length > vmHistoryLimits.textLength ? `${line.slice(0, vmHistoryLimits.textLength - 1)}…` : line;
+}
+
+/** Also if it was removed from the list of operations. */
+export function creationOf({ operations, createOperationId, origin, createTimeMs }: VmIntent): VmOperation {
+  const creation = operations.find(({ kind }) => kind === "create" || kind === "adopt");
+  return (
+    creation ?? { operationId: createOperationId, kind: "create", trace: origin, timeMs: createTimeMs, caller: "" }
+  );
 }

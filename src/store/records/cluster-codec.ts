@@ -9,6 +9,8 @@ export interface Cluster {
   readonly id: string;
   readonly name: string;
   readonly createTimeMs: number;
+  /** See `store-format.ts`. 0 in a store of format 1. */
+  readonly storeFormat: number;
 }
 
 export const clusterCodec = createRecordCodec(
@@ -17,11 +19,13 @@ export const clusterCodec = createRecordCodec(
     id: message.clusterId,
     name: message.name,
     createTimeMs: timeFromMessage(message.createTime),
+    storeFormat: message.storeFormat,
   }),
   (cluster: Cluster) =>
     create(ClusterRecordSchema, {
       clusterId: cluster.id,
       name: cluster.name,
       createTime: timeToMessage(cluster.createTimeMs),
+      storeFormat: cluster.storeFormat,
     }),
 );

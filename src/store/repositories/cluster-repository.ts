@@ -2,12 +2,17 @@
 import { settle } from "../kv/compare-and-swap.ts";
 import { clusterKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import { checkStoreFormat, STORE_FORMAT } from "../kv/store-format.ts";
 import { type Cluster, clusterCodec } from "../records/cluster-codec.ts";
-import { absent, putRecord, readRecord } from "../writes/transaction-parts.ts";
+import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface ClusterRepository {
-  /** Returns the existing record, or stores `proposed` if there is none. */
-  ensure(proposed: Cluster, options?: CallOptions): Promise<Cluster>;
+  /**
+   * Returns the existing record, or stores `proposed` if there is none. An older store of the same cluster gets the
+   * current format.
+   * @throws BlixardError VERSION_UNSUPPORTED if a newer release has written the store; STORE_*
+   */
+  ensure(proposed: Omit<Cluster, "storeFormat">, options?: CallOptions): Promise<Cluster>;
   get(options?: CallOptions): Promise<Cluster | undefined>;
 }
 
@@ -15,17 +20,17 @@ export function createClusterRepository(store: KeyValueStore): ClusterRepository
   return {
     ensure: (proposed, options) =>
       settle("create the cluster's record", async () => {
-        const result = await store.transact(
-          {
-            compare: [absent(clusterKey)],
-            success: [putRecord(clusterKey, clusterCodec, proposed)],
-            failure: [{ kind: "get", key: clusterKey }],
-          },
+        const read = await readRecord(store, clusterKey, clusterCodec, options);
+        if (read !== undefined) {
+          checkStoreFormat(read.value.storeFormat, "the store");
+          if (read.value.storeFormat === STORE_FORMAT || read.value.id !== proposed.id) return read;
+        }
+        const value = { ...(read?.value ?? proposed), storeFormat: STORE_FORMAT };
+        const { succeeded } = await store.transact(
+          { compare: [unchanged(clusterKey, read)], success: [putRecord(clusterKey, clusterCodec, value)] },
           options,
         );
-        if (result.succeeded) return { value: proposed };
-        const [existing] = result.gets;
-        return existing && { value: clusterCodec.decode(existing).value };
+        return succeeded ? { value } : undefined;
       }),
     get: async (options) => (await readRecord(store, clusterKey, clusterCodec, options))?.value,
   };

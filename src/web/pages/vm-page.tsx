@@ -5,7 +5,7 @@ import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { nodePath } from "#view/problems.ts";
-import { timestampText } from "#view/time.ts";
+import { changeText, timestampText } from "#view/time.ts";
 import { type VmAction, vmActions } from "#view/vm-actions.ts";
 import { listTraces } from "#view/vm-traces.ts";
 import {
@@ -242,6 +242,8 @@ function Properties({ vm }: { readonly vm: Vm }) {
     ["Restarts", status?.restarts ? String(status.restarts) : ""],
     ...specProperties(vm),
     ["Runs under", joined(status?.driver ?? "", status?.accelerator === "none" ? "" : (status?.accelerator ?? ""))],
+    ["Generation", String(vm.generation)],
+    ["Changed", changeText(vm.metadata?.updated)],
     ["ID", vm.id],
   ];
   return (

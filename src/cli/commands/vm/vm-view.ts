@@ -4,7 +4,7 @@ import { approximateSize } from "#base/quantity.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { enumText } from "#view/enum-text.ts";
-import { ageText, timestampText } from "#view/time.ts";
+import { ageText, changeText, timestampText } from "#view/time.ts";
 import {
   boundPorts,
   diskCopyText,
@@ -93,7 +93,8 @@ export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly 
     ["Next restart", timestampText(status?.nextRestartTime)],
     ["Last exit", exit === undefined ? "" : joined(exit.cause, exitText(exit), timestampText(exit.time))],
     ["Exit details", exit?.detail ?? ""],
-    ["Created", timestampText(vm.createTime)],
+    ["Created", changeText(vm.metadata?.created) || timestampText(vm.createTime)],
+    ["Changed", vm.generation > 1n ? changeText(vm.metadata?.updated) : ""],
     ["Started", timestampText(status?.startTime)],
     [
       "Generation",

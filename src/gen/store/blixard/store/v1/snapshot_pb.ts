@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/store/v1/snapshot.proto.
  */
 export const file_blixard_store_v1_snapshot: GenFile = /*@__PURE__*/
-  fileDesc("Ch9ibGl4YXJkL3N0b3JlL3YxL3NuYXBzaG90LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIq4BCgxTbmFwc2hvdFBhcnQSMgoGaGVhZGVyGAEgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5TbmFwc2hvdEhlYWRlckgAEjQKB2VudHJpZXMYAiABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLlNuYXBzaG90RW50cmllc0gAEiwKA2VuZBgDIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuU25hcHNob3RFbmRIAEIGCgRwYXJ0InwKDlNuYXBzaG90SGVhZGVyEhIKCmNsdXN0ZXJfaWQYASABKAkSFAoMY2x1c3Rlcl9uYW1lGAIgASgJEg8KB3ZlcnNpb24YAyABKAkSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIkMKD1NuYXBzaG90RW50cmllcxIwCgdlbnRyaWVzGAEgAygLMh8uYmxpeGFyZC5zdG9yZS52MS5TbmFwc2hvdEVudHJ5IisKDVNuYXBzaG90RW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgMIjIKC1NuYXBzaG90RW5kEhMKC2VudHJ5X2NvdW50GAEgASgEEg4KBnNoYTI1NhgCIAEoDGIGcHJvdG8z", [file_google_protobuf_timestamp]);
+  fileDesc("Ch9ibGl4YXJkL3N0b3JlL3YxL3NuYXBzaG90LnByb3RvEhBibGl4YXJkLnN0b3JlLnYxIq4BCgxTbmFwc2hvdFBhcnQSMgoGaGVhZGVyGAEgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5TbmFwc2hvdEhlYWRlckgAEjQKB2VudHJpZXMYAiABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLlNuYXBzaG90RW50cmllc0gAEiwKA2VuZBgDIAEoCzIdLmJsaXhhcmQuc3RvcmUudjEuU25hcHNob3RFbmRIAEIGCgRwYXJ0IpIBCg5TbmFwc2hvdEhlYWRlchISCgpjbHVzdGVyX2lkGAEgASgJEhQKDGNsdXN0ZXJfbmFtZRgCIAEoCRIPCgd2ZXJzaW9uGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxzdG9yZV9mb3JtYXQYBSABKA0iQwoPU25hcHNob3RFbnRyaWVzEjAKB2VudHJpZXMYASADKAsyHy5ibGl4YXJkLnN0b3JlLnYxLlNuYXBzaG90RW50cnkiKwoNU25hcHNob3RFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAwiMgoLU25hcHNob3RFbmQSEwoLZW50cnlfY291bnQYASABKAQSDgoGc2hhMjU2GAIgASgMYgZwcm90bzM", [file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.store.v1.SnapshotPart
@@ -76,6 +76,13 @@ export type SnapshotHeader = Message<"blixard.store.v1.SnapshotHeader"> & {
    * @generated from field: google.protobuf.Timestamp create_time = 4;
    */
   createTime?: Timestamp | undefined;
+
+  /**
+   * As in ClusterRecord.
+   *
+   * @generated from field: uint32 store_format = 5;
+   */
+  storeFormat: number;
 };
 
 /**
