@@ -88,14 +88,19 @@ export function publicFieldsOf(node: NodeRegistration) {
   };
 }
 
-export function tunnelFromMessage({ address, port, wireGuardPublicKey, wireGuardPort }: TunnelRecord): TunnelEndpoint {
-  const wireGuard = wireGuardPublicKey === "" ? undefined : { publicKey: wireGuardPublicKey, port: wireGuardPort };
-  return { address, port, wireGuard };
+export function tunnelFromMessage(message: TunnelRecord): TunnelEndpoint {
+  const { address, port, wireGuardPublicKey, wireGuardPort } = message;
+  const wireGuard =
+    wireGuardPublicKey === "" && wireGuardPort === 0
+      ? undefined
+      : { publicKey: wireGuardPublicKey, port: wireGuardPort };
+  return keepUnknown({ address, port, wireGuard }, message);
 }
 
-export function tunnelToMessage({ address, port, wireGuard }: TunnelEndpoint): TunnelRecord {
+export function tunnelToMessage(tunnel: TunnelEndpoint): TunnelRecord {
+  const { address, port, wireGuard } = tunnel;
   const { publicKey: wireGuardPublicKey = "", port: wireGuardPort = 0 } = wireGuard ?? {};
-  return create(TunnelRecordSchema, { address, port, wireGuardPublicKey, wireGuardPort });
+  return restoreUnknown(tunnel, create(TunnelRecordSchema, { address, port, wireGuardPublicKey, wireGuardPort }));
 }
 
 /** A cluster has few kinds of processors. Nodes of one kind share one object, which is stored and compared once. */
