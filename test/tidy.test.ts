@@ -34,7 +34,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   runtime: ["model", "trace", "process", "guardian", "network", ...SIGNALS],
   image: ["model", "process", ...SIGNALS],
   trust: ["model", "process"],
-  agent: ["model", "kinds", "runtime", "network/network-plane.ts", "image", ...SIGNALS],
+  agent: ["model", "kinds", "runtime", "network/network-plane.ts", "image", ...SIGNALS, "gen/api"],
   control: [
     "model",
     "kinds",
@@ -42,6 +42,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "store",
     "trust",
     "agent/control-plane.ts",
+    "network/network-plane.ts",
     ...SIGNALS,
     "gen/api",
   ],

@@ -26,6 +26,7 @@ import { createLogCourier, type LogCourier } from "./log/log-courier.ts";
 import { readVmLog } from "./log/read-log.ts";
 import type { Machines } from "./machines.ts";
 import { createLaunchGate } from "./node/launch-gate.ts";
+import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
 import type { VmEnvironment } from "./vm/vm-environment.ts";
@@ -56,6 +57,8 @@ export interface AgentOptions {
   /** Called before a guest starts, with the ports that it will listen on, because this node may still forward them. */
   readonly freePorts?: VmEnvironment["freePorts"];
   readonly peerNodes: PeerNodes;
+  /** Absent: the node has no private networks. */
+  readonly services?: NodeServices;
 }
 
 export interface Agent extends Machines {
@@ -141,6 +144,7 @@ export function createAgent(options: AgentOptions): Agent {
     changeDiskCopy: (vmId, change) => controlPlane.changeDiskCopy(vmId, change),
     peerNodes: options.peerNodes,
     logs,
+    services: options.services ?? { checksOf: () => undefined, leave: () => Promise.resolve() },
     reporter,
     clock,
     newInstanceId: options.newInstanceId,
@@ -149,6 +153,7 @@ export function createAgent(options: AgentOptions): Agent {
     vmTelemetry: createVmTelemetry(telemetry, registration.id),
   };
   const vms = createAssignedVms(environment);
+  options.services?.onChecks((vmId, checks) => vms.get(vmId)?.setChecks(checks));
   const firstSnapshot = Promise.withResolvers<void>();
   let watching: Promise<void> | undefined;
 

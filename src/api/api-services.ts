@@ -7,9 +7,11 @@ import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
+import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
@@ -25,6 +27,12 @@ import { CALLER_HEADER, formatForwardedCaller } from "./call/forwarded-caller.ts
 import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
 import { type ApplyHandlerOptions, createApplyHandler } from "./handlers/apply-handler.ts";
 import { createClusterHandler, type ClusterHandlerOptions } from "./handlers/cluster-handler.ts";
+import {
+  type ConnectionHandlerOptions,
+  createConnectionHandler,
+  createNodeNetworkHandler,
+  type NodeNetworkHandlerOptions,
+} from "./handlers/connection-handler.ts";
 import { type ControlPlaneHandlerOptions, createControlPlaneHandler } from "./handlers/control-plane-handler.ts";
 import { createExplainHandler } from "./handlers/explain-handler.ts";
 import { createImageHandler, type ImageHandlerOptions } from "./handlers/image-handler.ts";
@@ -51,6 +59,8 @@ export interface ApiServicesOptions
     ClusterHandlerOptions,
     TelemetryHandlerOptions,
     OrphanHandlerOptions,
+    Omit<ConnectionHandlerOptions, "cache">,
+    NodeNetworkHandlerOptions,
     ObjectHandlerOptions,
     Pick<ApplyHandlerOptions, "applyLocks">,
     Omit<AccessHandlerOptions, "cache">,
@@ -69,6 +79,7 @@ export interface ApiServicesOptions
 export interface AgentServicesOptions
   extends
     NodeTelemetryHandlerOptions,
+    NodeNetworkHandlerOptions,
     Pick<ForwardCallsOptions, "peers" | "servers">,
     Pick<MachineHandlerOptions, "images" | "nodeId" | "clock"> {
   readonly localMachines: MachineHandlerOptions["machines"];
@@ -97,6 +108,7 @@ export const apiServices: readonly ApiService[] = [
   service(ApplyService, createApplyHandler),
   service(NodeService, createNodeHandler),
   service(ExplainService, createExplainHandler),
+  service(ConnectionService, createConnectionHandler),
   service(OrphanService, createOrphanHandler),
   service(ClusterService, createClusterHandler),
   service(AccessService, createAccessHandler),
@@ -108,6 +120,7 @@ export const apiServices: readonly ApiService[] = [
     (options) => createMachineHandler({ ...options, machines: options.localMachines }),
     (options) => createMachineHandler({ ...options, machines: options.localMachines, controlLoops: () => [] }),
   ),
+  service(NodeNetworkService, createNodeNetworkHandler, createNodeNetworkHandler),
   service(TelemetryService, createTelemetryHandler, createNodeTelemetryHandler),
 ];
 

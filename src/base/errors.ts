@@ -82,6 +82,9 @@ export const errorCodes = {
   SAVED_STATE_UNUSABLE: operator("FAILED_PRECONDITION"),
   DOWNLOAD_FAILED: system("UNAVAILABLE"),
   DOWNLOAD_REFUSED: user("FAILED_PRECONDITION"),
+  // Private networks
+  NETWORK_FULL: user("RESOURCE_EXHAUSTED"),
+  NETWORK_UNSUPPORTED: operator("FAILED_PRECONDITION"),
   // Nodes and the cluster
   NODE_NOT_FOUND: user("NOT_FOUND"),
   NODE_IN_USE: user("FAILED_PRECONDITION"),

@@ -121,6 +121,10 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         summary: "Explains what happened to a node and to the VMs that left it.",
         load: async () => (await import("./commands/explain/node.ts")).explainNode,
       },
+      connection: {
+        summary: "Explains why a connection in a private network works or fails.",
+        load: async () => (await import("./commands/explain/connection.ts")).explainConnection,
+      },
     },
   },
   image: {
@@ -331,7 +335,26 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
 };
 
 /** By kind: commands that it has besides or instead of the usual ones. */
-export const kindVerbs: Readonly<Record<string, NounEntry["verbs"]>> = {};
+export const kindVerbs: Readonly<Record<string, NounEntry["verbs"]>> = {
+  network: {
+    allow: {
+      summary: "Allows connections between VMs, by their labels.",
+      load: async () => (await import("./commands/network/allow.ts")).networkAllow,
+    },
+    revoke: {
+      summary: "Takes such a permission back.",
+      load: async () => (await import("./commands/network/allow.ts")).networkRevoke,
+    },
+    flows: {
+      summary: "Shows who talks to whom, and what was refused.",
+      load: async () => (await import("./commands/network/inspect.ts")).networkFlows,
+    },
+    check: {
+      summary: "Shows what does not work on its nodes.",
+      load: async () => (await import("./commands/network/inspect.ts")).networkCheck,
+    },
+  },
+};
 
 /** Commands without a verb. */
 export const plainCommands: Readonly<Record<string, VerbEntry>> = {

@@ -17,7 +17,7 @@ import type { Lifecycle } from "./lifecycle.ts";
 import type { StartEnvironment } from "./node-environment.ts";
 import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
 
-export interface ApiParts extends Pick<LocalNode, "agent" | "doctor"> {
+export interface ApiParts extends Pick<LocalNode, "agent" | "doctor" | "networks"> {
   readonly link: ClusterLink;
   readonly images: ImageStore;
 }
@@ -31,15 +31,16 @@ export async function startApi(
   lifecycle: Lifecycle,
 ): Promise<ApiAddresses> {
   const { config, telemetry, clock, runDirectory, identity } = environment;
-  const { link, agent, images, doctor } = parts;
+  const { link, agent, images, doctor, networks } = parts;
   let ownAddress = await planApiAddress(config, undefined);
   const services = (): readonly ServedService[] =>
-    link.server?.services({ agent, doctor, ownAddress: () => ownAddress }) ??
+    link.server?.services({ agent, doctor, networks, ownAddress: () => ownAddress }) ??
     createAgentServices({
       peers: link.peers,
       servers: link.servers,
       nodeId: identity.nodeId,
       localMachines: agent,
+      localPlane: networks,
       images,
       doctor,
       clock,

@@ -202,7 +202,11 @@ async function startParts(
   const agent = await startAgent(environment, { ...nodeRuntime, link, images, onGrant }, lifecycle, signal);
   known.follow({ nodeId, view: () => link.server?.view(), confirmedTimeMs: () => agent.lastHeartbeat?.sentTimeMs });
   const addresses = await tracing.span(nodeStartListen, { attributes }, () =>
-    startApi(environment, { link, agent, images, doctor: observability.doctor }, lifecycle),
+    startApi(
+      environment,
+      { link, agent, images, networks: nodeRuntime.networks, doctor: observability.doctor },
+      lifecycle,
+    ),
   );
   signal.throwIfAborted();
   const endpoints = { unix: addresses.unix, tcp: addresses.tcp, metrics: metricsUrl };

@@ -1,11 +1,15 @@
 /** The table of kinds. `kind.ts` says what follows from it. */
 import type { DerivedKind, Kind } from "./kind.ts";
+import { networkKind } from "./network.ts";
+import { memberKind, peerKind } from "./network-members.ts";
 import { projectKind } from "./project.ts";
+import { ruleKind } from "./rule.ts";
+import { serviceKind } from "./service.ts";
 
 /** Each kind comes after those that it uses. */
-export const allKinds: readonly Kind[] = [projectKind];
+export const allKinds: readonly Kind[] = [projectKind, networkKind, ruleKind, serviceKind];
 
-export const derivedKinds: readonly DerivedKind[] = [];
+export const derivedKinds: readonly DerivedKind[] = [memberKind, peerKind];
 
 export function kindNamed(name: string): Kind | undefined {
   return allKinds.find((kind) => kind.name === name);

@@ -93,6 +93,9 @@ export interface KindView {
   vm(vmId: string): Vm | undefined;
   /** What counts towards the quotas of the project. */
   usageOf(project: string): Usage;
+  /** IDs of placed VMs with published ports whose numbers are fixed. */
+  readonly publishingVmIds: ReadonlySet<string>;
+  nodes(): readonly Node[];
 }
 
 interface KindRules<T extends KindMessage> {

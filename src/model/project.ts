@@ -40,6 +40,11 @@ export function splitQualifiedName(qualified: string): ProjectObject {
   return { project: qualified.slice(0, slash), name: qualified.slice(slash + 1) };
 }
 
+/** For commands in hints: ` --project shop`, or nothing for the default project. */
+export function projectOption(project: string): string {
+  return project === DEFAULT_PROJECT ? "" : ` --project ${project}`;
+}
+
 /** For messages: ` in project shop`, or nothing for the default project. */
 export function inProject(project: string): string {
   return project === DEFAULT_PROJECT || project === SHARED ? "" : ` in project ${project}`;

@@ -29,7 +29,7 @@ export interface NetworkPlane {
   /** Sends small and full packets to another node, through the tunnel that the network uses. */
   probePath(networkId: string, nodeId: string, signal: AbortSignal): Promise<PathReport>;
   /** Connects to a TCP port of a guest on this node. Rules do not apply. */
-  probePort(vmId: string, port: number, signal: AbortSignal): Promise<"listening" | "refused" | "silent">;
+  probePort(vmId: string, port: number, signal: AbortSignal): Promise<PortState>;
   /** For the runtime. */
   readonly guests: GuestInterfaces;
   /** Stops following. Traffic goes on. */
@@ -87,4 +87,14 @@ export interface PathReport {
   readonly state: "good" | "blocked" | "small_mtu";
   /** What was seen, and what to do. */
   readonly message: string;
+}
+
+/** `silent`: the guest neither accepts nor refuses the connection. */
+export type PortState = "listening" | "refused" | "silent";
+
+/** The planes of all nodes, for servers. The first parameter is the node that answers. Every method throws if it does not. */
+export interface NodePlanes {
+  inspect(nodeId: string, networkId: string, signal: AbortSignal): Promise<NetworkReport | undefined>;
+  probePath(nodeId: string, networkId: string, toNodeId: string, signal: AbortSignal): Promise<PathReport>;
+  probePort(nodeId: string, vmId: string, port: number, signal: AbortSignal): Promise<PortState>;
 }

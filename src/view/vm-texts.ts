@@ -67,6 +67,14 @@ export function moveText({ lastMove, status }: Vm): string {
   return `from ${lastMove.fromNodeId}, ${why}, ${timestampText(lastMove.time)}${pause}${trace}`;
 }
 
+/** `web passes; api fails since 2026-01-01T12:00:00.000Z: status 503` */
+export function checksText({ status }: Vm): string {
+  const texts = (status?.checks ?? []).map(({ serviceName, passing, message, time }) =>
+    passing ? `${serviceName} passes` : `${serviceName} fails since ${timestampText(time)}: ${message}`,
+  );
+  return texts.join("; ");
+}
+
 /** While it moves, the state says so. */
 export function migrationText({ migration }: Vm): string {
   if (migration === undefined || migration.failure === "") return "";

@@ -44,6 +44,7 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
     lastMove: move && moveToMessage({ ...move, trace: withoutBaggage(move.trace) }),
     imageDiskBytes: BigInt(intent.imageDiskBytes),
     migration: migration && migrationToMessage(migration),
+    address: intent.networkAddress?.address ?? "",
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
     olderDisks: olderDisksOf(placement).map(olderDisksToMessage),
     pending: pendingToMessage(intent),
@@ -112,6 +113,7 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   for (const warning of status.warnings ?? []) bytes += 4 + 3 * warning.length;
   bytes += 3 * (placement?.migration?.failure.length ?? 0);
   for (const { nodeId, reason } of placement?.olderDisks ?? []) bytes += 32 + nodeId.length + 3 * reason.length;
+  for (const check of status.checks ?? []) bytes += 64 + check.serviceName.length + 3 * check.message.length;
   if (status.state === "pending") {
     for (const refusal of placement?.refusals ?? []) bytes += 64 + refusal.nodeId.length + 3 * refusal.message.length;
   }

@@ -5,6 +5,8 @@ import {
   type GuestMachine as GuestMachineMessage,
   GuestMachineSchema,
   ReadinessSource,
+  type VmCheck as VmCheckMessage,
+  VmCheckSchema,
   type VmExit as VmExitMessage,
   VmExitSchema,
   type VmStatus as VmStatusMessage,
@@ -22,6 +24,7 @@ import {
   type KeptVm,
   type PlacementRefusal,
   type RuntimeDriver,
+  type VmCheck,
   type VmExit,
   vmExitCauses,
   type VmStatus,
@@ -135,6 +138,7 @@ function vmStatusFromMessage(message: VmStatusMessage): VmStatus {
     nextRestartTimeMs: optionalTimeFromMessage(message.nextRestartTime),
     errorCode: message.errorCode === "" ? undefined : message.errorCode,
     snapshots: message.snapshots,
+    checks: message.checks.length === 0 ? undefined : message.checks.map(checkFromMessage),
     removed: false,
     ...(message.machine && { machine: machineFromMessage(message.machine) }),
     ...(message.warnings.length === 0 ? {} : { warnings: message.warnings }),
@@ -175,8 +179,25 @@ export function vmStatusToMessage(status: VmStatus, refusals: readonly Placement
     machine: status.machine && restoreUnknown(status.machine, create(GuestMachineSchema, status.machine)),
     warnings: [...(status.warnings ?? [])],
     migrationPause: status.migrationPauseMs === undefined ? undefined : durationFromMs(status.migrationPauseMs),
+    checks: status.checks?.map(checkToMessage) ?? [],
   });
   return restoreUnknown(status, message, "status");
+}
+
+function checkFromMessage(message: VmCheckMessage): VmCheck {
+  const { serviceId, serviceName, passing: isPassing, time } = message;
+  return keepUnknown(
+    { serviceId, serviceName, isPassing, message: message.message, timeMs: timeFromMessage(time) },
+    message,
+  );
+}
+
+function checkToMessage(check: VmCheck): VmCheckMessage {
+  const { serviceId, serviceName, isPassing: passing, message, timeMs } = check;
+  return restoreUnknown(
+    check,
+    create(VmCheckSchema, { serviceId, serviceName, passing, message, time: timeToMessage(timeMs) }),
+  );
 }
 
 export function exitFromMessage(message: VmExitMessage): VmExit {

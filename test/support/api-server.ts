@@ -62,7 +62,9 @@ import type { LogLevel } from "#telemetry/port.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
-import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
+import type { NodePlanes } from "#network/network-plane.ts";
+import { createVmWriter, type VmWriter } from "#store/writes/vm-writer.ts";
+import { createQuotaGate } from "#store/writes/quota-gate.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
@@ -94,6 +96,7 @@ export interface ApiFixtureOptions {
   readonly store?: MemoryKeyValueStore;
   readonly limits?: Partial<ApiLimits>;
   readonly machines?: Machines;
+  readonly planes?: NodePlanes;
   readonly propagators?: readonly PropagatorName[];
   readonly doctor?: TelemetryDoctor;
   readonly cardinality?: CardinalityReader;
@@ -113,6 +116,12 @@ export const noMachines: Machines & GuestReceiver = {
   changeSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   appendLog: async () => [],
   receiveGuest: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
+};
+
+const noPlane = {
+  inspect: () => Promise.resolve(undefined),
+  probePath: () => Promise.reject(new BlixardError("OBJECT_NOT_FOUND", "the network is not on this node")),
+  probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 
 const noDoctor: TelemetryDoctor = {
@@ -213,7 +222,8 @@ export async function startApi(
   const cache = createWatchCache({ store, clock, random: () => 0.5, logger: telemetry.logger });
   await cache.start();
   const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
-  const vms = createVmRepository(store, withinQuota);
+  const writeVm = createVmWriter({ store, cache, clock, withinQuota });
+  const vms = createVmRepository(store, writeVm);
   const nodes = createNodeRepository(store);
   const manifests = createImageRepository(store, withinQuota);
   const images = await openImageStore(join(directory, "images"), {
@@ -230,7 +240,7 @@ export async function startApi(
   const server = createApiServer({
     socketPath: join(directory, "run", "api.sock"),
     tcp: { host: "127.0.0.1", port: 0, tokenFile: join(directory, "token"), ...(tls === undefined ? {} : { tls }) },
-    services: createServices({ ...fixture, ...trust, clock, ownAddress, withinQuota, delivery }, options),
+    services: createServices({ ...fixture, ...trust, clock, ownAddress, writeVm, delivery }, options),
     telemetry,
     clock,
     projects: () => projectDirectoryOf(cache.snapshot()),
@@ -268,7 +278,7 @@ interface ServiceParts extends Omit<ApiFixture, "server" | "addresses" | "token"
   readonly membership: Membership;
   readonly clock: Clock;
   readonly ownAddress: () => string;
-  readonly withinQuota: QuotaGate;
+  readonly writeVm: VmWriter;
 }
 
 /** What `start-server.ts` does for a server, but without other nodes. */
@@ -291,8 +301,8 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       repository: createObjectRepository(store, cache, clock),
       newObjectId: randomUUID,
     }),
-    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, parts.withinQuota) }),
     applyLocks: createApplyLocks(store, clock),
+    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, parts.writeVm) }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),
@@ -320,6 +330,8 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     imagesAt: async () => [],
     maximumVmsPerNode: 1000,
     machines,
+    planes: options.planes ?? noPlane,
+    localPlane: noPlane,
     localMachines: { ...noMachines, ...machines },
     manifests,
     images,

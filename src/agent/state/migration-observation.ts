@@ -1,7 +1,7 @@
 /** How the state of a VM changes while its guest leaves this node, or comes to it. Pure. */
 import type { Moment } from "#base/clock.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { GUEST_SENT, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";
+import { GUEST_ARRIVED, GUEST_SENT, MIGRATION_FAILED } from "#model/vm/vm-migration.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
 
 export function migrationBegan(observed: VmObservation, assignment: VmAssignment, nowMs: number): VmObservation {
@@ -73,7 +73,7 @@ export function guestArrived(
 ): VmObservation {
   const { machine } = observed;
   if (machine === undefined) return observed;
-  const running = enterState(observed, "running", "guest_arrived", "the guest continues on this node", now.timeMs);
+  const running = enterState(observed, "running", GUEST_ARRIVED, "the guest continues on this node", now.timeMs);
   const { generation } = assignment;
   return {
     ...running,

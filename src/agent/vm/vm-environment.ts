@@ -7,6 +7,7 @@ import type { ControlPlane, PeerNodes } from "../control-plane.ts";
 import type { ImageSource } from "../image-source.ts";
 import type { LogCourier } from "../log/log-courier.ts";
 import type { LaunchGate } from "../node/launch-gate.ts";
+import type { NodeServices } from "../node/node-networks.ts";
 import type { StatusReporter } from "../node/status-reporter.ts";
 import type { VmTelemetry } from "./vm-telemetry.ts";
 
@@ -20,6 +21,7 @@ export interface VmEnvironment {
   readonly changeDiskCopy: ControlPlane["changeDiskCopy"];
   readonly peerNodes: PeerNodes;
   readonly logs: Pick<LogCourier, "leave">;
+  readonly services: Pick<NodeServices, "checksOf" | "leave">;
   readonly reporter: StatusReporter;
   readonly clock: Clock;
   /** A new ID for each run of a guest. */

@@ -1,6 +1,6 @@
 /** Everything that a node knows about one VM, as a value, and the status report made from it. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import type { Accelerator, KeptVm, RuntimeDriver, VmStatus } from "#model/vm/vm.ts";
+import type { Accelerator, KeptVm, RuntimeDriver, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import type { VmGoal } from "../state/plan-vm-step.ts";
 import { isKept, type VmObservation } from "../state/vm-observation.ts";
 import type { VmIdentity } from "./vm-telemetry.ts";
@@ -12,6 +12,8 @@ export interface VmLife {
   readonly observed: VmObservation;
   /** What the node has of the VM, if the control plane has no record of it. */
   readonly orphan: KeptVm | undefined;
+  /** The last results of the services' health checks. */
+  readonly checks?: readonly VmCheck[] | undefined;
 }
 
 export interface ReportingNode {
@@ -29,7 +31,7 @@ export function olderDiskBytesOf({ goal: { assignment }, observed }: VmLife): nu
   return assignment === undefined ? 0 : observed.setAsideDisks.length * resourcesOf(assignment).diskBytes;
 }
 
-export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan }: VmLife): VmStatus {
+export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, checks }: VmLife): VmStatus {
   const { machine, rest } = observed;
   const hardware = machine?.hardware;
   const isOrphan = goal.kind === "orphaned";
@@ -63,6 +65,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan }: 
     nextRestartTimeMs: rest?.kind === "waiting" ? rest.startTimeMs : undefined,
     errorCode: observed.errorCode,
     snapshots: observed.snapshots,
+    checks: machine === undefined || checks?.length === 0 ? undefined : checks,
     removed: observed.removed,
     setAsideDisks: observed.setAsideDisks.length === 0 ? undefined : observed.setAsideDisks,
     ...(isOrphan && orphan !== undefined ? { orphan } : {}),

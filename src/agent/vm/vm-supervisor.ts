@@ -11,7 +11,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import type { VmAssignment, VmExit, VmStatus } from "#model/vm/vm.ts";
+import type { VmAssignment, VmCheck, VmExit, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
 import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
@@ -72,6 +72,7 @@ export interface VmSupervisor {
   readonly readSnapshots: () => Promise<readonly VmSnapshot[]>;
   /** Does `work`, which is impossible while the disks are copied to another node. */
   readonly withoutDiskCopy: DiskCopier["without"];
+  setChecks(checks: readonly VmCheck[]): void;
   /** Cancels a launch. A running guest keeps running. */
   stop(): Promise<void>;
 }
@@ -97,7 +98,8 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   const { telemetry } = vmTelemetry;
   const stopped = new AbortController();
   const wake = createWakeSignal(clock);
-  let life: VmLife = { vmId, goal: options.goal, observed: options.observation, orphan: reported?.orphan };
+  const checks = environment.services.checksOf(vmId) ?? reported?.checks;
+  let life: VmLife = { vmId, goal: options.goal, observed: options.observation, orphan: reported?.orphan, checks };
   let machine: Machine | undefined;
   let current: { readonly step: VmAction; readonly superseded: AbortController } | undefined;
   /** The supervisor ends as soon as nothing is left of the VM, without waiting for that report. */
@@ -265,6 +267,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     receive: offers.receive,
     readSnapshots: () => readSnapshots(context),
     withoutDiskCopy: copier.without,
+    setChecks: (results) => update({ checks: results }),
     compare({ assignment, status }) {
       const { goal } = life;
       if (assignment !== undefined && goal.kind === "assigned" && isOlder(assignment, goal.assignment)) {

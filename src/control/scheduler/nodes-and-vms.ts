@@ -1,5 +1,5 @@
 /** What the scheduler needs to know of nodes and of the VMs that wait for one. */
-import type { NodeResources } from "#model/cluster/node.ts";
+import type { Node, NodeResources } from "#model/cluster/node.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import type { PortPublisher } from "./port-claims.ts";
@@ -7,7 +7,7 @@ import type { PortPublisher } from "./port-claims.ts";
 /** Maximum number of stopped VMs to name in a refusal. */
 export const MAXIMUM_NAMED_VMS = 3;
 
-export interface SchedulableNode {
+export interface SchedulableNode extends Pick<Node, "tunnel" | "noTunnelReason"> {
   readonly id: string;
   readonly capacity: NodeResources;
   readonly allocated: NodeResources;
@@ -40,6 +40,8 @@ export interface PendingVm extends PortPublisher {
   readonly addresses: readonly string[];
   /** The processor that its user has named. */
   readonly cpu?: string;
+  /** Its private network. */
+  readonly network?: { readonly isEncrypted: boolean } | undefined;
   /** Nodes that still have to delete their earlier copy of this VM. */
   readonly leavingNodeIds: readonly string[];
   /** Node that has a copy of its disks, and has reserved what the VM needs. */

@@ -100,6 +100,8 @@ export function createPlacementReconciler(options: PlacementReconcilerOptions): 
 
   return {
     name: "placement",
+    // A VM may wait for the port of a service.
+    kinds: ["service"],
     termEnded() {
       termStartMs = undefined;
       examined = undefined;

@@ -1,5 +1,7 @@
 /** Creates the scheduler's input from the store's view. Pure. */
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { networkKind } from "#kinds/network.ts";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { hasStopped } from "#model/cluster/node.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -32,7 +34,7 @@ function neighbourOf(view: StoreView, { id, project, spec }: VmIntent): readonly
 
 function nodesOf(view: StoreView): readonly SchedulableNode[] {
   return view.nodes().map((node) => {
-    const { id, capacity, cordoned, labels, hostAddresses, processor } = node;
+    const { id, capacity, cordoned, labels, hostAddresses, processor, tunnel, noTunnelReason } = node;
     const { vmCount, stopped, vcpus, memoryBytes, diskBytes } = view.allocation(id);
     return {
       id,
@@ -42,6 +44,8 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
       labels,
       hostAddresses,
       processor,
+      tunnel,
+      noTunnelReason,
       vmCount,
       allocated: { vcpus, memoryBytes, diskBytes },
       stopped: { ...stopped, vmNames: (project) => stoppedVmNames(view, id, project) },
@@ -75,9 +79,15 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     rules: intent.spec,
     addresses: requiredAddressesOf(intent.spec.network),
     cpu: intent.spec.cpu,
+    network: privateNetworkOf(view, intent),
     reservedNodeId,
     leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter(isLeaving),
   };
+}
+
+function privateNetworkOf(view: StoreView, { project, spec: { network } }: VmIntent): PendingVm["network"] {
+  if (network.kind !== "private") return undefined;
+  return { isEncrypted: view.object(networkKind, project, network.network)?.assigned?.encrypted === true };
 }
 
 function publisherOf({ id, project, name, spec }: VmIntent): PortPublisher {
@@ -88,5 +98,10 @@ function* publishersOf(view: StoreView): Generator<PortPublisher> {
   for (const vmId of view.publishingVmIds) {
     const intent = view.intents.get(vmId)?.value;
     if (intent !== undefined) yield publisherOf(intent);
+  }
+  for (const object of view.objects(serviceKind)) {
+    const { id, name, published, protocol, port: guestPort } = serviceOf(object);
+    const ports = published === undefined ? [] : [{ ...published, protocol, guestPort }];
+    yield { vmId: id, project: object.metadata.project, vmName: name, isService: true, ports };
   }
 }

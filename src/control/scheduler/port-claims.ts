@@ -8,6 +8,8 @@ export interface PortPublisher {
   readonly vmId: string;
   readonly project: string;
   readonly vmName: string;
+  /** The ID and the name are those of a service. */
+  readonly isService?: true;
   /** Ports with a fixed number. */
   readonly ports: readonly PublishedPort[];
 }
@@ -45,7 +47,10 @@ export function createPortClaims(publishers: Iterable<PortPublisher>): PortClaim
           ?.find((claim) => claim.publisher.vmId !== vmId && portsCollide(claim.port, port));
         if (other !== undefined) {
           const { publisher } = other;
-          const state = publisher.project === project ? `is published by VM ${publisher.vmName}` : "is taken";
+          const state =
+            publisher.project === project
+              ? `is published by ${publisher.isService ? "service" : "VM"} ${publisher.vmName}`
+              : "is taken";
           return `port ${port.hostPort}/${port.protocol} ${state}, and a port belongs to one VM of the cluster`;
         }
       }

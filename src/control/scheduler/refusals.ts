@@ -61,6 +61,8 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
       return `${room.id} does not have the address ${term}, at which the VM publishes a port`;
     case "processor":
       return `${room.id} ${term}`;
+    case "no_network":
+      return `${room.id} cannot have the VM's network: ${term}`;
     case "affinity":
       return `${room.id} has no VM with ${term}, next to which this VM must run`;
     case "anti_affinity":

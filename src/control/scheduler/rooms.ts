@@ -4,13 +4,14 @@
  */
 import type { NodeResources } from "#model/cluster/node.ts";
 import { findLack, type Processor } from "#model/cluster/processor.ts";
+import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import { matches, type Neighbours } from "./neighbours.ts";
 import type { PendingVm, SchedulableNode, StoppedVms } from "./nodes-and-vms.ts";
 
 /** Free resources of a node during planning. */
-export interface Room {
+export interface Room extends Pick<SchedulableNode, "tunnel" | "noTunnelReason"> {
   readonly id: string;
   readonly open: boolean;
   readonly alive: boolean;
@@ -36,6 +37,8 @@ function toRoom(node: SchedulableNode, maximumVms: number): Room {
     labels: node.labels,
     hostAddresses: node.hostAddresses,
     processor: node.processor,
+    tunnel: node.tunnel,
+    noTunnelReason: node.noTunnelReason,
     maximumVms,
     ...node.allocated,
     vmCount: node.vmCount,
@@ -137,6 +140,7 @@ function requirementsOf({
   rules,
   addresses,
   cpu,
+  network,
   leavingNodeIds,
   reservedNodeId,
 }: PendingVm): string {
@@ -148,6 +152,7 @@ function requirementsOf({
     diskBytes,
     addresses,
     cpu,
+    network,
     constraints,
     antiAffinity,
     labels,
@@ -185,6 +190,8 @@ function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal
   if (address !== undefined) return { reason: "missing_address", term: address };
   const lack = vm.cpu && room.processor && findLack(room.processor, { cpu: vm.cpu });
   if (lack) return { reason: "processor", term: lack };
+  const obstacle = vm.network && whyNodeCannotJoin(room, vm.network);
+  if (obstacle) return { reason: "no_network", term: obstacle };
   const shortage = vm.reservedNodeId === room.id ? undefined : findShortage(room, vm);
   return shortage === undefined ? findUnwantedNeighbour(room, vm, neighbours) : { reason: shortage };
 }

@@ -20,6 +20,7 @@ import type { ClusterLink } from "../cluster/cluster-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
 import { observePeers } from "../telemetry/observe-peers.ts";
+import { followNetworks } from "./follow-networks.ts";
 import { preparePortForwarding } from "./start-port-forwarding.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
@@ -34,7 +35,7 @@ const AGENT_STOP_TIMEOUT_MS = 5_000;
 
 export async function startAgent(
   environment: StartEnvironment,
-  { runtime, capabilities, networkSupport, link, images, onGrant }: AgentParts,
+  { runtime, capabilities, networks, networkSupport, link, images, onGrant }: AgentParts,
   lifecycle: Lifecycle,
   signal: AbortSignal,
 ): Promise<Agent> {
@@ -49,6 +50,7 @@ export async function startAgent(
     images,
     controlPlane: link.controlPlane,
     onGrant,
+    services: followNetworks(environment, link, networks, lifecycle),
     peerNodes: createPeerNodes(link.peers),
     freePorts: async (wanted) => ports?.makeWay(wanted),
     clock,

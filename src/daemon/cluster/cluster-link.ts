@@ -7,6 +7,7 @@
  */
 import { join } from "node:path";
 import type { ServedService } from "#api/routes.ts";
+import type { NetworkPlane } from "#network/network-plane.ts";
 import type { Agent } from "#agent/agent.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -44,6 +45,7 @@ export interface OwnServer {
 /** Parts that start after the server parts, and that the API's services need. */
 export interface LocalNode extends Pick<Observability, "doctor"> {
   readonly agent: Agent;
+  readonly networks: NetworkPlane;
   /** `host:port` of the API for other machines. */
   readonly ownAddress: () => string;
 }

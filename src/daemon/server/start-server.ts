@@ -22,6 +22,7 @@ import { createTraceRules } from "#control/trace-rules.ts";
 import { createVotersReconciler } from "#control/cluster/voters-reconciler.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
 import { createClusterMachines } from "#peer/cluster-machines.ts";
+import { createClusterNetworks } from "#peer/cluster-networks.ts";
 import { collectTrace } from "#peer/collect-trace.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
@@ -33,6 +34,7 @@ import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
 import { createMigrationRepository } from "#store/repositories/migration-repository.ts";
 import { CONTROL_ROLE, createLeadership } from "#store/writes/leadership.ts";
+import { createVmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate } from "#store/writes/quota-gate.ts";
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createApplyLocks } from "#store/repositories/apply-locks.ts";
@@ -175,6 +177,7 @@ function createServices(
   const { agent, ownAddress } = node;
   const writing = { cache, clock, telemetry, newOperationId: randomUUID };
   const withinQuota = createQuotaGate({ store: requestStore, cache, clock, tracing: telemetry.tracing });
+  const writeVm = createVmWriter({ store, cache, clock, withinQuota });
   const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
   return createApiServices({
@@ -183,7 +186,7 @@ function createServices(
     nodeId,
     admission: createVmAdmission({
       ...writing,
-      vms: createVmRepository(requestStore, withinQuota),
+      vms: createVmRepository(requestStore, writeVm),
       images: createImageRepository(store),
     }),
     nodeAdmission: createNodeAdmission({ ...writing, nodes: createNodeRepository(store) }),
@@ -198,8 +201,8 @@ function createServices(
       repository: createObjectRepository(store, cache, clock),
       newObjectId: randomUUID,
     }),
-    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, withinQuota) }),
     applyLocks: createApplyLocks(store, clock),
+    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, writeVm) }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),
@@ -217,6 +220,8 @@ function createServices(
     imagesAt: (address, signal) => readKeptImages(peers, address, signal),
     maximumVmsPerNode: config.node.maxVms,
     localMachines: agent,
+    localPlane: node.networks,
+    planes: createClusterNetworks({ nodeId, local: node.networks, peers, addressOf }),
     machines: createClusterMachines({
       local: agent,
       peers,

@@ -62,9 +62,9 @@ export interface NodeRegistration {
   /** IPv4 addresses of the machine when the daemon started, for published ports. Empty: any address, or unknown. */
   readonly hostAddresses: readonly string[];
   /** Absent: it cannot have private networks. */
-  readonly tunnel?: TunnelEndpoint;
+  readonly tunnel?: TunnelEndpoint | undefined;
   /** Why it has no tunnel, and what to do. */
-  readonly noTunnelReason?: string;
+  readonly noTunnelReason?: string | undefined;
   /** Used by constraints of VMs. */
   readonly labels: Readonly<Record<string, string>>;
   /**

@@ -5,6 +5,7 @@
  * the DHCP server of the guests.
  */
 import type { LabelTerm } from "../vm/label-term.ts";
+import type { VmCheck } from "../vm/vm.ts";
 
 export interface PrivateNetwork {
   readonly id: string;
@@ -54,7 +55,7 @@ export interface NetworkRule {
   readonly id: string;
   readonly networkId: string;
   readonly name: string;
-  /** `outside`: clients of published services. A selector never matches them. */
+  /** `outside`: clients of published services. A selector matches them only if it has no terms. */
   readonly from: Selector | "outside";
   readonly to: Selector;
   /** Ports of the VM, not of a service. Empty: all protocols and ports. */
@@ -83,14 +84,7 @@ export interface NetworkService {
 /** The node of a VM runs it against the target port for as long as the guest runs. HTTP: a status of 200 to 399 passes. */
 export type HealthCheck = { readonly kind: "tcp" } | { readonly kind: "http"; readonly path: string };
 
-export interface CheckResult {
-  readonly serviceId: string;
-  readonly isPassing: boolean;
-  /** Why not, for example "connection refused" or "status 503". */
-  readonly message: string;
-  /** Since when it passes or fails. */
-  readonly timeMs: number;
-}
+export type CheckResult = Omit<VmCheck, "serviceName">;
 
 /** How other nodes send packets to a node. It is part of the node's registration. */
 export interface TunnelEndpoint {

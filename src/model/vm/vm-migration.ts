@@ -21,6 +21,7 @@ export type MigrationEnd =
 /** Reason of the state `paused`: the guest is complete on the other node, and the store has not decided yet. */
 export const GUEST_SENT = "guest_sent";
 /** Reason of the state `running` after a migration was called off. */
+export const GUEST_ARRIVED = "guest_arrived";
 export const MIGRATION_FAILED = "migration_failed";
 
 /** Longer messages of hypervisors are cut. */

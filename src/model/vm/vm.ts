@@ -89,6 +89,8 @@ export interface VmIntent extends VmSettings {
   /** Newest first, at most `MAXIMUM_OPERATIONS`. The creation is always kept. */
   readonly operations: readonly VmOperation[];
   readonly createOperationId: string;
+  /** In the private network of `spec`. */
+  readonly networkAddress?: { readonly networkId: string; readonly address: string } | undefined;
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
   /** The set of the `blixard apply` that created it. */
@@ -244,6 +246,7 @@ export const placementRefusalReasons = [
   "port_taken",
   "missing_address",
   "processor",
+  "no_network",
 ] as const;
 export type PlacementRefusalReason = (typeof placementRefusalReasons)[number];
 
@@ -374,6 +377,8 @@ export interface VmStatus {
   readonly errorCode: string | undefined;
   /** Names of the snapshots of its disks, oldest first. */
   readonly snapshots: readonly string[];
+  /** Of the services that select it. Absent: there are none. */
+  readonly checks?: readonly VmCheck[] | undefined;
   /** The VM has left the node, which has nothing of it but `setAsideDisks`. */
   readonly removed: boolean;
   /** Absent: there are none. */
@@ -389,6 +394,17 @@ export interface GuestMachine {
   readonly hypervisorVersion: string;
   /** See `processor.ts`. */
   readonly cpu: string;
+}
+
+/** The result of a service's health check. */
+export interface VmCheck {
+  readonly serviceId: string;
+  readonly serviceName: string;
+  readonly isPassing: boolean;
+  /** Why not, for example "connection refused" or "status 503". */
+  readonly message: string;
+  /** Since when it passes or fails. */
+  readonly timeMs: number;
 }
 
 /** Description of a VM from the node's files. */

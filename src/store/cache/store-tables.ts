@@ -117,7 +117,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     accessRevision = undefined;
     return { kind: "access" };
   };
-  let nodeChanges = 0;
+  let roomChanges = 0;
 
   /** Combines a VM again after one of its records has changed. */
   function refreshVm(vmId: string): Touched {
@@ -138,9 +138,16 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
 
   /** The states of VMs also depend on their node. */
   function refreshNode(nodeId: string): Touched {
-    nodeChanges++;
+    roomChanges++;
     for (const vmId of [...vmIndex.view.vmIdsOnNode(nodeId)]) refreshVm(vmId);
     return { kind: "node", id: nodeId };
+  }
+
+  /** Objects take room, too: a service holds its published port. */
+  function setObject(of: string, path: string, entry?: KeyValue): Touched {
+    const ids = objectIndex.setObject(of, path, entry);
+    roomChanges++;
+    return { kind: "object", of, ids };
   }
 
   const nodeRecords = (kind: NodeRecord): RecordTable => ({
@@ -216,8 +223,8 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     users: recordsIn(users, valueOf(userCodec), accessTouched),
     "node-keys": recordsIn(nodeKeys, valueOf(nodeKeysCodec), accessTouched),
     objects: {
-      put: (of, path, entry) => ({ kind: "object", of, ids: objectIndex.setObject(of, path, entry) }),
-      delete: (of, path) => ({ kind: "object", of, ids: objectIndex.setObject(of, path) }),
+      put: setObject,
+      delete: setObject,
     },
     uses: links(objectIndex.setUse),
     claims: links(objectIndex.setClaim),
@@ -235,7 +242,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     ...objectIndex.view,
     strayVmIds: strays,
     get roomRevision() {
-      return vmIndex.view.roomRevision + nodeChanges;
+      return vmIndex.view.roomRevision + roomChanges;
     },
     get revision() {
       return revision;

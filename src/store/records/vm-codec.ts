@@ -2,6 +2,8 @@
 import { create } from "@bufbuild/protobuf";
 import {
   ImageUserRecordSchema,
+  type NetworkAddressRecord,
+  NetworkAddressRecordSchema,
   VmNameRecordSchema,
   type VmRecord,
   VmRecordSchema,
@@ -48,6 +50,7 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     createOperationId: message.createOperationId,
     ...(message.appliedFrom !== "" && { appliedFrom: message.appliedFrom }),
     ...(Object.keys(message.secretReferences).length > 0 && { secretReferences: message.secretReferences }),
+    ...(message.networkAddress && { networkAddress: addressFromMessage(message.networkAddress) }),
     ...(message.pending && { pending: settingsFromMessage(message.pending, decodeSpec) }),
   };
   // Not with the pending settings, which later become a part of the VM's own record.
@@ -73,7 +76,18 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     pending:
       intent.pending &&
       restoreUnknown(intent, create(VmSettingsRecordSchema, settingsToMessage(intent.pending)), "pending"),
+    networkAddress: intent.networkAddress && addressToMessage(intent.networkAddress),
   });
+}
+
+type NetworkAddress = NonNullable<VmIntent["networkAddress"]>;
+
+function addressFromMessage(message: NetworkAddressRecord): NetworkAddress {
+  return keepUnknown({ networkId: message.networkId, address: message.address }, message);
+}
+
+function addressToMessage(address: NetworkAddress): NetworkAddressRecord {
+  return restoreUnknown(address, create(NetworkAddressRecordSchema, address));
 }
 
 type SettingsFields = Omit<VmSettingsRecord, "$typeName" | "$unknown">;

@@ -8,14 +8,13 @@ import type { Vm, VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { qualifiedName } from "#model/project.ts";
-import { growthOfVm } from "#model/quota.ts";
 import { assignmentKey, imageKey, imageUserKey, placementKey, statusKey, vmKey, vmNameKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import { changeOnce, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
 import { vmAnswerCodec } from "../records/operation-codec.ts";
 import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
-import { withoutQuotas } from "../writes/quota-gate.ts";
+import { plainVmWriter } from "../writes/vm-writer.ts";
 import { absent, putRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface OrphanAdopted {
@@ -40,7 +39,7 @@ export interface OrphanRepository {
   delete(operation: Operation, plan: Plan<{ readonly deletion: VmAssignment }>, options?: CallOptions): Promise<bigint>;
 }
 
-export function createOrphanRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): OrphanRepository {
+export function createOrphanRepository(store: KeyValueStore, writeVm = plainVmWriter(store)): OrphanRepository {
   async function tryAdopt(
     { nodeId, vm }: { readonly nodeId: string; readonly vm: VmIntent },
     once: OncePart<Vm>,
@@ -60,9 +59,9 @@ export function createOrphanRepository(store: KeyValueStore, withinQuota = witho
       epoch: 1,
       move: undefined,
     };
-    const result = await withinQuota(
-      growthOfVm(undefined, vm),
-      {
+    const result = await writeVm(
+      { before: undefined, next: vm },
+      (intent) => ({
         compare: [
           once.compare,
           absent(vmKey(id)),
@@ -72,17 +71,17 @@ export function createOrphanRepository(store: KeyValueStore, withinQuota = witho
           absent(assignmentKey(nodeId, id)),
         ],
         success: [
-          putRecord(vmKey(id), vmIntentCodec, vm),
+          putRecord(vmKey(id), vmIntentCodec, intent),
           putRecord(nameKey, vmNameCodec, { vmId: id }),
           putRecord(imageUserKey(image, id), imageUserCodec, { vmId: id }),
           putRecord(placementKey(id), placementCodec, placement),
-          once.record(joinVm(vm, undefined, undefined)),
+          once.record(joinVm(intent, undefined, undefined)),
         ],
         failure: keys.map((key) => ({ kind: "get", key })),
-      },
+      }),
       options,
     );
-    if (result.succeeded) return { value: { vm, revision: result.revision } };
+    if (result.succeeded) return { value: { vm: result.intent, revision: result.revision } };
     const [vmEntry, nameEntry, imageEntry, statusEntry] = result.gets;
     if (vmEntry !== undefined) throw adoptedMeanwhile(id);
     if (nameEntry !== undefined) {

@@ -20,8 +20,9 @@ import type { Versioned } from "../records/record-codec.ts";
 import { imageUserCodec, vmIntentCodec, vmNameCodec } from "../records/vm-codec.ts";
 import { changeSettings, type IntentOperation, planIntentChange, type UpdatedSettings } from "#model/vm/vm-intent.ts";
 import { DEFAULT_PROJECT, inProject, qualifiedName } from "#model/project.ts";
-import { growthOfVm } from "#model/quota.ts";
-import { withoutQuotas } from "../writes/quota-gate.ts";
+import { linksOfVm } from "#kinds/vm-links.ts";
+import { linkKeys } from "../writes/link-writes.ts";
+import { plainVmWriter } from "../writes/vm-writer.ts";
 import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface CreateVm extends NewVm {
@@ -115,7 +116,7 @@ export function vmIdOf(operationId: string, project = DEFAULT_PROJECT): string {
   ].join("-");
 }
 
-export function createVmRepository(store: KeyValueStore, withinQuota = withoutQuotas(store)): VmRepository {
+export function createVmRepository(store: KeyValueStore, writeVm = plainVmWriter(store)): VmRepository {
   async function get(vmId: string, options?: CallOptions): Promise<Versioned<VmIntent> | undefined> {
     return readRecord(store, vmKey(vmId), vmIntentCodec, options);
   }
@@ -152,12 +153,12 @@ export function createVmRepository(store: KeyValueStore, withinQuota = withoutQu
     options?: CallOptions,
   ): Promise<{ value: VmWritten } | undefined> {
     const vmId = vmIdOf(request.operationId, request.project);
-    const intent = newIntent(vmId, request, image?.value);
-    const answer = joinVm(intent, undefined, undefined);
-    const [nameKey, imageName] = [vmNameKey(qualifiedName(intent)), imageOfVm(intent)];
-    const result = await withinQuota(
-      growthOfVm(undefined, intent),
-      {
+    const next = newIntent(vmId, request, image?.value);
+    const answerOf = (intent: VmIntent): Vm => joinVm(intent, undefined, undefined);
+    const [nameKey, imageName] = [vmNameKey(qualifiedName(next)), imageOfVm(next)];
+    const result = await writeVm(
+      { before: undefined, next },
+      (intent) => ({
         compare: [
           once.compare,
           absent(vmKey(vmId)),
@@ -168,7 +169,7 @@ export function createVmRepository(store: KeyValueStore, withinQuota = withoutQu
           putRecord(vmKey(vmId), vmIntentCodec, intent),
           putRecord(nameKey, vmNameCodec, { vmId }),
           putRecord(imageUserKey(imageName, vmId), imageUserCodec, { vmId }),
-          once.record(answer),
+          once.record(answerOf(intent)),
         ],
         failure: [
           { kind: "get", key: vmKey(vmId) },
@@ -177,15 +178,17 @@ export function createVmRepository(store: KeyValueStore, withinQuota = withoutQu
             (name) => ({ kind: "get", key: imageKey(name) }) as const,
           ),
         ],
-      },
+      }),
       options,
     );
     if (!result.succeeded) {
       explainFailedCreate(request, result);
       return undefined;
     }
-    const { revision } = result;
-    return { value: { vm: { value: intent, modRevision: revision }, answer, changed: true, revision } };
+    const { revision, intent } = result;
+    return {
+      value: { vm: { value: intent, modRevision: revision }, answer: answerOf(intent), changed: true, revision },
+    };
   }
 
   async function tryChange(
@@ -199,20 +202,27 @@ export function createVmRepository(store: KeyValueStore, withinQuota = withoutQu
     const changed = planned !== current.value;
     const next = changed ? (options.admit?.(current.value, planned) ?? planned) : planned;
     const images = changeImageUse(current.value, next, imageOf);
-    const answer = options.view?.(next) ?? joinVm(next, undefined, undefined);
+    let answer = joinVm(next, undefined, undefined);
     const key = vmKey(next.id);
     const placed = placementOf === undefined ? [] : [unchanged(placementKey(next.id), placementOf(next.id))];
-    const result = await withinQuota(
-      growthOfVm(current.value, next),
-      {
-        compare: [once.compare, unchanged(key, current), ...placed, ...images.compare],
-        success: [...(changed ? [putRecord(key, vmIntentCodec, next)] : []), ...images.success, once.record(answer)],
+    const result = await writeVm(
+      { before: current.value, next },
+      (intent) => {
+        answer = options.view?.(intent) ?? { ...answer, intent };
+        return {
+          compare: [once.compare, unchanged(key, current), ...placed, ...images.compare],
+          success: [
+            ...(changed ? [putRecord(key, vmIntentCodec, intent)] : []),
+            ...images.success,
+            once.record(answer),
+          ],
+        };
       },
       options,
     );
     if (!result.succeeded) return undefined;
     const { revision } = result;
-    const vm = changed ? { value: next, modRevision: revision } : current;
+    const vm = changed ? { value: result.intent, modRevision: revision } : current;
     return { value: { vm, answer, changed, revision } };
   }
 
@@ -277,6 +287,7 @@ export function createVmRepository(store: KeyValueStore, withinQuota = withoutQu
           vmKey(id),
           vmNameKey(qualifiedName(vm.value)),
           placementKey(id),
+          ...linkKeys(id, linksOfVm(vm.value)),
           ...[...imagesOf(vm.value)].map((image) => imageUserKey(image, id)),
           ...new Set(nodeIds.flatMap((nodeId) => [assignmentKey(nodeId, id), statusKey(nodeId, id)])),
         ];

@@ -11,6 +11,7 @@ import { listTraces } from "#view/vm-traces.ts";
 import {
   exitText,
   joined,
+  checksText,
   diskCopyText,
   migrationText,
   moveText,
@@ -231,6 +232,8 @@ function Properties({ vm }: { readonly vm: Vm }) {
   const { status } = vm;
   const exit = status?.lastExit;
   const properties: readonly (readonly [string, string])[] = [
+    ["Address", vm.address],
+    ["Checks", checksText(vm)],
     ["Ports", portsText(portsOf(vm))],
     ["Moved", moveText(vm)],
     ["Not moved", migrationText(vm)],

@@ -31,6 +31,7 @@ groups:
             - { id: port_taken, value: port_taken, brief: "`port_taken`.", stability: development }
             - { id: missing_address, value: missing_address, brief: "`missing_address`.", stability: development }
             - { id: processor, value: processor, brief: "`processor`.", stability: development }
+            - { id: no_network, value: no_network, brief: "`no_network`.", stability: development }
       - id: blixard.scheduler.candidate_count
         type: int
         stability: development

@@ -7,6 +7,7 @@ import { enumText } from "#view/enum-text.ts";
 import { ageText, changeText, timestampText } from "#view/time.ts";
 import {
   boundPorts,
+  checksText,
   diskCopyText,
   exitText,
   joined,
@@ -46,6 +47,7 @@ export function vmColumns(nowMs: number): readonly Column<Vm>[] {
     { title: "VCPUS", align: "right", value: (vm) => String(vm.spec?.vcpus ?? "") },
     { title: "MEMORY", align: "right", value: (vm) => approximateSize(Number(vm.spec?.memoryBytes ?? 0n)) },
     { title: "IMAGE", value: (vm) => vm.spec?.image ?? "" },
+    { title: "ADDRESS", value: (vm) => vm.address },
     { title: "PORTS", value: (vm) => portsText(boundPorts(vm)) },
     { title: "RESTARTS", align: "right", value: (vm) => (vm.status?.restarts ? String(vm.status.restarts) : "") },
     { title: "AGE", align: "right", value: (vm) => ageText(vm.createTime, nowMs) },
@@ -81,6 +83,8 @@ export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly 
     ["Node", status?.nodeId ?? ""],
     ["Runs under", joined(status?.driver ?? "", status?.accelerator === "none" ? "" : (status?.accelerator ?? ""))],
     ...specProperties(vm),
+    ["Address", vm.address],
+    ["Checks", checksText(vm)],
     ["Ports", portsText(portsOf(vm))],
     ["Only on its node", portsText(portsOfNodeOnly(vm))],
     ["Moved", moveText(vm)],

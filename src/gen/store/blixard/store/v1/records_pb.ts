@@ -28,7 +28,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/store/v1/records.proto.
  */
 export const file_blixard_store_v1_records: GenFile = /*@__PURE__*/
-  fileDesc("Ch5ibGl4YXJkL3N0b3JlL3YxL3JlY29yZHMucHJvdG8SEGJsaXhhcmQuc3RvcmUudjEikAEKDUNsdXN0ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SEgoKY2x1c3Rlcl9pZBgCIAEoCRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxzdG9yZV9mb3JtYXQYBSABKA0i4wUKCFZtUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEgwKBG5hbWUYAyABKAkSDAoEc3BlYxgEIAEoDBIxCg1kZXNpcmVkX3N0YXRlGAUgASgOMhouYmxpeGFyZC52MS5EZXNpcmVkVm1TdGF0ZRISCgpnZW5lcmF0aW9uGAYgASgEEhoKEnJlc3RhcnRfZ2VuZXJhdGlvbhgHIAEoBBINCgVmb3JjZRgIIAEoCBIvCgtjcmVhdGVfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoGb3JpZ2luGAogASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSKwoKb3BlcmF0aW9ucxgLIAMoCzIXLmJsaXhhcmQudjEuVm1PcGVyYXRpb24SGwoTY3JlYXRlX29wZXJhdGlvbl9pZBgNIAEoCRIUCgxpbWFnZV9kaWdlc3QYDiABKAkSGAoQaW1hZ2VfZGlza19ieXRlcxgPIAEoBBIcChRpc19ub2RlX2xvc3NfZGVmYXVsdBgQIAEoCBIaChJyb290X3Jlc2V0X3RpbWVfbXMYHiABKAQSMwoHcGVuZGluZxgfIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuVm1TZXR0aW5nc1JlY29yZBIPCgdwcm9qZWN0GCggASgJEhcKD2lzX2ltYWdlX3NoYXJlZBgpIAEoCBIUCgxhcHBsaWVkX2Zyb20YKiABKAkSSwoRc2VjcmV0X3JlZmVyZW5jZXMYKyADKAsyMC5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkLlNlY3JldFJlZmVyZW5jZXNFbnRyeRo3ChVTZWNyZXRSZWZlcmVuY2VzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUoECAwQDVIVY3JlYXRlX3JlcXVlc3RfZGlnZXN0IqMBChBWbVNldHRpbmdzUmVjb3JkEgwKBHNwZWMYASABKAwSFAoMaW1hZ2VfZGlnZXN0GAIgASgJEhgKEGltYWdlX2Rpc2tfYnl0ZXMYAyABKAQSHAoUaXNfbm9kZV9sb3NzX2RlZmF1bHQYBCABKAgSGgoScm9vdF9yZXNldF90aW1lX21zGAUgASgEEhcKD2lzX2ltYWdlX3NoYXJlZBgGIAEoCCI1CgxWbU5hbWVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkilQEKD09wZXJhdGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgR3aGF0GAMgASgJEhYKDnJlcXVlc3RfZGlnZXN0GAQgASgMEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFuc3dlchgGIAEoDCK4AQoOVm1BbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SJgoCdm0YAiABKAsyGi5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkEjQKCXBsYWNlbWVudBgDIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50UmVjb3JkEjAKBnN0YXR1cxgEIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQiKwoRRW1wdHlBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0iigEKEE5vZGVBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKgoEbm9kZRgCIAEoCzIcLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZBIyCgZwb2xpY3kYAyABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLk5vZGVQb2xpY3lSZWNvcmQilwEKEVRva2VuQW5zd2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjIKBXRva2VuGAIgASgLMiMuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblJlY29yZBIqCgR1c2VyGAQgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Vc2VyUmVjb3JkSgQIAxAEUgR0ZXh0It4ECg9QbGFjZW1lbnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSDwoHbm9kZV9pZBgDIAEoCRIuCghyZWZ1c2FscxgEIAMoCzIcLmJsaXhhcmQudjEuUGxhY2VtZW50UmVmdXNhbBIoCgR0aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgGIAEoDRINCgVlcG9jaBgHIAEoBBIgCgRtb3ZlGAggASgLMhIuYmxpeGFyZC52MS5WbU1vdmUSNwoHaGlzdG9yeRgJIAMoCzImLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50RXZlbnRSZWNvcmQSIQoFZXhpdHMYCiADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBI0CgltaWdyYXRpb24YCyABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLk1pZ3JhdGlvblJlY29yZBIzCglkaXNrX2NvcHkYDCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkRpc2tDb3B5UmVjb3JkEi0KC29sZGVyX2Rpc2tzGA0gAygLMhguYmxpeGFyZC52MS5WbU9sZGVyRGlza3MSFgoOZWFybGllcl9lcG9jaHMYDiADKAQSGwoOcmVzdG9yZWRfZXBvY2gYDyABKARIAIgBARIQCghyZXN0YXJ0cxgQIAEoDRIPCgdyZWJvb3RzGBEgASgNEhUKDWd1ZXN0X3JlcG9ydHMYEiABKAhCEQoPX3Jlc3RvcmVkX2Vwb2NoIugBCg5EaXNrQ29weVJlY29yZBIUCgxmcm9tX25vZGVfaWQYASABKAkSEgoKdG9fbm9kZV9pZBgCIAEoCRISCgp0b19hZGRyZXNzGAMgASgJEg0KBWVwb2NoGAQgASgEEg0KBXN0YXRlGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgHIAEoCRIQCghmYWlsdXJlcxgIIAEoDRIuCgpyZXRyeV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLdAgoPTWlncmF0aW9uUmVjb3JkEhQKDGZyb21fbm9kZV9pZBgBIAEoCRISCgp0b19ub2RlX2lkGAIgASgJEhIKCnRvX2FkZHJlc3MYAyABKAkSDQoFZXBvY2gYBCABKAQSDgoGcmVhc29uGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEicKBXRyYWNlGAcgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSDwoHZmFpbHVyZRgIIAEoCRItCgloYWx0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhgKEGVhcmxpZXJfZmFpbHVyZXMYCiABKA0SMAoMZmFpbHVyZV90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZjYWxsZXIYFCABKAkiyAEKFFBsYWNlbWVudEV2ZW50UmVjb3JkEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB25vZGVfaWQYAiABKAkSFAoMY2hvaWNlX2NvdW50GAMgASgNEi4KCHJlZnVzYWxzGAQgAygLMhwuYmxpeGFyZC52MS5QbGFjZW1lbnRSZWZ1c2FsEiAKBG1vdmUYBSABKAsyEi5ibGl4YXJkLnYxLlZtTW92ZRINCgVlcG9jaBgGIAEoBCLLBQoQQXNzaWdubWVudFJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCRIPCgd2bV9uYW1lGAMgASgJEgwKBHNwZWMYBCABKAwSMQoNZGVzaXJlZF9zdGF0ZRgFIAEoDjIaLmJsaXhhcmQudjEuRGVzaXJlZFZtU3RhdGUSEgoKZ2VuZXJhdGlvbhgGIAEoBBIaChJyZXN0YXJ0X2dlbmVyYXRpb24YByABKAQSDQoFZm9yY2UYCCABKAgSJwoFY2F1c2UYCSABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIoCgZvcmlnaW4YCiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIUCgxvcGVyYXRpb25faWQYCyABKAkSFgoOb3BlcmF0aW9uX2tpbmQYDCABKAkSFAoMaW1hZ2VfZGlnZXN0GA0gASgJEjIKDm9wZXJhdGlvbl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIYChBpbWFnZV9kaXNrX2J5dGVzGA8gASgEEg0KBWVwb2NoGBAgASgEEjQKCW1pZ3JhdGlvbhgRIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuTWlncmF0aW9uUmVjb3JkEjMKCWRpc2tfY29weRgSIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuRGlza0NvcHlSZWNvcmQSGwoOcmVzdG9yZWRfZXBvY2gYEyABKARIAIgBARIWCg5vYnNvbGV0ZV9kaXNrcxgUIAMoBBISCgpjb21tb25fY3B1GBUgASgJEhoKEnJvb3RfcmVzZXRfdGltZV9tcxgeIAEoBBIPCgdwcm9qZWN0GCggASgJEhcKD2lzX2ltYWdlX3NoYXJlZBgpIAEoCEIRCg9fcmVzdG9yZWRfZXBvY2gi7AIKDlZtU3RhdHVzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJEiQKBnN0YXR1cxgDIAEoCzIULmJsaXhhcmQudjEuVm1TdGF0dXMSDwoHcmVtb3ZlZBgEIAEoCBIuCgZvcnBoYW4YBSABKAsyHi5ibGl4YXJkLnN0b3JlLnYxLktlcHRWbVJlY29yZBITCgtpbnN0YW5jZV9pZBgGIAEoCRIQCghzZXF1ZW5jZRgHIAEoBBIpCg1lYXJsaWVyX2V4aXRzGAggAygLMhIuYmxpeGFyZC52MS5WbUV4aXQSDQoFZXBvY2gYCSABKAQSEQoJaGFzX2Rpc2tzGAogASgIEhgKEGhhc19zYXZlZF9tZW1vcnkYCyABKAgSPgoPc2V0X2FzaWRlX2Rpc2tzGAwgAygLMiUuYmxpeGFyZC5zdG9yZS52MS5TZXRBc2lkZURpc2tzUmVjb3JkIjUKE1NldEFzaWRlRGlza3NSZWNvcmQSDQoFZXBvY2gYASABKAQSDwoHaGFzX3J1bhgCIAEoCCJ8CgxLZXB0Vm1SZWNvcmQSDwoHdm1fbmFtZRgBIAEoCRIgCgRzcGVjGAIgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSFAoMaW1hZ2VfZGlnZXN0GAMgASgJEhIKCmRpc2tfYnl0ZXMYBCABKAQSDwoHcHJvamVjdBgFIAEoCSLOBQoKTm9kZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIrCghjYXBhY2l0eRgDIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIPCgd2ZXJzaW9uGAQgASgJEg4KBmRyaXZlchgFIAEoCRITCgthY2NlbGVyYXRvchgGIAEoCRIaChJhY2NlbGVyYXRvcl9yZWFzb24YByABKAkSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAggASgJEi4KCnN0YXJ0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnNlcnZlchgKIAEoCBIsCgdtZXRyaWNzGAsgASgLMhsuYmxpeGFyZC52MS5NZXRyaWNzRW5kcG9pbnQSDgoGZmVuY2VkGAwgASgIEhAKCHBlZXJfdXJsGA0gASgJEhMKC2FwaV9hZGRyZXNzGA4gASgJEjgKBmxhYmVscxgPIAMoCzIoLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZC5MYWJlbHNFbnRyeRIQCghsb2NhdGlvbhgQIAEoCRIWCg5ob3N0X2FkZHJlc3NlcxgRIAMoCRIZChFlbXB0eV9pbnN0YW5jZV9pZBgSIAEoCRIRCglsYWNrc19rdm0YEyABKAgSKAoJcHJvY2Vzc29yGBQgASgLMhUuYmxpeGFyZC52MS5Qcm9jZXNzb3ISDwoHdHNjX2toehgVIAEoDRIuCgZ0dW5uZWwYHiABKAsyHi5ibGl4YXJkLnN0b3JlLnYxLlR1bm5lbFJlY29yZBIYChBub190dW5uZWxfcmVhc29uGB8gASgJEhYKDm1pc3NpbmdfbGltaXRzGCggASgJGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiZQoMVHVubmVsUmVjb3JkEg8KB2FkZHJlc3MYASABKAkSDAoEcG9ydBgCIAEoDRIdChV3aXJlX2d1YXJkX3B1YmxpY19rZXkYAyABKAkSFwoPd2lyZV9ndWFyZF9wb3J0GAQgASgNIrcBChBOb2RlUG9saWN5UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEhAKCGNvcmRvbmVkGAIgASgIEh0KFWJhcnJlZF9mcm9tX2NvbnNlbnN1cxgDIAEoCBIQCghkcmFpbmluZxgEIAEoCBIPCgdyZW1vdmVkGAUgASgIEjcKBmV2ZW50cxgGIAMoCzInLmJsaXhhcmQuc3RvcmUudjEuTm9kZVBvbGljeUV2ZW50UmVjb3JkIooBChVOb2RlUG9saWN5RXZlbnRSZWNvcmQSDgoGY2hhbmdlGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmNhbGxlchgDIAEoCRInCgV0cmFjZRgEIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0IsIBChFOb2RlSGlzdG9yeVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIPCgdub2RlX2lkGAIgASgJEjUKBmV2ZW50cxgDIAMoCzIlLmJsaXhhcmQuc3RvcmUudjEuTm9kZUxpZmVFdmVudFJlY29yZBINCgVhbGl2ZRgEIAEoCBIOCgZzZXJ2ZXIYBSABKAgSLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiTQoTTm9kZUxpZmVFdmVudFJlY29yZBIMCgRraW5kGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIsYBChBTZXJ2ZXJQYXJ0UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEQoJbWVtYmVyX2lkGAMgASgJEhAKCHBlZXJfdXJsGAQgASgJEjMKB21lbWJlcnMYBSADKAsyIi5ibGl4YXJkLnN0b3JlLnYxLlBlZXJNZW1iZXJSZWNvcmQSLwoLY2hhbmdlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjIKEFBlZXJNZW1iZXJSZWNvcmQSDAoEbmFtZRgBIAEoCRIQCghwZWVyX3VybBgCIAEoCSL7AQoSTWVtYmVyUmVwb3J0UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEQoJbWVtYmVyX2lkGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSEQoJcmFmdF90ZXJtGAUgASgEEhIKCnJhZnRfaW5kZXgYBiABKAQSGgoScmFmdF9hcHBsaWVkX2luZGV4GAcgASgEEhsKE2RhdGFiYXNlX3NpemVfYnl0ZXMYCCABKAQSDgoGYWxhcm1zGAkgAygJEigKBHRpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wImgKDkxpdmVuZXNzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEwoLaW5zdGFuY2VfaWQYAyABKAkSGAoQc2lsZW5jZV9saW1pdF9tcxgEIAEoDSLqAgoLSW1hZ2VSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDAoEbmFtZRgCIAEoCRIOCgZkaWdlc3QYAyABKAkSMAoFZmlsZXMYBCADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlRmlsZVJlY29yZBIUCgxjb21tYW5kX2xpbmUYBSABKAkSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2d1ZXN0X2FnZW50GAcgASgIEhQKDG9wZXJhdGlvbl9pZBgIIAEoCRIxCgVndWVzdBgJIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuU2F2ZWRHdWVzdFJlY29yZBIPCgdwcm9qZWN0GA8gASgJEicKBnNvdXJjZRgQIAEoCzIXLmJsaXhhcmQudjEuSW1hZ2VTb3VyY2USFAoMYXBwbGllZF9mcm9tGBEgASgJIoQBChBTYXZlZEd1ZXN0UmVjb3JkEiAKBHNwZWMYASABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIpCgdtYWNoaW5lGAIgASgLMhguYmxpeGFyZC52MS5TYXZlZE1hY2hpbmUSDwoHYm9vdF9tcxgDIAEoDRISCgpmcm9tX2ltYWdlGAQgASgIIoMCCg9JbWFnZUZpbGVSZWNvcmQSJwoEcm9sZRgBIAEoDjIZLmJsaXhhcmQudjEuSW1hZ2VGaWxlUm9sZRISCgpzaXplX2J5dGVzGAIgASgEEg4KBnNoYTI1NhgDIAEoDBIrCgtkaXNrX2Zvcm1hdBgEIAEoDjIWLmJsaXhhcmQudjEuRGlza0Zvcm1hdBIYChBjaHVua19zaXplX2J5dGVzGAUgASgNEhQKDGNodW5rX3NoYTI1NhgGIAMoDBIaChJ2aXJ0dWFsX3NpemVfYnl0ZXMYByABKAQSKgoIZmlybXdhcmUYCCABKA4yGC5ibGl4YXJkLnYxLkRpc2tGaXJtd2FyZSLaAQoPVHJhY2VSdWxlUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEg0KBXZtX2lkGAMgASgJEg8KB3ZtX25hbWUYBCABKAkSLwoLY3JlYXRlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgh0cmFjZV9pZBgHIAEoCRIPCgdwcm9qZWN0GAggASgJIlcKE0ltYWdlRGVsZXRpb25SZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiOAoPSW1hZ2VVc2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJIo8BChFBdXRob3JpdGllc1JlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIwCgVub2RlcxgCIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXV0aG9yaXR5UmVjb3JkEjAKBXBlZXJzGAMgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5BdXRob3JpdHlSZWNvcmQibwoPQXV0aG9yaXR5UmVjb3JkEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC3ByaXZhdGVfa2V5GAIgASgJEjIKDnNpZ25fZnJvbV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLsAgoRQWNjZXNzVG9rZW5SZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SCgoCaWQYAiABKAkSEwoLc2VjcmV0X2hhc2gYAyABKAkSJAoEcm9sZRgEIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAUgASgJEi8KC2NyZWF0ZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMgoIbm9kZV91c2UYCCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkFjY2Vzc1Rva2VuVXNlEjIKCHVzZXJfdXNlGAkgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblVzZRIQCghwcm9qZWN0cxgKIAMoCRIOCgZyaWdodHMYCyADKAkiYQoOQWNjZXNzVG9rZW5Vc2USKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbmFtZRgCIAEoCRIXCg9rZXlfZmluZ2VycHJpbnQYAyABKAkizgIKClVzZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDAoEbmFtZRgCIAEoCRIkCgRyb2xlGAMgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCgRrZXlzGAUgAygLMh4uYmxpeGFyZC5zdG9yZS52MS5DZXJ0aWZpZWRLZXkSPAoIcHJvamVjdHMYBiADKAsyKi5ibGl4YXJkLnN0b3JlLnYxLlVzZXJSZWNvcmQuUHJvamVjdHNFbnRyeRIOCgZyaWdodHMYByADKAkaRwoNUHJvamVjdHNFbnRyeRILCgNrZXkYASABKAkSJQoFdmFsdWUYAiABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGU6AjgBImcKDk5vZGVLZXlzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSLAoEa2V5cxgDIAMoCzIeLmJsaXhhcmQuc3RvcmUudjEuQ2VydGlmaWVkS2V5IlQKDENlcnRpZmllZEtleRITCgtmaW5nZXJwcmludBgBIAEoCRIvCgtleHBpcmVfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_template, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("Ch5ibGl4YXJkL3N0b3JlL3YxL3JlY29yZHMucHJvdG8SEGJsaXhhcmQuc3RvcmUudjEikAEKDUNsdXN0ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SEgoKY2x1c3Rlcl9pZBgCIAEoCRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxzdG9yZV9mb3JtYXQYBSABKA0ipAYKCFZtUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEgwKBG5hbWUYAyABKAkSDAoEc3BlYxgEIAEoDBIxCg1kZXNpcmVkX3N0YXRlGAUgASgOMhouYmxpeGFyZC52MS5EZXNpcmVkVm1TdGF0ZRISCgpnZW5lcmF0aW9uGAYgASgEEhoKEnJlc3RhcnRfZ2VuZXJhdGlvbhgHIAEoBBINCgVmb3JjZRgIIAEoCBIvCgtjcmVhdGVfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoGb3JpZ2luGAogASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSKwoKb3BlcmF0aW9ucxgLIAMoCzIXLmJsaXhhcmQudjEuVm1PcGVyYXRpb24SGwoTY3JlYXRlX29wZXJhdGlvbl9pZBgNIAEoCRIUCgxpbWFnZV9kaWdlc3QYDiABKAkSGAoQaW1hZ2VfZGlza19ieXRlcxgPIAEoBBIcChRpc19ub2RlX2xvc3NfZGVmYXVsdBgQIAEoCBIaChJyb290X3Jlc2V0X3RpbWVfbXMYHiABKAQSMwoHcGVuZGluZxgfIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuVm1TZXR0aW5nc1JlY29yZBIPCgdwcm9qZWN0GCggASgJEhcKD2lzX2ltYWdlX3NoYXJlZBgpIAEoCBIUCgxhcHBsaWVkX2Zyb20YKiABKAkSSwoRc2VjcmV0X3JlZmVyZW5jZXMYKyADKAsyMC5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkLlNlY3JldFJlZmVyZW5jZXNFbnRyeRI/Cg9uZXR3b3JrX2FkZHJlc3MYESABKAsyJi5ibGl4YXJkLnN0b3JlLnYxLk5ldHdvcmtBZGRyZXNzUmVjb3JkGjcKFVNlY3JldFJlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBSgQIDBANUhVjcmVhdGVfcmVxdWVzdF9kaWdlc3QiowEKEFZtU2V0dGluZ3NSZWNvcmQSDAoEc3BlYxgBIAEoDBIUCgxpbWFnZV9kaWdlc3QYAiABKAkSGAoQaW1hZ2VfZGlza19ieXRlcxgDIAEoBBIcChRpc19ub2RlX2xvc3NfZGVmYXVsdBgEIAEoCBIaChJyb290X3Jlc2V0X3RpbWVfbXMYBSABKAQSFwoPaXNfaW1hZ2Vfc2hhcmVkGAYgASgIIjsKFE5ldHdvcmtBZGRyZXNzUmVjb3JkEhIKCm5ldHdvcmtfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCSI1CgxWbU5hbWVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkilQEKD09wZXJhdGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgR3aGF0GAMgASgJEhYKDnJlcXVlc3RfZGlnZXN0GAQgASgMEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFuc3dlchgGIAEoDCK4AQoOVm1BbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SJgoCdm0YAiABKAsyGi5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkEjQKCXBsYWNlbWVudBgDIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50UmVjb3JkEjAKBnN0YXR1cxgEIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQiKwoRRW1wdHlBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0iigEKEE5vZGVBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKgoEbm9kZRgCIAEoCzIcLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZBIyCgZwb2xpY3kYAyABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLk5vZGVQb2xpY3lSZWNvcmQilwEKEVRva2VuQW5zd2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjIKBXRva2VuGAIgASgLMiMuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblJlY29yZBIqCgR1c2VyGAQgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Vc2VyUmVjb3JkSgQIAxAEUgR0ZXh0It4ECg9QbGFjZW1lbnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSDwoHbm9kZV9pZBgDIAEoCRIuCghyZWZ1c2FscxgEIAMoCzIcLmJsaXhhcmQudjEuUGxhY2VtZW50UmVmdXNhbBIoCgR0aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgGIAEoDRINCgVlcG9jaBgHIAEoBBIgCgRtb3ZlGAggASgLMhIuYmxpeGFyZC52MS5WbU1vdmUSNwoHaGlzdG9yeRgJIAMoCzImLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50RXZlbnRSZWNvcmQSIQoFZXhpdHMYCiADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBI0CgltaWdyYXRpb24YCyABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLk1pZ3JhdGlvblJlY29yZBIzCglkaXNrX2NvcHkYDCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkRpc2tDb3B5UmVjb3JkEi0KC29sZGVyX2Rpc2tzGA0gAygLMhguYmxpeGFyZC52MS5WbU9sZGVyRGlza3MSFgoOZWFybGllcl9lcG9jaHMYDiADKAQSGwoOcmVzdG9yZWRfZXBvY2gYDyABKARIAIgBARIQCghyZXN0YXJ0cxgQIAEoDRIPCgdyZWJvb3RzGBEgASgNEhUKDWd1ZXN0X3JlcG9ydHMYEiABKAhCEQoPX3Jlc3RvcmVkX2Vwb2NoIugBCg5EaXNrQ29weVJlY29yZBIUCgxmcm9tX25vZGVfaWQYASABKAkSEgoKdG9fbm9kZV9pZBgCIAEoCRISCgp0b19hZGRyZXNzGAMgASgJEg0KBWVwb2NoGAQgASgEEg0KBXN0YXRlGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgHIAEoCRIQCghmYWlsdXJlcxgIIAEoDRIuCgpyZXRyeV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLdAgoPTWlncmF0aW9uUmVjb3JkEhQKDGZyb21fbm9kZV9pZBgBIAEoCRISCgp0b19ub2RlX2lkGAIgASgJEhIKCnRvX2FkZHJlc3MYAyABKAkSDQoFZXBvY2gYBCABKAQSDgoGcmVhc29uGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEicKBXRyYWNlGAcgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSDwoHZmFpbHVyZRgIIAEoCRItCgloYWx0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhgKEGVhcmxpZXJfZmFpbHVyZXMYCiABKA0SMAoMZmFpbHVyZV90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZjYWxsZXIYFCABKAkiyAEKFFBsYWNlbWVudEV2ZW50UmVjb3JkEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB25vZGVfaWQYAiABKAkSFAoMY2hvaWNlX2NvdW50GAMgASgNEi4KCHJlZnVzYWxzGAQgAygLMhwuYmxpeGFyZC52MS5QbGFjZW1lbnRSZWZ1c2FsEiAKBG1vdmUYBSABKAsyEi5ibGl4YXJkLnYxLlZtTW92ZRINCgVlcG9jaBgGIAEoBCLLBQoQQXNzaWdubWVudFJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCRIPCgd2bV9uYW1lGAMgASgJEgwKBHNwZWMYBCABKAwSMQoNZGVzaXJlZF9zdGF0ZRgFIAEoDjIaLmJsaXhhcmQudjEuRGVzaXJlZFZtU3RhdGUSEgoKZ2VuZXJhdGlvbhgGIAEoBBIaChJyZXN0YXJ0X2dlbmVyYXRpb24YByABKAQSDQoFZm9yY2UYCCABKAgSJwoFY2F1c2UYCSABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIoCgZvcmlnaW4YCiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIUCgxvcGVyYXRpb25faWQYCyABKAkSFgoOb3BlcmF0aW9uX2tpbmQYDCABKAkSFAoMaW1hZ2VfZGlnZXN0GA0gASgJEjIKDm9wZXJhdGlvbl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIYChBpbWFnZV9kaXNrX2J5dGVzGA8gASgEEg0KBWVwb2NoGBAgASgEEjQKCW1pZ3JhdGlvbhgRIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuTWlncmF0aW9uUmVjb3JkEjMKCWRpc2tfY29weRgSIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuRGlza0NvcHlSZWNvcmQSGwoOcmVzdG9yZWRfZXBvY2gYEyABKARIAIgBARIWCg5vYnNvbGV0ZV9kaXNrcxgUIAMoBBISCgpjb21tb25fY3B1GBUgASgJEhoKEnJvb3RfcmVzZXRfdGltZV9tcxgeIAEoBBIPCgdwcm9qZWN0GCggASgJEhcKD2lzX2ltYWdlX3NoYXJlZBgpIAEoCEIRCg9fcmVzdG9yZWRfZXBvY2gi7AIKDlZtU3RhdHVzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJEiQKBnN0YXR1cxgDIAEoCzIULmJsaXhhcmQudjEuVm1TdGF0dXMSDwoHcmVtb3ZlZBgEIAEoCBIuCgZvcnBoYW4YBSABKAsyHi5ibGl4YXJkLnN0b3JlLnYxLktlcHRWbVJlY29yZBITCgtpbnN0YW5jZV9pZBgGIAEoCRIQCghzZXF1ZW5jZRgHIAEoBBIpCg1lYXJsaWVyX2V4aXRzGAggAygLMhIuYmxpeGFyZC52MS5WbUV4aXQSDQoFZXBvY2gYCSABKAQSEQoJaGFzX2Rpc2tzGAogASgIEhgKEGhhc19zYXZlZF9tZW1vcnkYCyABKAgSPgoPc2V0X2FzaWRlX2Rpc2tzGAwgAygLMiUuYmxpeGFyZC5zdG9yZS52MS5TZXRBc2lkZURpc2tzUmVjb3JkIjUKE1NldEFzaWRlRGlza3NSZWNvcmQSDQoFZXBvY2gYASABKAQSDwoHaGFzX3J1bhgCIAEoCCJ8CgxLZXB0Vm1SZWNvcmQSDwoHdm1fbmFtZRgBIAEoCRIgCgRzcGVjGAIgASgLMhIuYmxpeGFyZC52MS5WbVNwZWMSFAoMaW1hZ2VfZGlnZXN0GAMgASgJEhIKCmRpc2tfYnl0ZXMYBCABKAQSDwoHcHJvamVjdBgFIAEoCSLOBQoKTm9kZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIrCghjYXBhY2l0eRgDIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIPCgd2ZXJzaW9uGAQgASgJEg4KBmRyaXZlchgFIAEoCRITCgthY2NlbGVyYXRvchgGIAEoCRIaChJhY2NlbGVyYXRvcl9yZWFzb24YByABKAkSGgoSaHlwZXJ2aXNvcl92ZXJzaW9uGAggASgJEi4KCnN0YXJ0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnNlcnZlchgKIAEoCBIsCgdtZXRyaWNzGAsgASgLMhsuYmxpeGFyZC52MS5NZXRyaWNzRW5kcG9pbnQSDgoGZmVuY2VkGAwgASgIEhAKCHBlZXJfdXJsGA0gASgJEhMKC2FwaV9hZGRyZXNzGA4gASgJEjgKBmxhYmVscxgPIAMoCzIoLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZC5MYWJlbHNFbnRyeRIQCghsb2NhdGlvbhgQIAEoCRIWCg5ob3N0X2FkZHJlc3NlcxgRIAMoCRIZChFlbXB0eV9pbnN0YW5jZV9pZBgSIAEoCRIRCglsYWNrc19rdm0YEyABKAgSKAoJcHJvY2Vzc29yGBQgASgLMhUuYmxpeGFyZC52MS5Qcm9jZXNzb3ISDwoHdHNjX2toehgVIAEoDRIuCgZ0dW5uZWwYHiABKAsyHi5ibGl4YXJkLnN0b3JlLnYxLlR1bm5lbFJlY29yZBIYChBub190dW5uZWxfcmVhc29uGB8gASgJEhYKDm1pc3NpbmdfbGltaXRzGCggASgJGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiZQoMVHVubmVsUmVjb3JkEg8KB2FkZHJlc3MYASABKAkSDAoEcG9ydBgCIAEoDRIdChV3aXJlX2d1YXJkX3B1YmxpY19rZXkYAyABKAkSFwoPd2lyZV9ndWFyZF9wb3J0GAQgASgNIrcBChBOb2RlUG9saWN5UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEhAKCGNvcmRvbmVkGAIgASgIEh0KFWJhcnJlZF9mcm9tX2NvbnNlbnN1cxgDIAEoCBIQCghkcmFpbmluZxgEIAEoCBIPCgdyZW1vdmVkGAUgASgIEjcKBmV2ZW50cxgGIAMoCzInLmJsaXhhcmQuc3RvcmUudjEuTm9kZVBvbGljeUV2ZW50UmVjb3JkIooBChVOb2RlUG9saWN5RXZlbnRSZWNvcmQSDgoGY2hhbmdlGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmNhbGxlchgDIAEoCRInCgV0cmFjZRgEIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0IsIBChFOb2RlSGlzdG9yeVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIPCgdub2RlX2lkGAIgASgJEjUKBmV2ZW50cxgDIAMoCzIlLmJsaXhhcmQuc3RvcmUudjEuTm9kZUxpZmVFdmVudFJlY29yZBINCgVhbGl2ZRgEIAEoCBIOCgZzZXJ2ZXIYBSABKAgSLgoKc3RhcnRfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiTQoTTm9kZUxpZmVFdmVudFJlY29yZBIMCgRraW5kGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIsYBChBTZXJ2ZXJQYXJ0UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEQoJbWVtYmVyX2lkGAMgASgJEhAKCHBlZXJfdXJsGAQgASgJEjMKB21lbWJlcnMYBSADKAsyIi5ibGl4YXJkLnN0b3JlLnYxLlBlZXJNZW1iZXJSZWNvcmQSLwoLY2hhbmdlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIjIKEFBlZXJNZW1iZXJSZWNvcmQSDAoEbmFtZRgBIAEoCRIQCghwZWVyX3VybBgCIAEoCSL7AQoSTWVtYmVyUmVwb3J0UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEQoJbWVtYmVyX2lkGAMgASgJEg8KB3ZlcnNpb24YBCABKAkSEQoJcmFmdF90ZXJtGAUgASgEEhIKCnJhZnRfaW5kZXgYBiABKAQSGgoScmFmdF9hcHBsaWVkX2luZGV4GAcgASgEEhsKE2RhdGFiYXNlX3NpemVfYnl0ZXMYCCABKAQSDgoGYWxhcm1zGAkgAygJEigKBHRpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wImgKDkxpdmVuZXNzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSEwoLaW5zdGFuY2VfaWQYAyABKAkSGAoQc2lsZW5jZV9saW1pdF9tcxgEIAEoDSLqAgoLSW1hZ2VSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDAoEbmFtZRgCIAEoCRIOCgZkaWdlc3QYAyABKAkSMAoFZmlsZXMYBCADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkltYWdlRmlsZVJlY29yZBIUCgxjb21tYW5kX2xpbmUYBSABKAkSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhMKC2d1ZXN0X2FnZW50GAcgASgIEhQKDG9wZXJhdGlvbl9pZBgIIAEoCRIxCgVndWVzdBgJIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuU2F2ZWRHdWVzdFJlY29yZBIPCgdwcm9qZWN0GA8gASgJEicKBnNvdXJjZRgQIAEoCzIXLmJsaXhhcmQudjEuSW1hZ2VTb3VyY2USFAoMYXBwbGllZF9mcm9tGBEgASgJIoQBChBTYXZlZEd1ZXN0UmVjb3JkEiAKBHNwZWMYASABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIpCgdtYWNoaW5lGAIgASgLMhguYmxpeGFyZC52MS5TYXZlZE1hY2hpbmUSDwoHYm9vdF9tcxgDIAEoDRISCgpmcm9tX2ltYWdlGAQgASgIIoMCCg9JbWFnZUZpbGVSZWNvcmQSJwoEcm9sZRgBIAEoDjIZLmJsaXhhcmQudjEuSW1hZ2VGaWxlUm9sZRISCgpzaXplX2J5dGVzGAIgASgEEg4KBnNoYTI1NhgDIAEoDBIrCgtkaXNrX2Zvcm1hdBgEIAEoDjIWLmJsaXhhcmQudjEuRGlza0Zvcm1hdBIYChBjaHVua19zaXplX2J5dGVzGAUgASgNEhQKDGNodW5rX3NoYTI1NhgGIAMoDBIaChJ2aXJ0dWFsX3NpemVfYnl0ZXMYByABKAQSKgoIZmlybXdhcmUYCCABKA4yGC5ibGl4YXJkLnYxLkRpc2tGaXJtd2FyZSLaAQoPVHJhY2VSdWxlUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEg0KBXZtX2lkGAMgASgJEg8KB3ZtX25hbWUYBCABKAkSLwoLY3JlYXRlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgh0cmFjZV9pZBgHIAEoCRIPCgdwcm9qZWN0GAggASgJIlcKE0ltYWdlRGVsZXRpb25SZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiOAoPSW1hZ2VVc2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJIo8BChFBdXRob3JpdGllc1JlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIwCgVub2RlcxgCIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuQXV0aG9yaXR5UmVjb3JkEjAKBXBlZXJzGAMgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5BdXRob3JpdHlSZWNvcmQibwoPQXV0aG9yaXR5UmVjb3JkEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC3ByaXZhdGVfa2V5GAIgASgJEjIKDnNpZ25fZnJvbV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLsAgoRQWNjZXNzVG9rZW5SZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SCgoCaWQYAiABKAkSEwoLc2VjcmV0X2hhc2gYAyABKAkSJAoEcm9sZRgEIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAUgASgJEi8KC2NyZWF0ZV90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMgoIbm9kZV91c2UYCCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkFjY2Vzc1Rva2VuVXNlEjIKCHVzZXJfdXNlGAkgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblVzZRIQCghwcm9qZWN0cxgKIAMoCRIOCgZyaWdodHMYCyADKAkiYQoOQWNjZXNzVG9rZW5Vc2USKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEbmFtZRgCIAEoCRIXCg9rZXlfZmluZ2VycHJpbnQYAyABKAkizgIKClVzZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDAoEbmFtZRgCIAEoCRIkCgRyb2xlGAMgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCgRrZXlzGAUgAygLMh4uYmxpeGFyZC5zdG9yZS52MS5DZXJ0aWZpZWRLZXkSPAoIcHJvamVjdHMYBiADKAsyKi5ibGl4YXJkLnN0b3JlLnYxLlVzZXJSZWNvcmQuUHJvamVjdHNFbnRyeRIOCgZyaWdodHMYByADKAkaRwoNUHJvamVjdHNFbnRyeRILCgNrZXkYASABKAkSJQoFdmFsdWUYAiABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGU6AjgBImcKDk5vZGVLZXlzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSLAoEa2V5cxgDIAMoCzIeLmJsaXhhcmQuc3RvcmUudjEuQ2VydGlmaWVkS2V5IlQKDENlcnRpZmllZEtleRITCgtmaW5nZXJwcmludBgBIAEoCRIvCgtleHBpcmVfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBiBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_template, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * cluster
@@ -209,6 +209,13 @@ export type VmRecord = Message<"blixard.store.v1.VmRecord"> & {
    * @generated from field: map<string, string> secret_references = 43;
    */
   secretReferences: { [key: string]: string };
+
+  /**
+   * Present in a private network.
+   *
+   * @generated from field: blixard.store.v1.NetworkAddressRecord network_address = 17;
+   */
+  networkAddress?: NetworkAddressRecord | undefined;
 };
 
 /**
@@ -263,6 +270,28 @@ export const VmSettingsRecordSchema: GenMessage<VmSettingsRecord> = /*@__PURE__*
   messageDesc(file_blixard_store_v1_records, 2);
 
 /**
+ * @generated from message blixard.store.v1.NetworkAddressRecord
+ */
+export type NetworkAddressRecord = Message<"blixard.store.v1.NetworkAddressRecord"> & {
+  /**
+   * @generated from field: string network_id = 1;
+   */
+  networkId: string;
+
+  /**
+   * @generated from field: string address = 2;
+   */
+  address: string;
+};
+
+/**
+ * Describes the message blixard.store.v1.NetworkAddressRecord.
+ * Use `create(NetworkAddressRecordSchema)` to create a new message.
+ */
+export const NetworkAddressRecordSchema: GenMessage<NetworkAddressRecord> = /*@__PURE__*/
+  messageDesc(file_blixard_store_v1_records, 3);
+
+/**
  * vm-names/<name>
  *
  * @generated from message blixard.store.v1.VmNameRecord
@@ -284,7 +313,7 @@ export type VmNameRecord = Message<"blixard.store.v1.VmNameRecord"> & {
  * Use `create(VmNameRecordSchema)` to create a new message.
  */
 export const VmNameRecordSchema: GenMessage<VmNameRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 3);
+  messageDesc(file_blixard_store_v1_records, 4);
 
 /**
  * operations/<operation id>: a request that changed something, with its answer. Written in the transaction
@@ -336,7 +365,7 @@ export type OperationRecord = Message<"blixard.store.v1.OperationRecord"> & {
  * Use `create(OperationRecordSchema)` to create a new message.
  */
 export const OperationRecordSchema: GenMessage<OperationRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 4);
+  messageDesc(file_blixard_store_v1_records, 5);
 
 /**
  * A VM as a request about it was answered.
@@ -370,7 +399,7 @@ export type VmAnswerRecord = Message<"blixard.store.v1.VmAnswerRecord"> & {
  * Use `create(VmAnswerRecordSchema)` to create a new message.
  */
 export const VmAnswerRecordSchema: GenMessage<VmAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 5);
+  messageDesc(file_blixard_store_v1_records, 6);
 
 /**
  * The answer to a request that has nothing to say but that it was carried out.
@@ -389,7 +418,7 @@ export type EmptyAnswerRecord = Message<"blixard.store.v1.EmptyAnswerRecord"> & 
  * Use `create(EmptyAnswerRecordSchema)` to create a new message.
  */
 export const EmptyAnswerRecordSchema: GenMessage<EmptyAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 6);
+  messageDesc(file_blixard_store_v1_records, 7);
 
 /**
  * A node as a request about it was answered.
@@ -418,7 +447,7 @@ export type NodeAnswerRecord = Message<"blixard.store.v1.NodeAnswerRecord"> & {
  * Use `create(NodeAnswerRecordSchema)` to create a new message.
  */
 export const NodeAnswerRecordSchema: GenMessage<NodeAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 7);
+  messageDesc(file_blixard_store_v1_records, 8);
 
 /**
  * @generated from message blixard.store.v1.TokenAnswerRecord
@@ -447,7 +476,7 @@ export type TokenAnswerRecord = Message<"blixard.store.v1.TokenAnswerRecord"> & 
  * Use `create(TokenAnswerRecordSchema)` to create a new message.
  */
 export const TokenAnswerRecordSchema: GenMessage<TokenAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 8);
+  messageDesc(file_blixard_store_v1_records, 9);
 
 /**
  * placements/<id>: the scheduler's decision or why there is none. Written by the leader.
@@ -573,7 +602,7 @@ export type PlacementRecord = Message<"blixard.store.v1.PlacementRecord"> & {
  * Use `create(PlacementRecordSchema)` to create a new message.
  */
 export const PlacementRecordSchema: GenMessage<PlacementRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 9);
+  messageDesc(file_blixard_store_v1_records, 10);
 
 /**
  * A copy of the VM's disks on a second node, which gets every write of the guest.
@@ -644,7 +673,7 @@ export type DiskCopyRecord = Message<"blixard.store.v1.DiskCopyRecord"> & {
  * Use `create(DiskCopyRecordSchema)` to create a new message.
  */
 export const DiskCopyRecordSchema: GenMessage<DiskCopyRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 10);
+  messageDesc(file_blixard_store_v1_records, 11);
 
 /**
  * A guest moves to another node while it runs.
@@ -734,7 +763,7 @@ export type MigrationRecord = Message<"blixard.store.v1.MigrationRecord"> & {
  * Use `create(MigrationRecordSchema)` to create a new message.
  */
 export const MigrationRecordSchema: GenMessage<MigrationRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 11);
+  messageDesc(file_blixard_store_v1_records, 12);
 
 /**
  * @generated from message blixard.store.v1.PlacementEventRecord
@@ -784,7 +813,7 @@ export type PlacementEventRecord = Message<"blixard.store.v1.PlacementEventRecor
  * Use `create(PlacementEventRecordSchema)` to create a new message.
  */
 export const PlacementEventRecordSchema: GenMessage<PlacementEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 12);
+  messageDesc(file_blixard_store_v1_records, 13);
 
 /**
  * assign/<node>/<vm>: what the node must bring about. Written by the leader.
@@ -940,7 +969,7 @@ export type AssignmentRecord = Message<"blixard.store.v1.AssignmentRecord"> & {
  * Use `create(AssignmentRecordSchema)` to create a new message.
  */
 export const AssignmentRecordSchema: GenMessage<AssignmentRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 13);
+  messageDesc(file_blixard_store_v1_records, 14);
 
 /**
  * status/<node>/<vm>: written by that node alone.
@@ -1028,7 +1057,7 @@ export type VmStatusRecord = Message<"blixard.store.v1.VmStatusRecord"> & {
  * Use `create(VmStatusRecordSchema)` to create a new message.
  */
 export const VmStatusRecordSchema: GenMessage<VmStatusRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 14);
+  messageDesc(file_blixard_store_v1_records, 15);
 
 /**
  * Disks of an earlier placement or copy of the VM, as their node finds them.
@@ -1054,7 +1083,7 @@ export type SetAsideDisksRecord = Message<"blixard.store.v1.SetAsideDisksRecord"
  * Use `create(SetAsideDisksRecordSchema)` to create a new message.
  */
 export const SetAsideDisksRecordSchema: GenMessage<SetAsideDisksRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 15);
+  messageDesc(file_blixard_store_v1_records, 16);
 
 /**
  * What a node keeps of a VM. Without a spec the description beside the disks is missing.
@@ -1095,7 +1124,7 @@ export type KeptVmRecord = Message<"blixard.store.v1.KeptVmRecord"> & {
  * Use `create(KeptVmRecordSchema)` to create a new message.
  */
 export const KeptVmRecordSchema: GenMessage<KeptVmRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 16);
+  messageDesc(file_blixard_store_v1_records, 17);
 
 /**
  * nodes/<node>
@@ -1254,7 +1283,7 @@ export type NodeRecord = Message<"blixard.store.v1.NodeRecord"> & {
  * Use `create(NodeRecordSchema)` to create a new message.
  */
 export const NodeRecordSchema: GenMessage<NodeRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 17);
+  messageDesc(file_blixard_store_v1_records, 18);
 
 /**
  * How other nodes send the packets of private networks to a node.
@@ -1294,7 +1323,7 @@ export type TunnelRecord = Message<"blixard.store.v1.TunnelRecord"> & {
  * Use `create(TunnelRecordSchema)` to create a new message.
  */
 export const TunnelRecordSchema: GenMessage<TunnelRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 18);
+  messageDesc(file_blixard_store_v1_records, 19);
 
 /**
  * node-policies/<node>: written by the API.
@@ -1346,7 +1375,7 @@ export type NodePolicyRecord = Message<"blixard.store.v1.NodePolicyRecord"> & {
  * Use `create(NodePolicyRecordSchema)` to create a new message.
  */
 export const NodePolicyRecordSchema: GenMessage<NodePolicyRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 19);
+  messageDesc(file_blixard_store_v1_records, 20);
 
 /**
  * @generated from message blixard.store.v1.NodePolicyEventRecord
@@ -1382,7 +1411,7 @@ export type NodePolicyEventRecord = Message<"blixard.store.v1.NodePolicyEventRec
  * Use `create(NodePolicyEventRecordSchema)` to create a new message.
  */
 export const NodePolicyEventRecordSchema: GenMessage<NodePolicyEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 20);
+  messageDesc(file_blixard_store_v1_records, 21);
 
 /**
  * node-history/<node>: what the leader saw of it, for `blixard explain`.
@@ -1430,7 +1459,7 @@ export type NodeHistoryRecord = Message<"blixard.store.v1.NodeHistoryRecord"> & 
  * Use `create(NodeHistoryRecordSchema)` to create a new message.
  */
 export const NodeHistoryRecordSchema: GenMessage<NodeHistoryRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 21);
+  messageDesc(file_blixard_store_v1_records, 22);
 
 /**
  * @generated from message blixard.store.v1.NodeLifeEventRecord
@@ -1454,7 +1483,7 @@ export type NodeLifeEventRecord = Message<"blixard.store.v1.NodeLifeEventRecord"
  * Use `create(NodeLifeEventRecordSchema)` to create a new message.
  */
 export const NodeLifeEventRecordSchema: GenMessage<NodeLifeEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 22);
+  messageDesc(file_blixard_store_v1_records, 23);
 
 /**
  * servers/<node>: the part that a node is to have in the consensus. Written by the leader.
@@ -1502,7 +1531,7 @@ export type ServerPartRecord = Message<"blixard.store.v1.ServerPartRecord"> & {
  * Use `create(ServerPartRecordSchema)` to create a new message.
  */
 export const ServerPartRecordSchema: GenMessage<ServerPartRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 23);
+  messageDesc(file_blixard_store_v1_records, 24);
 
 /**
  * @generated from message blixard.store.v1.PeerMemberRecord
@@ -1524,7 +1553,7 @@ export type PeerMemberRecord = Message<"blixard.store.v1.PeerMemberRecord"> & {
  * Use `create(PeerMemberRecordSchema)` to create a new message.
  */
 export const PeerMemberRecordSchema: GenMessage<PeerMemberRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 24);
+  messageDesc(file_blixard_store_v1_records, 25);
 
 /**
  * members/<node>: what a node's consensus member says of itself. Written by that node, every few seconds.
@@ -1590,7 +1619,7 @@ export type MemberReportRecord = Message<"blixard.store.v1.MemberReportRecord"> 
  * Use `create(MemberReportRecordSchema)` to create a new message.
  */
 export const MemberReportRecordSchema: GenMessage<MemberReportRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 25);
+  messageDesc(file_blixard_store_v1_records, 26);
 
 /**
  * live/<node>, under the node's lease.
@@ -1628,7 +1657,7 @@ export type LivenessRecord = Message<"blixard.store.v1.LivenessRecord"> & {
  * Use `create(LivenessRecordSchema)` to create a new message.
  */
 export const LivenessRecordSchema: GenMessage<LivenessRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 26);
+  messageDesc(file_blixard_store_v1_records, 27);
 
 /**
  * images/<name>
@@ -1708,7 +1737,7 @@ export type ImageRecord = Message<"blixard.store.v1.ImageRecord"> & {
  * Use `create(ImageRecordSchema)` to create a new message.
  */
 export const ImageRecordSchema: GenMessage<ImageRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 27);
+  messageDesc(file_blixard_store_v1_records, 28);
 
 /**
  * @generated from message blixard.store.v1.SavedGuestRecord
@@ -1742,7 +1771,7 @@ export type SavedGuestRecord = Message<"blixard.store.v1.SavedGuestRecord"> & {
  * Use `create(SavedGuestRecordSchema)` to create a new message.
  */
 export const SavedGuestRecordSchema: GenMessage<SavedGuestRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 28);
+  messageDesc(file_blixard_store_v1_records, 29);
 
 /**
  * @generated from message blixard.store.v1.ImageFileRecord
@@ -1800,7 +1829,7 @@ export type ImageFileRecord = Message<"blixard.store.v1.ImageFileRecord"> & {
  * Use `create(ImageFileRecordSchema)` to create a new message.
  */
 export const ImageFileRecordSchema: GenMessage<ImageFileRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 29);
+  messageDesc(file_blixard_store_v1_records, 30);
 
 /**
  * trace-rules/<id>, under a lease of its own: it goes when the rule ends.
@@ -1858,7 +1887,7 @@ export type TraceRuleRecord = Message<"blixard.store.v1.TraceRuleRecord"> & {
  * Use `create(TraceRuleRecordSchema)` to create a new message.
  */
 export const TraceRuleRecordSchema: GenMessage<TraceRuleRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 30);
+  messageDesc(file_blixard_store_v1_records, 31);
 
 /**
  * image-deletions/<name>/<digest>: tells nodes that were away to remove the image's bytes. Goes after 90 days.
@@ -1882,7 +1911,7 @@ export type ImageDeletionRecord = Message<"blixard.store.v1.ImageDeletionRecord"
  * Use `create(ImageDeletionRecordSchema)` to create a new message.
  */
 export const ImageDeletionRecordSchema: GenMessage<ImageDeletionRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 31);
+  messageDesc(file_blixard_store_v1_records, 32);
 
 /**
  * image-users/<image>/<vm>: created with the VM, deleted with it; keeps the image from being deleted.
@@ -1906,7 +1935,7 @@ export type ImageUserRecord = Message<"blixard.store.v1.ImageUserRecord"> & {
  * Use `create(ImageUserRecordSchema)` to create a new message.
  */
 export const ImageUserRecordSchema: GenMessage<ImageUserRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 32);
+  messageDesc(file_blixard_store_v1_records, 33);
 
 /**
  * authorities: who signs certificates. Only servers read it.
@@ -1937,7 +1966,7 @@ export type AuthoritiesRecord = Message<"blixard.store.v1.AuthoritiesRecord"> & 
  * Use `create(AuthoritiesRecordSchema)` to create a new message.
  */
 export const AuthoritiesRecordSchema: GenMessage<AuthoritiesRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 33);
+  messageDesc(file_blixard_store_v1_records, 34);
 
 /**
  * @generated from message blixard.store.v1.AuthorityRecord
@@ -1966,7 +1995,7 @@ export type AuthorityRecord = Message<"blixard.store.v1.AuthorityRecord"> & {
  * Use `create(AuthorityRecordSchema)` to create a new message.
  */
 export const AuthorityRecordSchema: GenMessage<AuthorityRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 34);
+  messageDesc(file_blixard_store_v1_records, 35);
 
 /**
  * tokens/<id>, under a lease: it goes when the token expires.
@@ -2045,7 +2074,7 @@ export type AccessTokenRecord = Message<"blixard.store.v1.AccessTokenRecord"> & 
  * Use `create(AccessTokenRecordSchema)` to create a new message.
  */
 export const AccessTokenRecordSchema: GenMessage<AccessTokenRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 35);
+  messageDesc(file_blixard_store_v1_records, 36);
 
 /**
  * @generated from message blixard.store.v1.AccessTokenUse
@@ -2072,7 +2101,7 @@ export type AccessTokenUse = Message<"blixard.store.v1.AccessTokenUse"> & {
  * Use `create(AccessTokenUseSchema)` to create a new message.
  */
 export const AccessTokenUseSchema: GenMessage<AccessTokenUse> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 36);
+  messageDesc(file_blixard_store_v1_records, 37);
 
 /**
  * users/<name>
@@ -2123,7 +2152,7 @@ export type UserRecord = Message<"blixard.store.v1.UserRecord"> & {
  * Use `create(UserRecordSchema)` to create a new message.
  */
 export const UserRecordSchema: GenMessage<UserRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 37);
+  messageDesc(file_blixard_store_v1_records, 38);
 
 /**
  * node-keys/<node>
@@ -2152,7 +2181,7 @@ export type NodeKeysRecord = Message<"blixard.store.v1.NodeKeysRecord"> & {
  * Use `create(NodeKeysRecordSchema)` to create a new message.
  */
 export const NodeKeysRecordSchema: GenMessage<NodeKeysRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 38);
+  messageDesc(file_blixard_store_v1_records, 39);
 
 /**
  * A public key that has a certificate.
@@ -2178,5 +2207,5 @@ export type CertifiedKey = Message<"blixard.store.v1.CertifiedKey"> & {
  * Use `create(CertifiedKeySchema)` to create a new message.
  */
 export const CertifiedKeySchema: GenMessage<CertifiedKey> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 39);
+  messageDesc(file_blixard_store_v1_records, 40);
 

@@ -1,0 +1,152 @@
+/**
+ * Connects the data plane of private networks with the cluster.
+ *
+ *   delivered objects ─► who serves which service ─► plane ─► results of health checks ─► status of the VM
+ */
+import type { Message } from "@bufbuild/protobuf";
+import type {
+  NetworkMember as MemberMessage,
+  NetworkPeer as PeerMessage,
+} from "#gen/api/blixard/node/v1/network_pb.ts";
+import type { Clock } from "#base/clock.ts";
+import { pause } from "#base/waiting.ts";
+import { networkKind, networkOf } from "#kinds/network.ts";
+import { memberKind, peerKind } from "#kinds/network-members.ts";
+import { ruleKind, ruleOf } from "#kinds/rule.ts";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
+import type { NetworkMember, NetworkPeer, NetworkService } from "#model/network/network.ts";
+import { serves } from "#model/network/service-members.ts";
+import type { VmCheck } from "#model/vm/vm.ts";
+import type { Changed, NetworkChange, NetworkPlane } from "#network/network-plane.ts";
+import { changesOf, type NodeObjects, type ObjectChange } from "./node-objects.ts";
+
+/** The part that the VMs of this node have in services. */
+export interface NodeServices {
+  /** Undefined: no check has reported since the daemon started. */
+  checksOf(vmId: string): readonly VmCheck[] | undefined;
+  onChecks(listener: (vmId: string, checks: readonly VmCheck[]) => void): void;
+  /**
+   * Resolves when a guest that is about to stop gets no new connections, and has had a moment to answer the last ones.
+   * It does not wait long for a cluster that does not answer. Never rejects.
+   */
+  leave(vmId: string, signal?: AbortSignal): Promise<void>;
+}
+
+export interface NodeNetworks extends NodeServices {
+  /** Ends when the signal is aborted. */
+  follow(signal: AbortSignal): Promise<void>;
+}
+
+export interface NodeNetworksOptions {
+  readonly nodeId: string;
+  readonly plane: Pick<NetworkPlane, "update" | "onChecks">;
+  readonly objects: Pick<NodeObjects, "list" | "subscribe">;
+  readonly clock: Clock;
+}
+
+/** Other nodes hear of a change at about the same time as this one, and requests that they have sent are on their way. */
+const LEAVING_GRACE_MS = 1_000;
+const MAXIMUM_LEAVING_MS = 3_000;
+const POLL_MS = 50;
+
+export function createNodeNetworks({ nodeId, plane, objects, clock }: NodeNetworksOptions): NodeNetworks {
+  let servicesByNetwork = new Map<string, NetworkService[]>();
+  /** As the plane has them. Only for members that have any. */
+  const servedIds = new Map<string, string>();
+  /** When VMs of this node left their last service. */
+  const leftAtMs = new Map<string, number>();
+  const checks = new Map<string, readonly VmCheck[]>();
+  const listeners = new Set<Parameters<NodeServices["onChecks"]>[0]>();
+
+  plane.onChecks((vmId, results) => {
+    const known = objects.list(serviceKind);
+    const named = results.map((result) => ({
+      ...result,
+      serviceName: known.get(result.serviceId)?.metadata.name ?? "",
+    }));
+    if (named.length > 0) checks.set(vmId, named);
+    else checks.delete(vmId);
+    for (const listener of listeners) listener(vmId, named);
+  });
+
+  function translate(changes: readonly ObjectChange[], isComplete: boolean): NetworkChange {
+    const services = convert(changesOf(serviceKind, changes), serviceOf);
+    if (services.size > 0) {
+      servicesByNetwork = Map.groupBy(objects.list(serviceKind).values().map(serviceOf), ({ networkId }) => networkId);
+    }
+    const memberOf = (message: MemberMessage): NetworkMember =>
+      toMember(message, servicesByNetwork.get(message.networkId));
+    const members = new Map(convert(changesOf(memberKind, changes), memberOf));
+    // A changed service may have other members, although no VM has changed.
+    for (const member of services.size > 0 ? objects.list(memberKind).values().map(memberOf) : []) {
+      if (member.serviceIds.join() !== (servedIds.get(member.id) ?? "")) members.set(member.id, member);
+    }
+    for (const [vmId, member] of members) noteServices(vmId, member);
+    return {
+      isComplete,
+      networks: convert(changesOf(networkKind, changes), networkOf),
+      rules: convert(changesOf(ruleKind, changes), ruleOf),
+      peers: convert(changesOf(peerKind, changes), toPeer),
+      services,
+      members,
+    };
+  }
+
+  function noteServices(vmId: string, member: NetworkMember | undefined): void {
+    const isHere = member?.nodeId === nodeId;
+    if (member !== undefined && member.serviceIds.length > 0) servedIds.set(vmId, member.serviceIds.join());
+    else if (servedIds.delete(vmId) && isHere) leftAtMs.set(vmId, clock.monotonicMs());
+    if (!isHere) leftAtMs.delete(vmId);
+  }
+
+  return {
+    async follow(signal) {
+      let isComplete = true;
+      for await (const changes of objects.subscribe(signal)) {
+        plane.update(translate(changes, isComplete));
+        isComplete = false;
+      }
+    },
+    checksOf: (vmId) => checks.get(vmId),
+    onChecks: (listener) => void listeners.add(listener),
+    async leave(vmId, signal) {
+      const untilMs = clock.monotonicMs() + MAXIMUM_LEAVING_MS;
+      while (servedIds.has(vmId) && clock.monotonicMs() < untilMs) if (!(await pause(clock, POLL_MS, signal))) return;
+      const restMs = (leftAtMs.get(vmId) ?? -Infinity) + LEAVING_GRACE_MS - clock.monotonicMs();
+      if (restMs > 0) await pause(clock, restMs, signal);
+    },
+  };
+}
+
+function convert<T extends Message, Value>(
+  changes: readonly ObjectChange<T>[],
+  valueOf: (message: T) => Value,
+): Changed<Value> {
+  return new Map(changes.map(({ id, after }) => [id, after && valueOf(after)]));
+}
+
+function toMember(message: MemberMessage, services: readonly NetworkService[] = []): NetworkMember {
+  const { vmId: id, networkId, name, labels, address } = message;
+  return {
+    id,
+    networkId,
+    name,
+    labels,
+    address,
+    nodeId: message.nodeId || undefined,
+    epoch: Number(message.epoch),
+    nextNodeId: message.nextNodeId || undefined,
+    serviceIds: services.filter((service) => serves(service, message)).map((service) => service.id),
+  };
+}
+
+function toPeer({
+  nodeId: id,
+  address,
+  port,
+  isHealthy,
+  wireGuardPublicKey: publicKey,
+  wireGuardPort,
+}: PeerMessage): NetworkPeer {
+  return { id, address, port, isHealthy, wireGuard: publicKey === "" ? undefined : { publicKey, port: wireGuardPort } };
+}

@@ -1,0 +1,116 @@
+/** `blixard network allow` and `blixard network revoke`: rules, by what they allow instead of by name. */
+import { createHash } from "node:crypto";
+import { type Rule, RuleSchema, RuleService, type RuleSpec } from "#gen/api/blixard/v1/rule_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
+import { ruleKind, ruleText } from "#kinds/rule.ts";
+import { buildSpec, type FieldValue, parseSpec } from "#kinds/spec.ts";
+import { anyText, defineCommand, option } from "../../command.ts";
+import type { CommandContext } from "../../context.ts";
+import { fieldOption } from "../../field-options.ts";
+import { nodeOptions } from "../../node-options.ts";
+import { printable } from "../../output/text.ts";
+import { pagesOf } from "../../client/node-connection.ts";
+import { networkArgument } from "./network-argument.ts";
+
+const MAXIMUM_NAME_LENGTH = 63;
+
+const ruleOptions = Object.fromEntries(
+  ruleKind.fields
+    .filter(({ isChangeable }) => isChangeable)
+    .map(({ name, field }) => [field.option ?? name, fieldOption(field)]),
+);
+
+export const networkAllow = defineCommand({
+  description:
+    "Creates a rule, unless the network has an equal one. Everything in a network is allowed until a rule names a VM as its target. From then on, that VM accepts only what rules allow. Answers to its own connections always arrive.",
+  arguments: { network: networkArgument },
+  options: {
+    ...ruleOptions,
+    name: option("NAME", "Name of the rule (default: made from what it allows).", anyText),
+    ...nodeOptions,
+  },
+  examples: [
+    {
+      command: "blixard network allow shop --from app=web --to app=db --port 5432",
+      explanation: "Only the web VMs may reach the database",
+    },
+    {
+      command: "blixard network allow shop --from outside --to app=web --port 80",
+      explanation: "Clients of a published service may reach the web VMs, and nobody else",
+    },
+  ],
+  async run(context, { network }, options) {
+    const { node, printer, signal } = context;
+    const spec = specOf(network, options);
+    const [known] = await findEqualRules(context, spec);
+    const name = options.name ?? nameRule(spec);
+    const rules = await node.client(RuleService);
+    const rule = known ?? (await rules.createRule({ name, spec }, { signal }));
+    const verb = known === undefined ? "allows" : "already allows";
+    await printer.message(RuleSchema, rule, () => [
+      printable(`rule ${rule.metadata?.name} ${verb} connections ${ruleText(spec)}`),
+    ]);
+    for (const warning of ruleKind.warnings?.(rule as ObjectOf<Rule>) ?? []) {
+      await context.io.stderr.write(`warning: ${printable(warning)}\n`);
+    }
+  },
+});
+
+export const networkRevoke = defineCommand({
+  description:
+    "Deletes the rule that `network allow` has created with the same options, and ends the connections that no other rule allows. A VM that no rule names as its target any more accepts everything again.",
+  arguments: { network: networkArgument },
+  options: { ...ruleOptions, ...nodeOptions },
+  examples: [
+    {
+      command: "blixard network revoke shop --from app=web --to app=db --port 5432",
+      explanation: "Take a permission back",
+    },
+  ],
+  async run(context, { network }, options) {
+    const { node, printer, signal } = context;
+    const spec = specOf(network, options);
+    const equal = await findEqualRules(context, spec);
+    if (equal.length === 0) {
+      throw new BlixardError("OBJECT_NOT_FOUND", `network ${network} has no rule ${ruleText(spec)}`, {
+        hint: "`blixard rule list` shows the rules, and `blixard rule delete NAME` deletes one.",
+      });
+    }
+    const rules = await node.client(RuleService);
+    for (const { metadata } of equal) {
+      const rule = await rules.deleteRule({ name: metadata?.id ?? "" }, { signal });
+      await printer.message(RuleSchema, rule, () => [printable(`rule ${metadata?.name} is deleted`)]);
+    }
+  },
+});
+
+function specOf(network: string, options: Readonly<Record<string, unknown>>): RuleSpec {
+  const given: Readonly<Record<string, unknown>> = { ...options, network };
+  return parseSpec(
+    ruleKind,
+    buildSpec(ruleKind, ({ name, field }) => given[field.option ?? name] as FieldValue),
+  );
+}
+
+async function findEqualRules({ node, signal }: CommandContext, wanted: RuleSpec): Promise<readonly Rule[]> {
+  const rules = await node.client(RuleService);
+  const pages = await Array.fromAsync(pagesOf((pageToken) => rules.listRules({ pageToken }, { signal })));
+  return pages
+    .flatMap(({ items }) => items)
+    .filter(({ spec }) => spec !== undefined && meaningOf(spec) === meaningOf(wanted));
+}
+
+function meaningOf({ network, from, to, ports }: RuleSpec): string {
+  return JSON.stringify([network, from.toSorted(), to.toSorted(), ports.toSorted()]);
+}
+
+/** `shop-web-to-db-3f2a`. The end keeps rules apart whose words are the same. */
+function nameRule(spec: RuleSpec): string {
+  const valuesOf = (terms: readonly string[]): string => terms.map((term) => term.split("=").at(-1)).join("-") || "all";
+  const words = `${spec.network}-${valuesOf(spec.from)}-to-${valuesOf(spec.to)}`
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9]+/g, "-");
+  const digest = createHash("sha256").update(meaningOf(spec)).digest("hex").slice(0, 6);
+  return `${words.slice(0, MAXIMUM_NAME_LENGTH - digest.length - 1).replace(/-$/, "")}-${digest}`;
+}

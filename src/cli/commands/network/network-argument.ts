@@ -1,0 +1,1 @@
+export const networkArgument = { description: "Name of the network.", complete: { kind: "network" } } as const;

@@ -1,0 +1,136 @@
+/**
+ * Follows a new connection to its first obstacle. After `plan-way.ts`, the nodes test the rest:
+ *
+ *   the network on both nodes ─► the path between them ─► the port of the guest
+ */
+import { causeChain } from "#base/errors.ts";
+import { OUTSIDE } from "#model/network/network-texts.ts";
+import type { NodePlanes } from "#network/network-plane.ts";
+import {
+  blocked,
+  command,
+  passed,
+  portText,
+  type Step,
+  type Target,
+  type WantedConnection,
+  type Way,
+} from "./plan-way.ts";
+
+export interface ExplainedConnection {
+  readonly reachable: boolean;
+  readonly summary: string;
+  readonly steps: readonly Step[];
+}
+
+/** Of the VMs of a service. Rules are checked for all of them. */
+const MAXIMUM_TESTED_TARGETS = 8;
+
+export async function explainConnection(
+  planes: NodePlanes,
+  wanted: WantedConnection,
+  way: Way,
+  signal: AbortSignal,
+): Promise<ExplainedConnection> {
+  const refused = way.targets.find(({ steps }) => steps.some(isBlocked));
+  const tested = await Promise.all(
+    (refused === undefined ? way.targets.slice(0, MAXIMUM_TESTED_TARGETS) : []).map(async (target) => [
+      ...target.steps,
+      ...(await testTarget(planes, wanted, target, signal)),
+    ]),
+  );
+  const worst =
+    refused?.steps ?? tested.find((own) => own.some(isBlocked)) ?? tested.find((own) => own.some(isUnknown));
+  const steps = [...way.steps, ...(worst ?? tested[0] ?? [])];
+  return { reachable: !steps.some(isBlocked), summary: summarize(wanted, steps), steps };
+}
+
+const isBlocked = ({ result }: Step): boolean => result === "blocked";
+const isUnknown = ({ result }: Step): boolean => result === "unknown";
+
+function summarize(wanted: WantedConnection, steps: readonly Step[]): string {
+  const source = wanted.source === OUTSIDE ? "a client outside" : wanted.source.intent.name;
+  const target = wanted.protocol === "icmp" ? wanted.host : `${wanted.host}:${portText(wanted)}`;
+  const [obstacle, doubt] = [steps.find(isBlocked), steps.find(isUnknown)];
+  const firstSentence = ({ message }: Step): string => message.split(". ")[0] ?? message;
+  if (obstacle !== undefined) return `${source} cannot reach ${target}: ${firstSentence(obstacle)}`;
+  return doubt === undefined
+    ? `${source} can reach ${target}`
+    : `${source} may reach ${target}: ${firstSentence(doubt)}`;
+}
+
+async function testTarget(
+  planes: NodePlanes,
+  wanted: WantedConnection,
+  target: Target,
+  signal: AbortSignal,
+): Promise<readonly Step[]> {
+  const { vm, networkId } = target;
+  const toNodeId = vm.placement?.nodeId ?? "";
+  const fromNodeId = wanted.source === OUTSIDE ? toNodeId : (wanted.source.placement?.nodeId ?? "");
+  const ask = (stage: Step["stage"], nodeId: string, test: Promise<readonly Step[]>): Promise<readonly Step[]> =>
+    test.catch((error: unknown) => {
+      signal.throwIfAborted();
+      const message = `${nodeId} could not test it: ${causeChain(error).join(": ")}`;
+      return [{ stage, result: "unknown", message }];
+    });
+  const steps = (
+    await Promise.all([
+      ...[...new Set([fromNodeId, toNodeId])].map((id) => ask("node", id, testNode(planes, id, networkId, signal))),
+      ...(wanted.source === OUTSIDE ? [] : [ask("path", fromNodeId, testPath(planes, fromNodeId, target, signal))]),
+      ask("port", toNodeId, testPort(planes, wanted, target, signal)),
+    ])
+  ).flat();
+  const obstacle = steps.findIndex(isBlocked);
+  return obstacle === -1 ? steps : steps.slice(0, obstacle + 1);
+}
+
+/** A problem of a node may concern other connections, so the later tests decide. */
+async function testNode(planes: NodePlanes, nodeId: string, networkId: string, signal: AbortSignal): Promise<Step[]> {
+  const report = await planes.inspect(nodeId, networkId, signal);
+  if (report === undefined) {
+    return [blocked("node", `${nodeId} does not have the network`, `Run \`blixard node doctor\` on ${nodeId}.`)];
+  }
+  return report.problems.map((problem) => ({ stage: "node", result: "unknown", message: `on ${nodeId}, ${problem}` }));
+}
+
+async function testPath(planes: NodePlanes, fromNodeId: string, target: Target, signal: AbortSignal): Promise<Step[]> {
+  const toNodeId = target.vm.placement?.nodeId ?? "";
+  if (fromNodeId === toNodeId) return [passed("path", `both VMs are on ${toNodeId}`)];
+  const { state, message } = await planes.probePath(fromNodeId, target.networkId, toNodeId, signal);
+  if (state === "good") return [passed("path", `full packets get from ${fromNodeId} to ${toNodeId} and back`)];
+  const what = state === "blocked" ? "no packets get" : "only small packets get";
+  return [blocked("path", `${what} from ${fromNodeId} to ${toNodeId} and back`, message)];
+}
+
+async function testPort(
+  planes: NodePlanes,
+  wanted: WantedConnection,
+  target: Target,
+  signal: AbortSignal,
+): Promise<Step[]> {
+  const { vm, port } = target;
+  const { id, name, project, networkAddress } = vm.intent;
+  if (wanted.protocol === "icmp") return [];
+  if (wanted.protocol === "udp") {
+    return [
+      {
+        stage: "port",
+        result: "unknown",
+        message: `only ${name} itself knows whether a program reads UDP port ${port}`,
+      },
+    ];
+  }
+  switch (await planes.probePort(vm.placement?.nodeId ?? "", id, port, signal)) {
+    case "listening":
+      return [passed("port", `a program in ${name} accepts connections at port ${port}`)];
+    case "refused": {
+      const hint = `The program must listen at 0.0.0.0, not at 127.0.0.1. ${command(project, `vm logs ${name}`)} may show whether it runs.`;
+      return [blocked("port", `nothing in ${name} listens at port ${port}`, hint)];
+    }
+    case "silent": {
+      const hint = `Its guest must have the address ${networkAddress?.address} from DHCP, and its own firewall must allow the port.`;
+      return [blocked("port", `${name} does not answer at port ${port}`, hint)];
+    }
+  }
+}

@@ -1,0 +1,104 @@
+/** Collects what the nodes see of a network, and replaces addresses by names. */
+import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { causeChain } from "#base/errors.ts";
+import type { KindView, ObjectOf } from "#kinds/kind.ts";
+import { addressScope, networkOf, objectsIn, vmsIn } from "#kinds/network.ts";
+import { serviceKind } from "#kinds/service.ts";
+import { gatewayOf } from "#model/network/address-range.ts";
+import { OUTSIDE } from "#model/network/network-texts.ts";
+import { isInRange } from "#model/network/plan-address.ts";
+import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
+import type { NetworkFlow, NetworkReport, NodePlanes } from "#network/network-plane.ts";
+
+export interface NetworkOnNode {
+  readonly nodeId: string;
+  readonly vmCount: number;
+  readonly problems: string[];
+  readonly floatingAddresses: string[];
+}
+
+export interface NamedFlow extends Pick<NetworkFlow, "protocol" | "port" | "packets" | "bytes"> {
+  readonly source: string;
+  readonly target: string;
+  readonly refused: boolean;
+}
+
+export interface InspectedNetwork {
+  readonly nodes: readonly NetworkOnNode[];
+  readonly flows: readonly NamedFlow[];
+  readonly truncated: boolean;
+}
+
+const CONCURRENT_CALLS = 16;
+const MAXIMUM_FLOWS = 1_000;
+
+export async function inspectNetwork(
+  planes: NodePlanes,
+  view: () => KindView,
+  network: ObjectOf<Network>,
+  signal: AbortSignal,
+): Promise<InspectedNetwork> {
+  const services = objectsIn(view(), serviceKind, network.metadata);
+  const isEverywhere = services.some((service) => serviceKind.delivery?.isEverywhere?.(service));
+  const vmsByNode = Map.groupBy(vmsIn(view(), network), ({ placement }) => placement?.nodeId);
+  const asked = view()
+    .nodes()
+    .filter(({ id, removed }) => vmsByNode.has(id) || (isEverywhere && !removed));
+  const nodes: NetworkOnNode[] = [];
+  const reports: NetworkReport[] = [];
+  await forEachConcurrently(asked, CONCURRENT_CALLS, async (node) => {
+    const base = { nodeId: node.id, vmCount: vmsByNode.get(node.id)?.length ?? 0, floatingAddresses: [] };
+    const obstacle = node.alive ? whyNodeCannotJoin(node, networkOf(network)) : "the node is lost";
+    const answer =
+      obstacle ??
+      (await planes
+        .inspect(node.id, network.metadata.id, signal)
+        .then((report) => report ?? "the node does not have the network yet")
+        .catch((error: unknown) => `the node does not answer: ${causeChain(error).join(": ")}`));
+    if (typeof answer === "string") return void nodes.push({ ...base, problems: [answer] });
+    reports.push(answer);
+    nodes.push({
+      ...base,
+      problems: [
+        ...answer.problems,
+        ...answer.paths.filter(({ state }) => state !== "good").map(({ message }) => message),
+      ],
+      floatingAddresses: services
+        .filter(({ metadata }) => answer.floatingServiceIds.includes(metadata.id))
+        .map(({ spec }) => spec.address),
+    });
+  });
+  signal.throwIfAborted();
+  const flows = nameFlows(
+    view(),
+    network,
+    reports.flatMap((report) => report.flows),
+  );
+  return {
+    nodes: nodes.toSorted((left, right) => (left.nodeId < right.nodeId ? -1 : 1)),
+    flows: flows.slice(0, MAXIMUM_FLOWS),
+    truncated: flows.length > MAXIMUM_FLOWS || reports.some(({ isTruncated }) => isTruncated),
+  };
+}
+
+/** Adds up the flows that have the same names: a VM that has moved has flows on two nodes. Pure. */
+export function nameFlows(
+  view: KindView,
+  network: ObjectOf<Network>,
+  flows: readonly NetworkFlow[],
+): readonly NamedFlow[] {
+  const { id, range } = networkOf(network);
+  const holders = view.claims(addressScope(id));
+  const nameOf = (address: string): string =>
+    holders.get(address)?.name ?? (address === gatewayOf(range) ? "gateway" : address);
+  const sums = new Map<string, NamedFlow>();
+  for (const { sourceAddress, targetAddress, protocol, port, verdict, packets, bytes } of flows) {
+    const source = isInRange(range, sourceAddress) ? nameOf(sourceAddress) : OUTSIDE;
+    const flow = { source, target: nameOf(targetAddress), protocol, port, refused: verdict === "refused" };
+    const key = JSON.stringify(flow);
+    const before = sums.get(key) ?? { packets: 0, bytes: 0 };
+    sums.set(key, { ...flow, packets: before.packets + packets, bytes: before.bytes + bytes });
+  }
+  return [...sums.values()].toSorted((left, right) => +right.refused - +left.refused || right.bytes - left.bytes);
+}

@@ -1,0 +1,266 @@
+/**
+ * The way of a new connection, as far as the store knows it. Pure. `explain-connection.ts` asks the nodes about the rest.
+ *
+ *   source ─► name ─► service and its members ─► target ─► rule
+ */
+import type { Network } from "#gen/api/blixard/v1/network_pb.ts";
+import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
+import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
+import type { KindView, ObjectOf } from "#kinds/kind.ts";
+import { addressScope, networkKind, networkOf, objectsIn, vmsIn } from "#kinds/network.ts";
+import { ruleKind, ruleOf, ruleText } from "#kinds/rule.ts";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { addressToNumber } from "#model/network/address-range.ts";
+import type { PortRange } from "#model/network/network.ts";
+import { OUTSIDE, portRangeText } from "#model/network/network-texts.ts";
+import { isInRange } from "#model/network/plan-address.ts";
+import { planConnection, selects } from "#model/network/plan-connection.ts";
+import { whyNotServing } from "#model/network/service-members.ts";
+import { projectOption } from "#model/project.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+
+export interface WantedConnection {
+  readonly project: string;
+  readonly source: Vm | typeof OUTSIDE;
+  readonly host: string;
+  readonly protocol: PortRange["protocol"];
+  readonly port: number;
+}
+
+export interface Step {
+  readonly stage: "source" | "name" | "service" | "target" | "rule" | "node" | "path" | "port";
+  readonly result: "passed" | "blocked" | "unknown";
+  readonly message: string;
+  readonly hint?: string;
+  readonly change?: Change | undefined;
+}
+
+export interface Way {
+  /** Only the last one can be blocked. */
+  readonly steps: readonly Step[];
+  /** The VMs that may get the connection. Empty if it is blocked, or leaves the network. */
+  readonly targets: readonly Target[];
+}
+
+export interface Target {
+  readonly vm: Vm;
+  readonly networkId: string;
+  readonly port: number;
+  /** What is known about this VM alone. */
+  readonly steps: readonly Step[];
+}
+
+type View = KindView & Pick<StoreView, "findVm">;
+type Named = { readonly service: ObjectOf<Service> } | { readonly vm: Vm };
+
+const MAXIMUM_NAMED = 3;
+
+export const passed = (stage: Step["stage"], message: string): Step => ({ stage, result: "passed", message });
+export const blocked = (stage: Step["stage"], message: string, hint: string): Step => ({
+  stage,
+  result: "blocked",
+  message,
+  hint,
+});
+
+export function planWay(view: View, wanted: WantedConnection): Way {
+  const { source, project, host } = wanted;
+  if (source === OUTSIDE) return wayFromOutside(view, wanted);
+  const { name, networkAddress } = source.intent;
+  const network = view.objectById(networkKind, networkAddress?.networkId ?? "");
+  if (network === undefined) {
+    const hint = `Add it to one with ${command(project, `vm update ${name} --network NETWORK`)}, and restart it.`;
+    return end(blocked("source", `${name} is not in a private network`, hint));
+  }
+  if (!isUp(source)) return end(notUp("source", source));
+  const first = passed(
+    "source",
+    `${name} has the address ${networkAddress?.address} in network ${network.metadata.name}`,
+  );
+  const named = resolve(view, network, host);
+  if (named === undefined) return end(first, wayToUnknown(view, network, wanted));
+  const rest =
+    "vm" in named ? wayToVm(view, network, wanted, named.vm) : wayToService(view, network, wanted, named.service);
+  return { ...rest, steps: [first, ...rest.steps] };
+}
+
+function end(...steps: readonly Step[]): Way {
+  return { steps, targets: [] };
+}
+
+/** As the name server of the network answers. */
+function resolve(view: View, network: ObjectOf<Network>, host: string): Named | undefined {
+  const { id, name, project } = network.metadata;
+  const holder = view.claims(addressScope(id)).get(host);
+  const suffix = `.${name}.internal`;
+  const plain = host.toLowerCase().replace(/\.$/, "");
+  const short = holder?.name ?? (plain.endsWith(suffix) ? plain.slice(0, -suffix.length) : plain);
+  const service = holder?.kind === "vm" ? undefined : view.object(serviceKind, project, short);
+  if (service?.assigned?.networkId === id) return { service };
+  const vm = view.findVm(short, project);
+  return vm?.intent.name === short && vm.intent.networkAddress?.networkId === id ? { vm } : undefined;
+}
+
+function wayToUnknown(view: View, network: ObjectOf<Network>, { host, project }: WantedConnection): Step {
+  const { name, range, egress } = networkOf(network);
+  const listing = `${command(project, "vm list")} and ${command(project, "service list")} show names and addresses.`;
+  if (isInRange(range, host)) return blocked("name", `nothing has the address ${host} in network ${name}`, listing);
+  const [short = ""] = host.split(".");
+  const isInternal = addressToNumber(host) === undefined && (short === host || /\.internal\.?$/.test(host));
+  if (isInternal) {
+    const isElsewhere =
+      view.findVm(short, project) !== undefined || view.object(serviceKind, project, short) !== undefined;
+    return isElsewhere
+      ? blocked(
+          "name",
+          `${host} is not in network ${name}`,
+          "Networks are sealed from each other. Put both in one network.",
+        )
+      : blocked("name", `network ${name} has no VM or service named ${host}`, listing);
+  }
+  if (!egress) {
+    const hint = `Allow it with ${command(project, `network update ${name} --egress`)}.`;
+    return blocked("name", `${host} is outside of network ${name}, which has no egress`, hint);
+  }
+  const message = `${host} is outside of network ${name}, which has egress. Guests never reach the nodes this way`;
+  return { stage: "name", result: "unknown", message };
+}
+
+function wayFromOutside(view: View, wanted: WantedConnection): Way {
+  const { project, host } = wanted;
+  const service = view.object(serviceKind, project, host);
+  const network = view.objectById(networkKind, service?.assigned?.networkId ?? "");
+  if (service === undefined || network === undefined) {
+    const hint = `Clients outside reach only published services. ${command(project, "service list")} shows them.`;
+    return end(blocked("name", `there is no service named ${host}`, hint));
+  }
+  if (service.spec.publish === "" && service.spec.address === "") {
+    const hint = `Publish it with ${command(project, `service update ${host} --publish 0.0.0.0:${wanted.port}`)}.`;
+    return end(blocked("service", `service ${host} is not published`, hint));
+  }
+  return wayToService(view, network, wanted, service);
+}
+
+function wayToVm(view: View, network: ObjectOf<Network>, wanted: WantedConnection, vm: Vm): Way {
+  const { name, networkAddress } = vm.intent;
+  const step = passed("name", `${wanted.host} is VM ${name}, at ${networkAddress?.address}`);
+  if (!isUp(vm)) return end(step, notUp("target", vm));
+  return { steps: [step], targets: [targetOf(rulesOf(view, network), network, wanted, vm)] };
+}
+
+function wayToService(
+  view: View,
+  network: ObjectOf<Network>,
+  wanted: WantedConnection,
+  object: ObjectOf<Service>,
+): Way {
+  const service = serviceOf(object);
+  const { name, address, published, protocol } = service;
+  const isInside = wanted.source !== OUTSIDE;
+  const step = passed(
+    "name",
+    `${wanted.host} is service ${name}${isInside ? `, at ${address}` : ", which is published"}`,
+  );
+  const stop = (message: string, hint: string): Way =>
+    end(step, { ...blocked("service", message, hint), change: object.metadata.updated });
+  const port = isInside ? service.port : (published?.hostPort ?? service.port);
+  if (wanted.protocol !== protocol || wanted.port !== port) {
+    const own = portText({ protocol, port });
+    return stop(`service ${name} answers at port ${own}, not at ${portText(wanted)}`, `Connect to port ${own}.`);
+  }
+  const selected = vmsIn(view, network)
+    .filter(({ intent }) => selects(service.selector, intent.spec.labels))
+    .toArray();
+  if (selected.length === 0) {
+    const labels = object.spec.select.join(",");
+    const hint = `Give its VMs these labels, or change ${command(wanted.project, `service update ${name} --select`)}.`;
+    return stop(`service ${name} selects ${labels}, and no VM in the network has these labels`, hint);
+  }
+  const [serving, idle] = [true, false].map((wants) =>
+    selected.filter((vm) => (whyNotServing(service, vm) === "") === wants),
+  );
+  const problems = listed((idle ?? []).map((vm) => `${vm.intent.name}: ${whyNotServing(service, vm)}`));
+  if (serving === undefined || serving.length === 0) {
+    const hint = `${command(wanted.project, `service get ${name}`)} shows all of its VMs.`;
+    return stop(`no VM of service ${name} takes connections (${problems})`, hint);
+  }
+  const names = listed(serving.map(({ intent }) => intent.name));
+  const members = passed(
+    "service",
+    `service ${name} sends it to ${names}${problems === "" ? "" : `, but not to ${problems}`}`,
+  );
+  const rules = rulesOf(view, network);
+  const targets = serving.map((vm) => targetOf(rules, network, { ...wanted, port: service.targetPort }, vm));
+  return { steps: [step, members], targets };
+}
+
+function rulesOf(view: View, { metadata }: ObjectOf<Network>) {
+  return new Map(objectsIn(view, ruleKind, metadata).map((object) => [ruleOf(object), object]));
+}
+
+function targetOf(
+  rules: ReturnType<typeof rulesOf>,
+  network: ObjectOf<Network>,
+  wanted: WantedConnection,
+  vm: Vm,
+): Target {
+  const { source, protocol, port, project } = wanted;
+  const { name, spec } = vm.intent;
+  const from = source === OUTSIDE ? source : source.intent.spec.labels;
+  const verdict = planConnection([...rules.keys()], { from, to: spec.labels, protocol, port });
+  const target = { vm, networkId: network.metadata.id, port };
+  if (verdict.kind === "open") {
+    return { ...target, steps: [passed("rule", `no rule names ${name} as its target, so it accepts everything`)] };
+  }
+  const objects = (verdict.kind === "allowed" ? [verdict.rule] : verdict.rules).flatMap(
+    (rule) => rules.get(rule) ?? [],
+  );
+  const texts = listed(objects.map(({ metadata, spec: rule }) => `${metadata.name} (${ruleText(rule)})`));
+  // Of several rules, the one that changed last is the most likely cause of a surprise.
+  const change = objects
+    .map(({ metadata }) => metadata.updated)
+    .reduce((last, next) => ((next?.time?.seconds ?? 0n) > (last?.time?.seconds ?? 0n) ? next : last));
+  if (verdict.kind === "allowed")
+    return { ...target, steps: [{ ...passed("rule", `rule ${texts} allows it`), change }] };
+  const who = source === OUTSIDE ? "a client outside" : source.intent.name;
+  const options = `${labelOption("from", from)}${labelOption("to", spec.labels)} --port ${portText(wanted)}`;
+  const step = blocked(
+    "rule",
+    `no rule allows ${who} to reach ${name} at port ${portText(wanted)}. It accepts only what these allow: ${texts}`,
+    `To allow it: ${command(project, `network allow ${network.metadata.name}${options}`)}.`,
+  );
+  return { ...target, steps: [{ ...step, change }] };
+}
+
+function labelOption(name: string, labels: Readonly<Record<string, string>> | typeof OUTSIDE): string {
+  if (labels === OUTSIDE) return ` --${name} ${OUTSIDE}`;
+  // Without the option, the suggested rule would be about all VMs.
+  const [key, value] = Object.entries(labels).find(([, text]) => /^[\w./-]+$/.test(text)) ?? ["KEY", "VALUE"];
+  return ` --${name} ${key}=${value}`;
+}
+
+function isUp({ status }: Vm): boolean {
+  return status.state === "running" || status.state === "migrating" || status.state === "starting";
+}
+
+function notUp(stage: Step["stage"], { intent: { name, project }, status }: Vm): Step {
+  return blocked(
+    stage,
+    `${name} is ${status.state}: ${status.message}`,
+    `${command(project, `explain vm ${name}`)} says why.`,
+  );
+}
+
+export function portText({ protocol, port }: Pick<WantedConnection, "protocol" | "port">): string {
+  return portRangeText({ protocol, first: port, last: port });
+}
+
+function listed(items: readonly string[]): string {
+  const more = items.length - MAXIMUM_NAMED;
+  return `${items.slice(0, MAXIMUM_NAMED).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}
+
+export function command(project: string, words: string): string {
+  return `\`blixard ${words}${projectOption(project)}\``;
+}

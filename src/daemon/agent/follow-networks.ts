@@ -1,0 +1,29 @@
+/** Gives the data plane of private networks what the servers deliver to this node. */
+import { createNodeNetworks, type NodeServices } from "#agent/node/node-networks.ts";
+import { followObjects } from "#agent/node/node-objects.ts";
+import type { NetworkPlane } from "#network/network-plane.ts";
+import type { ClusterLink } from "../cluster/cluster-link.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+
+/** Call this before the agent starts, because a guest that starts waits for its network. */
+export function followNetworks(
+  { identity, clock, random, telemetry }: StartEnvironment,
+  { controlPlane }: Pick<ClusterLink, "controlPlane">,
+  plane: NetworkPlane,
+  lifecycle: Lifecycle,
+): NodeServices {
+  const objects = followObjects({ controlPlane, clock, random, logger: telemetry.logger });
+  const networks = createNodeNetworks({ nodeId: identity.nodeId, plane, objects, clock });
+  const stopping = new AbortController();
+  const following = telemetry.tracing.run(undefined, () => {
+    objects.start();
+    return networks.follow(stopping.signal);
+  });
+  async function stop(): Promise<void> {
+    stopping.abort();
+    await Promise.all([following, objects.stop()]);
+  }
+  lifecycle.started({ name: "delivered objects", stop, stopTimeoutMs: 2_000 });
+  return networks;
+}

@@ -1,0 +1,52 @@
+/** What nodes get with their networks: the VMs in them, and the nodes to which packets may go. */
+import { create } from "@bufbuild/protobuf";
+import {
+  type NetworkMember,
+  NetworkMemberSchema,
+  type NetworkPeer,
+  NetworkPeerSchema,
+} from "#gen/api/blixard/node/v1/network_pb.ts";
+import { healthOf } from "#model/network/service-members.ts";
+import { currentMigration } from "#model/vm/vm-migration.ts";
+import type { DerivedKind } from "./kind.ts";
+
+export const memberKind: DerivedKind<NetworkMember> = {
+  name: "network-member",
+  schema: NetworkMemberSchema,
+  derive(vm) {
+    const { intent, placement } = vm;
+    const { id: vmId, name, project, spec, networkAddress } = intent;
+    if (networkAddress === undefined || spec.network.kind !== "private") return undefined;
+    const { passingServiceIds, failingServiceIds, ...health } = healthOf(vm);
+    const message = create(NetworkMemberSchema, {
+      vmId,
+      name,
+      labels: spec.labels,
+      ...networkAddress,
+      nodeId: placement?.nodeId ?? "",
+      epoch: BigInt(placement?.epoch ?? 0),
+      nextNodeId: currentMigration(placement)?.toNodeId ?? "",
+      ...health,
+      passingServiceIds: [...passingServiceIds],
+      failingServiceIds: [...failingServiceIds],
+    });
+    return { group: { kind: "network", project, name: spec.network.network }, message };
+  },
+};
+
+export const peerKind: DerivedKind<NetworkPeer> = {
+  name: "network-peer",
+  schema: NetworkPeerSchema,
+  deriveFromNode({ id: nodeId, tunnel, alive, draining, removed }) {
+    if (tunnel === undefined || removed) return undefined;
+    const { address, port, wireGuard } = tunnel;
+    return create(NetworkPeerSchema, {
+      nodeId,
+      address,
+      port,
+      wireGuardPublicKey: wireGuard?.publicKey ?? "",
+      wireGuardPort: wireGuard?.port ?? 0,
+      isHealthy: alive && !draining,
+    });
+  },
+};

@@ -1,0 +1,31 @@
+/** What ties a VM to objects: its project, its network, and its address in it. Pure. */
+import type { VmIntent } from "#model/vm/vm.ts";
+import type { KindView } from "./kind.ts";
+import { type Links, noLinks, useOfProject } from "./links.ts";
+import { claimOfAddress, findNetwork, planAddress, useOfNetwork } from "./network.ts";
+
+/** The network of pending settings counts too, so that it still exists when the VM starts in it. */
+export function linksOfVm(intent: VmIntent | undefined): Links {
+  if (intent === undefined) return noLinks;
+  const { project, spec, pending, networkAddress } = intent;
+  const networks = [spec.network, pending?.spec.network].flatMap((network) =>
+    network?.kind === "private" ? [{ ...useOfNetwork(network.network), project }] : [],
+  );
+  return {
+    uses: [useOfProject(project), ...networks],
+    claims: networkAddress === undefined ? [] : [claimOfAddress(networkAddress.networkId, networkAddress.address)],
+  };
+}
+
+/**
+ * The VM with an address in its network. It keeps the one that it has for as long as it stays in that network.
+ * @throws BlixardError OBJECT_NOT_FOUND, NETWORK_FULL
+ */
+export function withAddress(view: KindView, before: VmIntent | undefined, intent: VmIntent): VmIntent {
+  const { network } = intent.spec;
+  if (network.kind !== "private") return intent.networkAddress ? { ...intent, networkAddress: undefined } : intent;
+  const earlier = before?.spec.network;
+  if (earlier?.kind === "private" && earlier.network === network.network) return intent;
+  const found = findNetwork(view, intent.project, network.network);
+  return { ...intent, networkAddress: { networkId: found.metadata.id, address: planAddress(view, found, intent.id) } };
+}

@@ -1,0 +1,52 @@
+/** Selectors, ports and checks as users write them. Pure. */
+import { parseLabelTerm } from "../vm/label-term.ts";
+import { ANY_ADDRESS, isOnEveryMachine } from "../vm/vm-network.ts";
+import { addressToNumber } from "./address-range.ts";
+import type { HealthCheck, NetworkRule, NetworkService, PortRange, Selector } from "./network.ts";
+
+export const OUTSIDE = "outside";
+const HIGHEST_PORT = 65_535;
+
+/** @param terms valid */
+export function readSelector(terms: readonly string[]): Selector {
+  return terms.flatMap((term) => parseLabelTerm(term) ?? []);
+}
+
+export function readSource(terms: readonly string[]): NetworkRule["from"] {
+  return terms.includes(OUTSIDE) ? OUTSIDE : readSelector(terms);
+}
+
+/** Reads `5432`, `8000-8100`, `53/udp` or `icmp`. Undefined: the text is none of them. */
+export function readPortRange(text: string): PortRange | undefined {
+  if (text === "icmp") return { protocol: "icmp", first: 0, last: 0 };
+  const [, firstText, lastText = firstText, protocol] = /^(\d+)(?:-(\d+))?(?:\/(tcp|udp))?$/.exec(text) ?? [];
+  const [first, last] = [Number(firstText), Number(lastText)];
+  if (!(first >= 1 && first <= last && last <= HIGHEST_PORT)) return undefined;
+  return { protocol: protocol === "udp" ? "udp" : "tcp", first, last };
+}
+
+export function portRangeText({ protocol, first, last }: PortRange): string {
+  if (protocol === "icmp") return protocol;
+  return `${first === last ? first : `${first}-${last}`}${protocol === "udp" ? "/udp" : ""}`;
+}
+
+/** Reads `8080`, which is on the loopback interface, or `0.0.0.0:8080`. Undefined: every node cannot listen there. */
+export function readPublished(text: string): NetworkService["published"] {
+  const [, hostAddress = "127.0.0.1", portText] = /^(?:([\d.]+):)?(\d+)$/.exec(text) ?? [];
+  const hostPort = Number(portText);
+  const isValid = addressToNumber(hostAddress) !== undefined && hostPort >= 1 && hostPort <= HIGHEST_PORT;
+  return isValid && isOnEveryMachine(hostAddress) ? { hostAddress, hostPort } : undefined;
+}
+
+/** Whether one machine of a LAN can have this address. */
+export function isLanAddress(text: string): boolean {
+  const isSpecial = text === ANY_ADDRESS || /^(?:0|127|169\.254)\./.test(text) || Number.parseInt(text, 10) >= 224;
+  return addressToNumber(text) !== undefined && !isSpecial;
+}
+
+/** Reads `tcp` or `http:/path`. Undefined: the text is neither. */
+export function readCheck(text: string): HealthCheck | undefined {
+  if (text === "tcp") return { kind: "tcp" };
+  const path = /^http:(\/(?!\/)[!-~]*)$/.exec(text)?.[1];
+  return path === undefined ? undefined : { kind: "http", path };
+}

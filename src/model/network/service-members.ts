@@ -1,0 +1,46 @@
+/** Which VMs get the new connections of a service. Servers and nodes use the same rule. Pure. */
+import type { Vm } from "../vm/vm.ts";
+import { GUEST_ARRIVED } from "../vm/vm-migration.ts";
+import type { NetworkService } from "./network.ts";
+import { selects } from "./plan-connection.ts";
+
+export interface MemberHealth {
+  readonly isReady: boolean;
+  readonly passingServiceIds: readonly string[];
+  readonly failingServiceIds: readonly string[];
+  /** It passed its checks on its previous node, or it will fail them here in a moment. */
+  readonly hasMoved: boolean;
+}
+
+/** A VM is not ready from the moment at which someone asks it to stop. So it leaves its services before it stops. */
+export function healthOf({ intent, placement, status }: Vm): MemberHealth {
+  const { checks = [] } = status;
+  const staysUp = intent.desiredState === "running" && status.observedRestartGeneration >= intent.restartGeneration;
+  // Between two nodes, the guest is halted for a moment. Connections wait for it, and need not be refused.
+  const isMoving = status.state === "migrating";
+  return {
+    isReady: staysUp && placement?.nodeId !== undefined && (status.state === "running" || isMoving),
+    passingServiceIds: checks.filter(({ isPassing }) => isPassing).map(({ serviceId }) => serviceId),
+    failingServiceIds: checks.filter(({ isPassing }) => !isPassing).map(({ serviceId }) => serviceId),
+    hasMoved: isMoving || status.reason === GUEST_ARRIVED,
+  };
+}
+
+export function serves(
+  { id, selector, check }: Pick<NetworkService, "id" | "selector" | "check">,
+  member: MemberHealth & { readonly labels: Readonly<Record<string, string>> },
+): boolean {
+  if (!member.isReady || !selects(selector, member.labels)) return false;
+  if (check === undefined || member.passingServiceIds.includes(id)) return true;
+  return member.hasMoved && !member.failingServiceIds.includes(id);
+}
+
+/** Why a VM that the service selects gets no new connections. Empty: it gets them. */
+export function whyNotServing(service: Pick<NetworkService, "id" | "selector" | "check">, vm: Vm): string {
+  const health = healthOf(vm);
+  if (serves(service, { ...health, labels: vm.intent.spec.labels })) return "";
+  const { state, checks } = vm.status;
+  if (!health.isReady) return state === "running" || state === "migrating" ? "it is about to stop" : `it is ${state}`;
+  const result = checks?.find(({ serviceId }) => serviceId === service.id);
+  return result === undefined ? "its check has not run yet" : `its check fails: ${result.message}`;
+}

@@ -1,0 +1,56 @@
+/** The data planes of all nodes: this node's own, or a call to another node. */
+import { NodeNetworkService, type ProbePathResponse } from "#gen/api/blixard/node/v1/network_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import type { NetworkFlow, NetworkPlane, NodePlanes, PathReport } from "#network/network-plane.ts";
+import { translateRpcErrors } from "#wire/rpc-error.ts";
+import type { PeerConnections } from "./peer-connections.ts";
+
+export interface ClusterNetworksOptions {
+  readonly nodeId: string;
+  readonly local: Pick<NetworkPlane, "inspect" | "probePath" | "probePort">;
+  readonly peers: PeerConnections;
+  /** `host:port` of a node's API. */
+  readonly addressOf: (nodeId: string) => string | undefined;
+}
+
+/** A probe that gets no answer takes a few seconds. */
+const timeoutMs = 8_000;
+
+export function createClusterNetworks({ nodeId: ownId, local, peers, addressOf }: ClusterNetworksOptions): NodePlanes {
+  function clientOf(nodeId: string) {
+    const address = addressOf(nodeId);
+    if (address !== undefined) return peers.client(NodeNetworkService, address);
+    throw new BlixardError("NODE_UNREACHABLE", `${nodeId} has no address for other nodes`);
+  }
+
+  return {
+    async inspect(nodeId, networkId, signal) {
+      if (nodeId === ownId) return local.inspect(networkId);
+      const report = await translateRpcErrors(() => clientOf(nodeId).readNetwork({ networkId }, { signal, timeoutMs }));
+      const flows = report.flows.map(({ protocol, verdict, ...flow }): NetworkFlow => ({
+        ...flow,
+        protocol: protocol === "udp" || protocol === "icmp" ? protocol : "tcp",
+        verdict: verdict === "refused" ? verdict : "allowed",
+      }));
+      return report.present ? { ...report, flows, paths: report.paths.map(pathFromMessage) } : undefined;
+    },
+    async probePath(nodeId, networkId, toNodeId, signal) {
+      if (nodeId === ownId) return local.probePath(networkId, toNodeId, signal);
+      const request = { networkId, nodeId: toNodeId };
+      return pathFromMessage(
+        await translateRpcErrors(() => clientOf(nodeId).probePath(request, { signal, timeoutMs })),
+      );
+    },
+    async probePort(nodeId, vmId, port, signal) {
+      if (nodeId === ownId) return local.probePort(vmId, port, signal);
+      const { state } = await translateRpcErrors(() =>
+        clientOf(nodeId).probePort({ vmId, port }, { signal, timeoutMs }),
+      );
+      return state === "listening" || state === "refused" ? state : "silent";
+    },
+  };
+}
+
+function pathFromMessage({ nodeId, state, message }: ProbePathResponse): PathReport {
+  return { nodeId, message, state: state === "good" || state === "small_mtu" ? state : "blocked" };
+}

@@ -1,0 +1,328 @@
+/** Networks, rules and services through the commands and a server. The nodes' answers are given by each test. */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { describe, test, type TestContext } from "node:test";
+import { runCli } from "#cli/run-cli.ts";
+import { addressScope, networkKind } from "#kinds/network.ts";
+import { serviceKind } from "#kinds/service.ts";
+import type { NodeRegistration } from "#model/cluster/node.ts";
+import type { Vm, VmStatus } from "#model/vm/vm.ts";
+import type { NetworkReport, NodePlanes } from "#network/network-plane.ts";
+import { placementKey, statusKey } from "#store/kv/keys.ts";
+import { placementCodec } from "#store/records/placement-codec.ts";
+import { vmStatusCodec } from "#store/records/vm-status-codec.ts";
+import { putRecord } from "#store/writes/transaction-parts.ts";
+import { type ApiFixture, type ApiFixtureOptions, startApi } from "#test/support/api-server.ts";
+import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { anImage, aRegistration, aStatus } from "#test/support/store-fixtures.ts";
+
+const quietNode: NetworkReport = { problems: [], flows: [], isTruncated: false, paths: [], floatingServiceIds: [] };
+const workingPlanes: NodePlanes = {
+  inspect: async () => quietNode,
+  probePath: async (_from, _networkId, nodeId) => ({ nodeId, state: "good", message: "" }),
+  probePort: async () => "listening",
+};
+
+function commandsAt({ addresses }: ApiFixture) {
+  async function run(line: string) {
+    const io = new FakeCliIo({
+      environment: { BLIXARD_ENDPOINT: `unix:${addresses.unix}` },
+      randomHex: (bytes) => randomBytes(bytes).toString("hex"),
+    });
+    return { exitCode: await runCli(line.split(" "), io), text: io.output + io.errors };
+  }
+  const expecting = (isSuccess: boolean) => async (line: string) => {
+    const { exitCode, text } = await run(line);
+    assert.equal(exitCode === 0, isSuccess, `${line}: ${text}`);
+    return text;
+  };
+  return { succeed: expecting(true), fail: expecting(false) };
+}
+
+async function registerNode({ nodes, cache }: ApiFixture, node: Partial<NodeRegistration>): Promise<void> {
+  const registration = aRegistration({ tunnel: { address: "192.0.2.1", port: 7002, wireGuard: undefined }, ...node });
+  const { revision } = await nodes.register({ registration, instanceId: "first", leaseTtlMs: 600_000 });
+  await cache.waitForRevision(revision, new AbortController().signal);
+}
+
+/** What the scheduler and the node would store. */
+async function runVmOn({ store, cache }: ApiFixture, { intent }: Vm, nodeId: string, status: Partial<VmStatus> = {}) {
+  const vmId = intent.id;
+  const placement = {
+    vmId,
+    nodeId,
+    refusals: [],
+    timeMs: 0,
+    attempts: 1,
+    epoch: 1,
+    move: undefined,
+    history: [],
+    exits: [],
+  };
+  const success = [
+    putRecord(placementKey(vmId), placementCodec, placement),
+    putRecord(statusKey(nodeId, vmId), vmStatusCodec, aStatus({ vmId, nodeId, ...status })),
+  ];
+  await cache.waitForRevision((await store.transact({ compare: [], success })).revision, new AbortController().signal);
+}
+
+async function prepare(context: TestContext, options: ApiFixtureOptions = {}, node: Partial<NodeRegistration> = {}) {
+  const api = await startApi(context, { planes: workingPlanes, ...options });
+  await api.manifests.create(anImage());
+  for (const id of ["node-1", "node-2"]) await registerNode(api, { id, ...node });
+  const vmOf = (name: string) => api.cache.snapshot().findVm(name, "default") ?? assert.fail(`no VM ${name}`);
+  const run = (name: string, nodeId: string, status?: Partial<VmStatus>) => runVmOn(api, vmOf(name), nodeId, status);
+  return { api, ...commandsAt(api), vmOf, run, addressOf: (name: string) => vmOf(name).intent.networkAddress?.address };
+}
+
+/** web-1 on node-1 and db on node-2 run in network shop. */
+async function prepareShop(context: TestContext, planes: Partial<NodePlanes> = {}) {
+  const scene = await prepare(context, { planes: { ...workingPlanes, ...planes } });
+  await scene.succeed("network create shop");
+  for (const [name, label, nodeId] of [
+    ["web-1", "web", "node-1"],
+    ["db", "db", "node-2"],
+  ] as const) {
+    await scene.succeed(`vm create ${name} --image demo --network shop --label app=${label}`);
+    await scene.run(name, nodeId);
+  }
+  return scene;
+}
+
+describe("addresses", () => {
+  test("VMs and services that two servers create at once fill a range, and no address is held twice", async (context) => {
+    const { api, succeed, fail } = await prepare(context);
+    const other = commandsAt(await startApi(context, { store: api.store }));
+    await succeed("network create shop --range 10.9.0.0/26");
+    const lines = Array.from({ length: 61 }, (_, index) =>
+      index < 55
+        ? `vm create vm-${index} --image demo --network shop`
+        : `service create s-${index} --network shop --select a=b --port 80`,
+    );
+    await Promise.all(lines.map((line, index) => (index % 2 === 0 ? succeed(line) : other.succeed(line))));
+    assert.match(
+      await fail("vm create more --image demo --network shop"),
+      /all 61 addresses of network shop .* are in use/,
+    );
+    const view = api.cache.snapshot();
+    const addresses = [
+      ...view.vms().map(({ intent }) => intent.networkAddress?.address),
+      ...view.objects(serviceKind).map(({ assigned }) => assigned?.address),
+    ];
+    assert.equal(new Set(addresses).size, 61);
+    assert.equal(view.findVm("more", "default"), undefined);
+  });
+
+  test("a VM keeps its address through changes, and gives it up only with its network", async (context) => {
+    const { api, succeed, fail, addressOf } = await prepare(context);
+    await succeed("network create shop");
+    await succeed("network create blog");
+    await succeed("vm create web --image demo --network shop");
+    const address = addressOf("web") ?? "";
+    assert.match(await succeed("vm get web"), new RegExp(`^Address +${address}$`, "m"));
+    for (const line of ["vm stop web", "vm update web --label a=b --vcpus 2", "vm start web"]) await succeed(line);
+    assert.equal(addressOf("web"), address);
+    assert.match(await fail("network delete shop"), /network shop is used by VM web/);
+
+    await succeed("vm update web --network blog");
+    assert.match(addressOf("web") ?? "", /^10\.151\./);
+    const { id } = api.cache.snapshot().object(networkKind, "default", "shop")?.metadata ?? assert.fail();
+    assert.equal(api.cache.snapshot().claims(addressScope(id)).size, 0);
+    await succeed("network delete shop");
+  });
+
+  test("a running VM stays in its network until its restart, and the next network cannot be deleted before", async (context) => {
+    const { succeed, fail, addressOf } = await prepareShop(context);
+    await succeed("network create blog");
+    const address = addressOf("db");
+    await succeed("vm update db --network blog");
+    assert.equal(addressOf("db"), address);
+    assert.match(await fail("network delete blog"), /is used by VM db/);
+    await succeed("vm restart db");
+    assert.match(addressOf("db") ?? "", /^10\.151\./);
+  });
+
+  test("a VM cannot join a network that does not exist, or one of another project", async (context) => {
+    const { succeed, fail } = await prepare(context);
+    await succeed("project create blog");
+    await succeed("network create shop --project blog");
+    assert.match(await fail("vm create web --image demo --network shop"), /there is no network shop \(/);
+  });
+});
+
+describe("a new network", () => {
+  test("is refused if its range contains a node, or if its name means another kind of network", async (context) => {
+    const { fail } = await prepare(context, {}, { hostAddresses: ["10.9.3.4"] });
+    assert.match(await fail("network create shop --range 10.9.0.0/16"), /contains 10\.9\.3\.4, which a node has/);
+    assert.match(await fail("network create user"), /"user" is not a name for a network/);
+  });
+
+  test("is refused with the nodes' reason if none of them can have it", async (context) => {
+    const { fail } = await prepare(context, {}, { tunnel: undefined, noTunnelReason: "it does not run as root" });
+    assert.match(
+      await fail("network create shop"),
+      /no node can have private networks \(node-1: it does not run as root\)/,
+    );
+  });
+
+  test("is encrypted if all nodes have WireGuard, and says plainly if it is not", async (context) => {
+    const tunnel = { address: "192.0.2.1", port: 7002, wireGuard: { publicKey: "key", port: 7003 } };
+    const { api, succeed } = await prepare(context, {}, { tunnel });
+    assert.doesNotMatch(await succeed("network create shop"), /warning/);
+    await registerNode(api, { id: "node-3" });
+    assert.match(await succeed("network create blog"), /not encrypted: node-3 had no WireGuard/);
+    assert.match(await succeed("network list"), /^blog +\S+ +no +no .*\nshop +\S+ +no +yes /m);
+  });
+});
+
+describe("rules and services", () => {
+  test("`network allow` creates one rule however often it runs, and `network revoke` deletes it", async (context) => {
+    const { succeed, fail } = await prepareShop(context);
+    const options = "shop --from app=web --to app=db --port 5432";
+    assert.match(
+      await succeed(`network allow ${options}`),
+      /^rule shop-web-to-db-\w+ allows connections from app=web to app=db on port 5432\n$/,
+    );
+    assert.match(await succeed(`network allow ${options}/tcp`), /already allows/);
+    assert.match(await succeed(`network revoke ${options}`), /is deleted/);
+    assert.match(await fail(`network revoke ${options}`), /network shop has no rule from app=web/);
+  });
+
+  test("a selector that matches nothing gets a warning, and settings that cannot work are refused", async (context) => {
+    const { succeed, fail } = await prepareShop(context);
+    assert.match(await succeed("network allow shop --to app=bd"), /warning: No VM in network shop matches app=bd now/);
+    const service = "service create web --network shop --select app=wbe --port 80";
+    for (const [line, reason] of [
+      ["network allow shop --port 70000", /"70000" is not a port/],
+      ["network allow shop --from outside --from app=web", /clients from outside have no labels/],
+      [`${service} --publish 192.0.2.9:80`, /not every node can listen/],
+      [`${service} --address 10.150.0.9`, /is inside the private network/],
+      [`${service} --address 192.0.2.1`, /a node has the address/],
+      [`${service} --check http://localhost/`, /is not a check/],
+      [`${service} --protocol udp --check tcp`, /checks use TCP/],
+    ] as const) {
+      assert.match(await fail(line), reason);
+    }
+    assert.match(await succeed(service), /warning: No VM in network shop matches app=wbe now/);
+  });
+
+  test("a published port belongs to one service or VM", async (context) => {
+    const { succeed, fail, run } = await prepareShop(context);
+    await succeed("vm create old --image demo --publish 0.0.0.0:9090:80");
+    await run("old", "node-1");
+    const create = (name: string, port: number) =>
+      `service create ${name} --network shop --select app=web --port 80 --publish ${port}`;
+    await succeed(create("web", 8080));
+    assert.match(await fail(create("second", 8080)), /port 8080\/tcp is already used by service web/);
+    assert.match(await fail(create("second", 9090)), /port 9090\/tcp is already used by VM old/);
+  });
+
+  test("a VM gets connections while it is ready and passes the check, and none once it is asked to stop", async (context) => {
+    const { api, succeed, run } = await prepareShop(context);
+    await succeed("service create web --network shop --select app=web --port 80 --check http:/healthz");
+    const serviceId = api.cache.snapshot().object(serviceKind, "default", "web")?.metadata.id ?? "";
+    const check = { serviceId, serviceName: "web", timeMs: 1_800_000_000_000 };
+    assert.match(await succeed("service get web"), /web-1 at \S+ on node-1 gets none: its check has not run yet/);
+    await run("web-1", "node-1", { checks: [{ ...check, isPassing: false, message: "status 503" }] });
+    assert.match(await succeed("service get web"), /gets none: its check fails: status 503/);
+    assert.match(await succeed("vm get web-1"), /^Checks +web fails since \S+: status 503$/m);
+    await run("web-1", "node-1", { checks: [{ ...check, isPassing: true, message: "" }] });
+    assert.match(await succeed("service get web"), /Serving +1 of 1\n/);
+    await succeed("vm restart web-1");
+    assert.match(await succeed("service get web"), /gets none: it is about to stop/);
+  });
+});
+
+describe("explain connection", () => {
+  test("follows the whole way, and names the rule that allows it and who changed that", async (context) => {
+    const { succeed, addressOf } = await prepareShop(context);
+    await succeed("network allow shop --from app=web --to app=db --port 5432 --name web-to-db");
+    const text = await succeed("explain connection web-1 db.shop.internal:5432");
+    assert.equal(
+      text.replace(/changed \S+/, "changed TIME").replace(/trace \w+/, "trace ID"),
+      `web-1 can reach db.shop.internal:5432
+
+ok       source   web-1 has the address ${addressOf("web-1")} in network shop
+ok       name     db.shop.internal is VM db, at ${addressOf("db")}
+ok       rule     rule web-to-db (from app=web to app=db on port 5432) allows it
+                  last changed TIME by owner, trace ID
+ok       path     full packets get from node-1 to node-2 and back
+ok       port     a program in db accepts connections at port 5432
+`,
+    );
+  });
+
+  test("stops at a name, a service or a rule, and the command that it suggests removes the obstacle", async (context) => {
+    const { succeed, fail, run } = await prepareShop(context);
+    await succeed("network create blog");
+    await succeed("vm create other --image demo --network blog");
+    await succeed("network allow shop --from app=admin --to app=db");
+    await succeed("service create data --network shop --select app=db --port 5000 --target-port 5432");
+    assert.match(await fail("explain connection web-1 bd:5432"), /network shop has no VM or service named bd/);
+    assert.match(await fail("explain connection web-1 other:22"), /other is not in network shop/);
+    assert.match(await fail("explain connection web-1 data:5432"), /service data answers at port 5000, not at 5432/);
+    for (const line of ["web-1 data:5000", "web-1 example.org:443", "outside data:5000"]) {
+      const hint = /`blixard (.*?)`/.exec(await fail(`explain connection ${line}`))?.[1];
+      await succeed(hint ?? "");
+    }
+    assert.match(await succeed("explain connection web-1 data:5000"), /service data sends it to db\n/);
+    assert.match(await succeed("explain connection web-1 example.org:443"), /^web-1 may reach/);
+    assert.match(
+      await fail("explain connection outside data:5000"),
+      /no rule allows a client outside to reach db at port 5432/,
+    );
+    await run("db", "node-2", { state: "failed", message: "the guest panicked" });
+    assert.match(
+      await fail("explain connection web-1 data:5000"),
+      /no VM of service data takes connections \(db: it is failed\)/,
+    );
+    assert.match(await fail("explain connection web-1 db:5432"), /db is failed: the guest panicked/);
+  });
+
+  test("reports a blocked path before the port, and a port at which nothing listens", async (context) => {
+    let state: "blocked" | "good" = "blocked";
+    const { fail } = await prepareShop(context, {
+      probePath: async (_from, _networkId, nodeId) => ({ nodeId, state, message: "Open UDP port 7002." }),
+      probePort: async () => "refused",
+    });
+    assert.match(
+      await fail("explain connection web-1 db:5432"),
+      /BLOCKED +path +no packets get from node-1 to node-2 and back\n +Open UDP port 7002\.\n$/,
+    );
+    state = "good";
+    assert.match(
+      await fail("explain connection web-1 db:5432"),
+      /^web-1 cannot reach db:5432: nothing in db listens at port 5432/,
+    );
+  });
+
+  test("does not call a connection possible if a node could not test it", async (context) => {
+    const { succeed } = await prepareShop(context, { probePort: () => Promise.reject(new Error("timed out")) });
+    assert.match(
+      await succeed("explain connection web-1 db:5432"),
+      /^web-1 may reach db:5432: node-2 could not test it/,
+    );
+  });
+});
+
+test("`network flows` adds up the nodes' flows by name, and `network check` fails with their problems", async (context) => {
+  const flow = { protocol: "tcp", port: 5432, verdict: "allowed", packets: 2, bytes: 1024 } as const;
+  const { succeed, fail, addressOf } = await prepareShop(context, {
+    async inspect(nodeId) {
+      const [sourceAddress = "", targetAddress = ""] = ["web-1", "db"].map(addressOf);
+      const flows = [{ ...flow, sourceAddress, targetAddress }];
+      if (nodeId === "node-1") return { ...quietNode, flows };
+      const refused = { ...flow, sourceAddress: "169.254.0.1", targetAddress, verdict: "refused" } as const;
+      return { ...quietNode, flows: [...flows, refused], problems: ["port 8080 is taken"] };
+    },
+  });
+  assert.match(
+    await succeed("network flows shop"),
+    /^outside +db +5432\/tcp +refused +2 .*\nweb-1 +db +5432\/tcp +allowed +4 +2 KiB\n/m,
+  );
+  assert.doesNotMatch(await succeed("network flows shop --refused"), /allowed/);
+  assert.match(
+    await fail("network check shop"),
+    /^node-1 +works .*\nnode-2 +has problems .*\n\nnode-2: port 8080 is taken\n/m,
+  );
+});
