@@ -52,10 +52,10 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
 }
 
 function metadataOf(intent: VmIntent): Metadata {
-  const { id, name, project, generation, spec, operations } = intent;
+  const { id, name, project, generation, spec, operations, appliedFrom = "" } = intent;
   const creation = creationOf(intent);
   const [created, updated] = [changeOf(creation), changeOf(operations[0] ?? creation)];
-  return create(MetadataSchema, { id, name, project, generation, labels: spec.labels, created, updated });
+  return create(MetadataSchema, { id, name, project, generation, labels: spec.labels, created, updated, appliedFrom });
 }
 
 function changeOf({ operationId, timeMs, caller, trace }: VmOperation): Change {

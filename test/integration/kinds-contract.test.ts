@@ -209,8 +209,8 @@ for (const kind of allKinds) {
 test("a VM has the same metadata as every other object", async (context) => {
   const api = await startApi(context);
   await api.cache.waitForRevision((await api.manifests.create(anImage())).revision);
-  await succeed(api, "vm", "create", "web", "--image", "demo", "--operation-id", "first");
-  await succeed(api, "vm", "update", "web", "--label", "team=web", "--operation-id", "second");
+  await succeed(api, "vm", "create", "web", "--image", "demo", "--label", "team=web", "--operation-id", "first");
+  await succeed(api, "vm", "stop", "web", "--operation-id", "second");
   const { vm } = fromJsonString(GetVmResponseSchema, await succeed(api, "vm", "get", "web", "-o", "json"));
   const { id, name, project, labels, generation, created, updated } = vm?.metadata ?? assert.fail("there is none");
   assert.deepEqual([id, name, project, labels, generation], [vm?.id, "web", "default", { team: "web" }, 2]);

@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { resolve } from "node:path";
 import { after, afterEach, before, test } from "node:test";
 import type { Browser, BrowserContext, Page } from "playwright-core";
+import { allKinds } from "#kinds/all-kinds.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { launchBrowser, openProfile } from "./browser.ts";
 
@@ -122,9 +123,22 @@ test("a node is cordoned, and its history says by whom", async () => {
   await page.getByRole("button", { name: "Cordon", exact: true }).waitFor();
 });
 
+test("every kind has a list and a page for each object, which follow changes", async () => {
+  for (const { name: kind, plural, example } of allKinds) {
+    const [name] = example;
+    await page.goto(`${origin}/${plural}`);
+    await node.json([kind, "create", ...example]);
+    await page.getByRole("row").getByRole("link", { name, exact: true }).click();
+    await page.getByRole("heading", { name, level: 1 }).waitFor();
+    await node.json([kind, "update", name, "--label", "team=web"]);
+    await see("team=web");
+  }
+});
+
 test("every page fits on a phone", async () => {
   await page.setViewportSize({ width: 360, height: 740 });
-  for (const path of ["/", "/vms", "/vms/web", "/vms/giant", "/nodes/node-1", "/nothing/here"]) {
+  const ofKinds = allKinds.flatMap(({ plural, example }) => [`/${plural}`, `/${plural}/${example[0]}`]);
+  for (const path of [...ofKinds, "/", "/vms", "/vms/web", "/vms/giant", "/nodes/node-1", "/nothing/here"]) {
     await page.goto(`${origin}${path}`);
     await page.getByRole("heading", { level: 1 }).waitFor();
     const overflow = await page.evaluate("document.documentElement.scrollWidth - innerWidth");

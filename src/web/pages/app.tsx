@@ -1,9 +1,11 @@
 /** Frame of all pages: navigation, the page for the address, and the data that pages share. */
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { allKinds } from "#kinds/all-kinds.ts";
 import { DataAge } from "./data-age.tsx";
 import { useVms } from "./live-data.ts";
 import { createNodeCalls } from "./node-calls.ts";
 import { NodePage } from "./node-page.tsx";
+import { ObjectPage, ObjectsPage, titleOf } from "./object-pages.tsx";
 import { OverviewPage } from "./overview-page.tsx";
 import type { PageProps } from "./page-props.ts";
 import { Clock, CommandLine, Failure, Outdated } from "./parts.tsx";
@@ -19,6 +21,7 @@ interface Address {
 const TITLES: ReadonlyMap<string, string> = new Map([
   ["", "Overview"],
   ["vms", "VMs"],
+  ...allKinds.map((kind) => [kind.plural, titleOf(kind)] as const),
 ]);
 
 export function App() {
@@ -67,7 +70,9 @@ export function App() {
     if (noun === "" && name === "") return <OverviewPage {...props} />;
     if (noun === "vms") return name === "" ? <VmsPage {...props} /> : <VmPage key={name} {...props} name={name} />;
     if (noun === "nodes" && name !== "") return <NodePage key={name} {...props} id={name} />;
-    return <NotFound />;
+    const kind = allKinds.find(({ plural }) => plural === noun);
+    if (kind === undefined) return <NotFound />;
+    return name === "" ? <ObjectsPage {...props} kind={kind} /> : <ObjectPage {...props} kind={kind} name={name} />;
   })();
   return (
     <Clock>
@@ -80,12 +85,11 @@ export function App() {
           Blixard
         </a>
         <nav aria-label="Pages">
-          <a href="/" aria-current={noun === "" ? "page" : undefined}>
-            Overview
-          </a>
-          <a href="/vms" aria-current={noun === "vms" ? "page" : undefined}>
-            VMs
-          </a>
+          {[...TITLES].map(([path, title]) => (
+            <a key={path} href={`/${path}`} aria-current={noun === path ? "page" : undefined}>
+              {title}
+            </a>
+          ))}
         </nav>
       </header>
       <main id="main" ref={main} tabIndex={-1}>

@@ -7,6 +7,8 @@ import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { Kind } from "#kinds/kind.ts";
+import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { sessionKey } from "./session.ts";
 
@@ -16,6 +18,7 @@ export interface NodeCalls {
   readonly cluster: Client<typeof ClusterService>;
   readonly explain: Client<typeof ExplainService>;
   readonly telemetry: Client<typeof TelemetryService>;
+  objects(kind: Kind): ObjectCalls;
 }
 
 /** @param onSessionEnd this browser must open a new link */
@@ -38,6 +41,7 @@ export function createNodeCalls(onSessionEnd: () => void): NodeCalls {
     cluster: createClient(ClusterService, transport),
     explain: createClient(ExplainService, transport),
     telemetry: createClient(TelemetryService, transport),
+    objects: (kind) => callsOf(kind, createClient(kind.service, transport)),
   };
 }
 

@@ -58,7 +58,7 @@ export function PropertyRows({
   return properties
     .filter(([, value]) => value !== "")
     .map(([title, value]) => (
-      <div key={title}>
+      <div key={`${title} ${value}`}>
         <dt>{title}</dt>
         <dd>{value}</dd>
       </div>

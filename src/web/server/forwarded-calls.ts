@@ -10,6 +10,7 @@ import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
 import { readDataTime, writeDataTime } from "#wire/data-time.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 
@@ -40,6 +41,7 @@ const unaryMethods: readonly DescMethodUnary[] = [
   ExplainService.method.explainVm,
   ExplainService.method.explainNode,
   TelemetryService.method.getTrace,
+  ...allKinds.flatMap(({ methods }) => [methods.get, methods.list] as DescMethodUnary[]),
 ];
 const streamMethods: readonly DescMethodServerStreaming[] = [VmService.method.watchVms, VmService.method.readVmLog];
 

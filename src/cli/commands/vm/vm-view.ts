@@ -98,7 +98,7 @@ export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly 
     ["Last exit", exit === undefined ? "" : joined(exit.cause, exitText(exit), timestampText(exit.time))],
     ["Exit details", exit?.detail ?? ""],
     ["Created", changeText(vm.metadata?.created) || timestampText(vm.createTime)],
-    ["Changed", vm.generation > 1n ? changeText(vm.metadata?.updated) : ""],
+    ["Changed", vm.operations.length > 1 ? changeText(vm.metadata?.updated) : ""],
     ["Started", timestampText(status?.startTime)],
     [
       "Generation",

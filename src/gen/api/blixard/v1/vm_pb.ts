@@ -619,6 +619,7 @@ export type Vm = Message<"blixard.v1.Vm"> & {
 
   /**
    * The same as for objects of every other kind. Its changes are the first and the last of `operations`.
+   * The generation counts what the node must act on, so a change of labels keeps it.
    *
    * @generated from field: blixard.v1.Metadata metadata = 50;
    */
