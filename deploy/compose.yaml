@@ -40,7 +40,7 @@ services:
     <<: *node
     command: [guardian, run, --config, /etc/blixard/blixard.toml]
     init: true
-    stop_grace_period: 30s
+    stop_grace_period: 135s
     networks:
       default:
         # Node and guardian share one network, so other services see one host.

@@ -2,6 +2,7 @@
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { CANCELLED } from "#model/vm/vm-migration.ts";
 import { joiningServer, toleranceText } from "./cluster-texts.ts";
 import { clockText, hasWrongClock, healthOf } from "./node-texts.ts";
 import { timestampMs } from "./time.ts";
@@ -134,7 +135,7 @@ function troubleOf({ status, migration, olderDisks }: Vm): Trouble | undefined {
   if (status?.nextRestartTime !== undefined) return trouble("warning", "waits for a restart", "wait for a restart");
   if (status?.state === VmState.PENDING && status.refusals.length > 0)
     return trouble("warning", "waits for a node", "wait for a node");
-  if (migration !== undefined && migration.failure !== "")
+  if (migration !== undefined && migration.failure !== "" && migration.failure !== CANCELLED)
     return trouble("warning", `has not moved to ${migration.toNodeId}`, "have not moved", migration.failure);
   const [warning] = status?.warnings ?? [];
   if (warning !== undefined) return trouble("warning", "has a warning", "have warnings", warning);

@@ -117,7 +117,7 @@ function processorFromMessage(message: ProcessorMessage): Processor {
 
 function readProcessor(message: ProcessorMessage): Processor {
   const models = message.models.map((model) =>
-    keepUnknown({ name: model.name, aliases: model.aliases, missing: model.missing }, model),
+    keepUnknown({ name: model.name, aliases: model.aliases, missing: model.missing, extras: model.extras }, model),
   );
   return keepUnknown({ vendor: message.vendor, features: message.features, models }, message);
 }
@@ -125,7 +125,7 @@ function readProcessor(message: ProcessorMessage): Processor {
 export function processorToMessage(processor: Processor): ProcessorMessage {
   const models = processor.models.map((model) => {
     const fields = { name: model.name, aliases: [...model.aliases], missing: [...model.missing] };
-    return restoreUnknown(model, create(ProcessorModelSchema, fields));
+    return restoreUnknown(model, create(ProcessorModelSchema, { ...fields, extras: [...model.extras] }));
   });
   const { vendor, features } = processor;
   return restoreUnknown(processor, create(ProcessorSchema, { vendor, features: [...features], models }));

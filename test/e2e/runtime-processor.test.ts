@@ -1,16 +1,13 @@
 /**
- * What hosts with KVM do, with real guests: a microvm, a processor model, and KVM that works only after the start. A
- * script stands in for KVM: it refuses the accelerator, or lets QEMU emulate. `npm run test:kvm` has the real one.
+ * What hosts with KVM do, with real guests: a microvm, a processor model, and KVM that works only after the start.
  */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { chmod, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFile } from "node:fs/promises";
 import { after, before, describe, it } from "node:test";
 import { unlessAborted } from "#base/waiting.ts";
-import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
+import { type PretendedKvm, pretendKvm } from "#test/support/pretended-kvm.ts";
 import {
   createQemuScene,
   launchRequest,
@@ -20,45 +17,25 @@ import {
   runInGuest,
   saveTemplate,
   testImage,
-  testTools,
 } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const BOOT_MS = 300_000;
 
-let directory: string;
+let kvm: PretendedKvm;
 let scenes: readonly [QemuScene, QemuScene];
 let runtime: Runtime;
 let capabilities: RuntimeCapabilities;
 
-async function writeQemu(): Promise<string> {
-  const path = join(directory, "qemu");
-  const script = `#!/bin/sh
-for word; do
-  shift
-  if [ "$word" = kvm ]; then
-    [ -e ${directory}/kvm ] || { echo "qemu: -accel kvm: failed to initialize kvm: Operation not permitted" >&2; exit 1; }
-    word=tcg
-  fi
-  case "$word" in host | host,*) word="max\${word#host}" ;; esac
-  set -- "$@" "$word"
-done
-exec ${findTool("qemu-system-x86_64", testTools)} "$@"
-`;
-  await writeFile(path, script);
-  await Promise.all([chmod(path, 0o755), chmod(directory, 0o755)]);
-  return path;
-}
-
 before(async () => {
-  directory = await mkdtemp(join(tmpdir(), "blixard-kvm-"));
+  kvm = await pretendKvm();
   scenes = [await createQemuScene(), await createQemuScene()];
-  ({ runtime, capabilities } = await scenes[0].startRuntime(await writeQemu()));
+  ({ runtime, capabilities } = await scenes[0].startRuntime(kvm.qemuPath));
 });
 
 after(async () => {
   await Promise.all(scenes.map((scene) => scene.end()));
-  await rm(directory, { recursive: true });
+  await kvm[Symbol.asyncDispose]();
 });
 
 async function start(request: LaunchRequest): Promise<Machine> {
@@ -91,7 +68,7 @@ describe("a node whose guests may not use KVM yet", () => {
     assert.doesNotMatch(flags, / svm /);
     await runtime.suspend(first.vmId);
     await end(first);
-    await writeFile(join(directory, "kvm"), "");
+    await kvm.allow();
     await waitFor("the node to use KVM", () => capabilities.accelerator === "kvm");
     assert.deepEqual([capabilities.lacksKvm, capabilities.machineType], [false, "microvm"]);
     const second = await start(request);

@@ -190,6 +190,16 @@ describe("the guardian", () => {
     );
   });
 
+  it("reports that the host was shut down if it was stopped in an earlier boot", async () => {
+    const earlier = await ensure({ extraArguments: ["--boot-id=an-earlier-boot", "--power-off-ms=600000"] });
+    // A guest that does not power off delays the shutdown only by its own timeout.
+    const powerOff = { channel: "agent", line: "power off", timeoutMs: 100 };
+    await earlier.client.spawn(await guest("vm-a", "exec sleep 600", { channels: ["agent"], powerOff }));
+    signalProcess(earlier.client.hello.identity, "SIGTERM");
+    await waitFor("its end", () => !isAlive(earlier.client.hello.identity));
+    assert.equal((await (await ensure()).client.list())[0]?.exit?.reason, "host_shutdown");
+  });
+
   it("is not confused with a process that reused its PID", async () => {
     const { client } = await ensure();
     const state = await readGuardianState(join(bench.root, "state"));

@@ -146,6 +146,14 @@ const changes: Readonly<Record<string, Change>> = {
     meanwhile: ({ client }) => client(VmService).stopVm({ vm: "web" }),
     other: ({ client }, operationId) => client(VmService).migrateVm({ vm: "web", node: "node-2", operationId }),
   },
+  CancelVmMigration: {
+    async before(caller) {
+      await movableWeb(caller);
+      await caller.client(VmService).migrateVm({ vm: "web" });
+    },
+    call: ({ client }, operationId) => client(VmService).cancelVmMigration({ vm: "web", operationId }),
+    other: ({ client }, operationId) => client(VmService).stopVm({ vm: "web", operationId }),
+  },
   RestoreVmOlderDisks: {
     before: (caller) => webWithOlderDisks(caller, "stopped"),
     call: ({ client }, operationId) => client(VmService).restoreVmOlderDisks({ ...olderDisks, operationId }),

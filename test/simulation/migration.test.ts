@@ -7,6 +7,7 @@ import { explainDrain } from "#control/moves/plan-drain.ts";
 import type { VmSpecInput } from "#model/vm/vm-spec.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { createTrace } from "#test/support/agent-fixtures.ts";
+import { milan, naples, rome } from "#test/support/processors.ts";
 import { ask, createSimulatedCluster, type SimulatedCluster } from "./support/cluster.ts";
 import type { SimulatedNodeOptions } from "./support/simulated-node.ts";
 
@@ -79,6 +80,7 @@ describe("a running VM", () => {
     assert.deepEqual([moved.placement?.move?.reason, moved.placement?.move?.fromNodeId], ["requested", status.nodeId]);
     assert.equal(moved.placement?.epoch, (placement?.epoch ?? 0) + 1);
     assert.equal(moved.status.restarts, 0);
+    assert.ok(moved.status.migrationPauseMs !== undefined && moved.status.migrationPauseMs < 1000);
     const { summary, entries } = explainVm(await ask(cluster, async ({ cache }) => cache.snapshot()), moved);
     assert.match(summary, /user ada asked for the move$/);
     assert.equal(entries.find(({ kind }) => kind === "moved")?.actor, "user ada");
@@ -203,6 +205,32 @@ describe("a running VM", () => {
     assert.deepEqual(cluster.violations, []);
   });
 
+  test("stays where it is if its move is cancelled in time, and otherwise the request fails", async (t) => {
+    const cluster = await startCluster(t);
+    await createVm(cluster, "web");
+    const outcomes = new Set<string>();
+    for (const afterMs of [0, 20, 50, 100, 200, 400, 3000]) {
+      const { nodeId: before, startTimeMs } = vmOf(cluster, "web").status;
+      const asked = ask(cluster, async ({ migrations }) => {
+        await migrations.migrate({ vm: "web", node: "" });
+        await cluster.clock.delay(afterMs);
+        return migrations.cancel({ vm: "web" }).then(() => "stays", String);
+      });
+      await cluster.pass(20_000);
+      const [outcome, { status, placement }] = [await asked, vmOf(cluster, "web")];
+      outcomes.add(outcome.replace(/node-\d/, "X"));
+      assert.deepEqual([status.state, status.nodeId === before], ["running", outcome === "stays"], outcome);
+      if (outcome !== "stays") continue;
+      assert.deepEqual(
+        [status.startTimeMs, placement?.migration?.failure],
+        [startTimeMs, "it was cancelled on request"],
+      );
+      assert.equal(cluster.members.filter(({ host }) => host.keptVmIds.size > 0).length, 1);
+    }
+    assert.deepEqual([...outcomes], ["stays", "BlixardError: VM web is not moving; it is on X"]);
+    assert.deepEqual(cluster.violations, []);
+  });
+
   test("obeys a request to stop while it moves", async (t) => {
     const cluster = await startCluster(t);
     await createVm(cluster, "web");
@@ -214,7 +242,9 @@ describe("a running VM", () => {
     assert.equal(cluster.members.filter(({ host }) => host.keptVmIds.size > 0).length, 1);
     assert.deepEqual(cluster.violations, []);
   });
+});
 
+describe("a VM that should move", () => {
   test("moves to a newer hypervisor, but not back, and only if its machine exists there", async (t) => {
     const versions = ["7.2.22", "10.0.13", "10.0.2"].map((hypervisorVersion) => ({ hypervisorVersion }));
     const cluster = await startCluster(t, 1, versions);
@@ -257,6 +287,62 @@ describe("a running VM", () => {
     await cluster.pass(10_000);
     await stopped;
     await refuseMigration(cluster, "web", "", /it is stopped/);
+  });
+});
+
+describe("with mixed processors,", () => {
+  const startMixed = (t: Parameters<typeof startCluster>[0]) =>
+    startCluster(
+      t,
+      1,
+      [naples, rome, milan].map((processor) => ({ processor })),
+    );
+  const placeOf = (cluster: SimulatedCluster, name: string): string => {
+    const { nodeId, machine } = vmOf(cluster, name).status;
+    return `${nodeId} ${machine?.cpu}`;
+  };
+
+  test("a guest gets the best model of all nodes, and keeps it on each of them", async (t) => {
+    const cluster = await startMixed(t);
+    const name = (await createOnEach(cluster, "web", {}))("node-3");
+    for (const node of ["node-1", "node-2"]) {
+      await migrate(cluster, name, node);
+      await cluster.pass(10_000);
+      assert.equal(placeOf(cluster, name), `${node} EPYC-v2,+ibpb,+pdpe1gb`);
+    }
+  });
+
+  test("a guest with its host's processor moves to a better one and back, but not to a worse one", async (t) => {
+    const cluster = await startMixed(t);
+    const name = (await createOnEach(cluster, "web", { cpu: "host" }))("node-2");
+    await migrate(cluster, name, "node-3");
+    await cluster.pass(10_000);
+    assert.equal(placeOf(cluster, name), "node-3 host,-invpcid,-pku,-svm");
+    await refuseMigration(cluster, name, "node-1", /node-1 lacks amd-ssbd, clwb for the processor host/);
+    await migrate(cluster, name, "node-2");
+    await cluster.pass(10_000);
+    assert.equal(placeOf(cluster, name), "node-2 host,-svm");
+  });
+
+  test("a VM with a named model is placed where it can run, or says what each node lacks", async (t) => {
+    const cluster = await startMixed(t);
+    await createVm(cluster, "new", { cpu: "EPYC-Milan" });
+    assert.equal(placeOf(cluster, "new"), "node-3 EPYC-Milan-v1");
+    const { status } = await createVm(cluster, "odd", { cpu: "EPYC-Rome,+vmx" });
+    assert.deepEqual([status.state, status.reason], ["pending", "processor"]);
+    assert.match(status.message, /lacks clwb, vmx for the processor EPYC-Rome/);
+  });
+
+  test("a drain moves a guest to the node that fits at the first attempt, although another one is emptier", async (t) => {
+    const cluster = await startMixed(t);
+    const name = (await createOnEach(cluster, "web", { cpu: "host" }))("node-2");
+    await createVm(cluster, "large", { cpu: "EPYC-Milan", vcpus: 2 });
+    const drained = ask(cluster, ({ admission }) => admission.drainNode({ node: "node-2", operationId: "drain" }));
+    await cluster.pass(4000);
+    await drained;
+    const { status } = vmOf(cluster, name);
+    assert.deepEqual([status.nodeId, status.reason], ["node-3", "guest_arrived"]);
+    assert.equal(cluster.telemetry.spansNamed("vm.migrate").length, 1);
   });
 });
 

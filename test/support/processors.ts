@@ -15,6 +15,7 @@ export function processorWith(more: readonly string[], vendor = "AuthenticAMD"):
     name,
     aliases: [name.replace(/-v\d$/, "")],
     missing: needed.filter((feature) => !features.includes(feature)),
+    extras: ["ibpb", "amd-ssbd", "pdpe1gb"].filter((feature) => features.includes(feature)),
   }));
   return { vendor, features, models };
 }

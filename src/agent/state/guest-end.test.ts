@@ -32,3 +32,27 @@ test("the message about a panic says once that the kernel panicked", () => {
   const { message } = guestEnded(newObservation(0), anAssignment(), exit, { timeMs: 0, monotonicMs: 0 });
   assert.match(message, /^the guest's kernel panicked \(Fatal exception\); /);
 });
+
+test("an orderly shutdown of the host is no failure of its guests, and no restart", () => {
+  const now = { timeMs: 0, monotonicMs: 0 };
+  const exit = { cause: "host_shutdown", exitCode: undefined, signal: undefined, detail: "", timeMs: 0 } as const;
+  const running = { ...newObservation(0), state: "running" } as const;
+  const assignment = anAssignment();
+  const withPolicy = (restartPolicy: "always" | "never") => ({
+    ...assignment,
+    spec: { ...assignment.spec, restartPolicy },
+  });
+  const ended = guestEnded(running, withPolicy("always"), exit, now);
+  assert.deepEqual([ended.state, ended.errorCode, ended.rest?.kind], ["preparing", undefined, "waiting"]);
+  assert.equal(launchBegan(ended, assignment, true, 0).restarts, 0);
+  assert.equal(guestEnded(running, withPolicy("never"), exit, now).state, "stopped");
+});
+
+test("the message about a crash has the hypervisor's own words, and the restart policy applies", () => {
+  const detail = "QEMU halted the guest, and cannot continue it: KVM internal error. Suberror: 1\nRAX=0";
+  const exit = { cause: "crash", exitCode: undefined, signal: undefined, detail, timeMs: 0 } as const;
+  const assignment = anAssignment();
+  const always = { ...assignment, spec: { ...assignment.spec, restartPolicy: "always" as const } };
+  const { message } = guestEnded(newObservation(0), always, exit, { timeMs: 0, monotonicMs: 0 });
+  assert.match(message, /KVM internal error\. Suberror: 1\); the node starts it again$/);
+});

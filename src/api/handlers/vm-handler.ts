@@ -117,6 +117,9 @@ export function createVmHandler({
         vm: vmToMessage(await migrations.migrate({ vm, node, ...requestOf(request, context) }, context.signal)),
       };
     },
+    async cancelVmMigration({ vm, ...request }, context) {
+      return { vm: vmToMessage(await migrations.cancel({ vm, ...requestOf(request, context) }, context.signal)) };
+    },
     async restoreVmOlderDisks({ vm, node, epoch, ...rest }, context) {
       const request = { vm, node, epoch: Number(epoch), ...requestOf(rest, context) };
       return { vm: vmToMessage(await olderDisks.restore(request, context.signal)) };

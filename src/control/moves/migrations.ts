@@ -1,10 +1,10 @@
-/** Accepts users' requests to move a running VM to another node. The nodes do the rest. */
+/** Accepts users' requests to move a running VM to another node, or to cancel that. The nodes do the rest. */
 import { vmAdmit } from "#gen/telemetry/spans.ts";
 import { parseNodeId, parseVmReference } from "#model/names.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { MigrationRepository } from "#store/repositories/migration-repository.ts";
-import { planMigration } from "./plan-migration.ts";
+import { planCancellation, planMigration } from "./plan-migration.ts";
 import { type AdmissionOptions, admit } from "../admission.ts";
 import type { Request } from "../request.ts";
 
@@ -18,15 +18,21 @@ export interface MigrateVm extends Request {
 export interface Migrations {
   /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, NODE_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_* */
   migrate(request: MigrateVm, signal?: AbortSignal): Promise<Vm>;
+  /** @throws BlixardError INVALID_ARGUMENT, VM_NOT_FOUND, VM_STATE_CONFLICT, OPERATION_ID_REUSED, STORE_* */
+  cancel(request: Omit<MigrateVm, "node">, signal?: AbortSignal): Promise<Vm>;
 }
 
 export interface MigrationsOptions extends AdmissionOptions {
-  readonly repository: Pick<MigrationRepository, "begin">;
+  readonly repository: Pick<MigrationRepository, "begin" | "cancel">;
   readonly maximumVmsPerNode: number;
 }
 
 export function createMigrations(options: MigrationsOptions): Migrations {
   const { repository, cache, maximumVmsPerNode } = options;
+  const describe = (reference: string, project: string | undefined) => ({
+    "blixard.vm.id": cache.snapshot().findVm(reference, project)?.intent.id ?? "",
+    "blixard.vm.operation": "migrate" as const,
+  });
   return {
     async migrate(request, signal) {
       const reference = parseVmReference(request.vm);
@@ -35,10 +41,7 @@ export function createMigrations(options: MigrationsOptions): Migrations {
         action: "migrate VM",
         content: { node: toNodeId },
         span: vmAdmit,
-        attributes: ({ project }) => ({
-          "blixard.vm.id": cache.snapshot().findVm(reference, project)?.intent.id ?? "",
-          "blixard.vm.operation": "migrate" as const,
-        }),
+        attributes: ({ project }) => describe(reference, project),
         write(operation) {
           const { trace, timeMs, caller } = operation;
           const plan = () => {
@@ -53,6 +56,25 @@ export function createMigrations(options: MigrationsOptions): Migrations {
         },
       });
       return begun.vm;
+    },
+    async cancel(request, signal) {
+      const reference = parseVmReference(request.vm);
+      const cancelled = await admit(options, request, signal, {
+        action: "cancel the migration of VM",
+        content: {},
+        span: vmAdmit,
+        attributes: ({ project }) => describe(reference, project),
+        write(operation) {
+          const plan = () => {
+            const view = cache.snapshot();
+            const found = findVm(view, reference, operation.project);
+            const planned = planCancellation(view, found, operation.timeMs);
+            return { ...planned, answer: { ...found, placement: planned.next } };
+          };
+          return repository.cancel({ ...operation, vm: reference }, plan, { signal });
+        },
+      });
+      return cancelled.vm;
     },
   };
 }

@@ -4,13 +4,13 @@ import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
 import type { Node } from "#model/cluster/node.ts";
-import { findLack, isOtherClock, type Processor, processorOfGuest } from "#model/cluster/processor.ts";
+import { findLack, isOtherClock, type Processor, processorOfGuest, TCG_CPU } from "#model/cluster/processor.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { currentMigration } from "#model/vm/vm-migration.ts";
+import { CANCELLED, currentMigration, endMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import type { Vm, VmMoveReason, VmStatus } from "#model/vm/vm.ts";
-import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
+import type { PlannedCancellation, PlannedMigration } from "#store/repositories/migration-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
@@ -61,6 +61,24 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
     receiver: { ...planAssignment(intent.value, trace, epoch), desiredState: "stopped" },
     migration: { ...route, epoch, reason, timeMs, trace, failure: "", ...(caller && { caller }) },
   };
+}
+
+/** @throws BlixardError VM_STATE_CONFLICT if the VM does not move */
+export function planCancellation(view: StoreView, { intent, status }: Vm, timeMs: number): PlannedCancellation {
+  const { id, name } = intent;
+  const placement = view.placements.get(id);
+  const migration = currentMigration(placement?.value);
+  const end = { kind: "called_off", failure: CANCELLED } as const;
+  const next = placement && migration && endMigration(placement.value, migration.epoch, end, { timeMs });
+  if (placement === undefined || migration === undefined || next === undefined) {
+    const where = status.nodeId === undefined ? "" : `; it is on ${status.nodeId}`;
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${name} is not moving${where}`, {
+      field: "vm",
+      hint: `A move that is complete cannot be cancelled. \`blixard vm get ${name}\` shows the last one.`,
+    });
+  }
+  const [sender, receiver] = [view.assignment(migration.fromNodeId, id), view.assignment(migration.toNodeId, id)];
+  return { migration, placement, sender, receiver, end, next };
 }
 
 /** The node that has the VM. */
@@ -133,17 +151,21 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
 function compareWithGuest(from: Node, { machine, ...status }: VmStatus): (to: Node) => string | undefined {
   const accelerator = status.accelerator ?? from.accelerator;
   const booted = machine ?? { hypervisorVersion: from.hypervisorVersion, machineType: "q35" };
-  // Older versions report a description of the processor, which contains spaces.
-  const guest =
-    machine && from.processor && !machine.cpu.includes(" ") ? processorOfGuest(from.processor, machine.cpu) : undefined;
+  // Every node can emulate the default. Older versions report a description of the processor, which contains spaces.
+  const isComparable = machine !== undefined && machine.cpu !== TCG_CPU && !machine.cpu.includes(" ");
+  const guest = isComparable && from.processor ? processorOfGuest(from.processor, machine.cpu) : undefined;
+  // A q35 may have come from an older version, to which QEMU cannot send it back.
+  const versions = [booted.hypervisorVersion, ...(booted.machineType === "q35" ? [from.hypervisorVersion] : [])];
   const lacks = new Map<Processor, string | undefined>();
   return (to) => {
     if (to.apiAddress === undefined) return "has no fixed address for its API (node.bind)";
     if (to.driver !== from.driver) return `runs its guests with ${to.driver}, not ${from.driver}`;
     if (to.accelerator !== accelerator) return `runs its guests with ${to.accelerator}, not ${accelerator}`;
-    if (!isVersionSuitable(booted, to.hypervisorVersion)) {
-      return `has hypervisor ${minorVersionOf(to.hypervisorVersion)}, not ${minorVersionOf(booted.hypervisorVersion)}`;
-    }
+    const other = versions.find(
+      (hypervisorVersion) => !isVersionSuitable({ ...booted, hypervisorVersion }, to.hypervisorVersion),
+    );
+    if (other !== undefined)
+      return `has hypervisor ${minorVersionOf(to.hypervisorVersion)}, not ${minorVersionOf(other)}`;
     if (isOtherClock(from.tscKhz ?? 0, to.tscKhz ?? 0)) {
       return `has a processor clock of ${to.tscKhz} kHz, not ${from.tscKhz} kHz`;
     }

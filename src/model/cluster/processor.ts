@@ -21,6 +21,8 @@ export interface ProcessorModel {
   readonly aliases: readonly string[];
   /** Features that the node lacks for it, at most `MAXIMUM_NAMED_FEATURES`. Empty: it can run the model. */
   readonly missing: readonly string[];
+  /** The `importantFeatures` that the node has, but the model lacks. Empty if the node cannot run the model. */
+  readonly extras: readonly string[];
 }
 
 /** The processor of a guest that has booted. */
@@ -33,15 +35,22 @@ export interface GuestProcessor {
 }
 
 export const HOST_CPU = "host";
+/** The default without KVM, which every node can emulate: x86-64-v2, which many distributions need. More slows the boot down. */
+export const TCG_CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+cx16,+lahf-lm";
 export const MAXIMUM_NAMED_FEATURES = 12;
 
 /**
- * Guests need these to protect themselves against side channels, and for large pages, but most models lack them.
- * Source: QEMU's documentation, "Important CPU features" for Intel and AMD.
+ * Guests that name no model get these if all nodes have them. A node that lacks one rare feature may be able to run only
+ * a very old model, on which many distributions would not start.
  */
-const IMPORTANT_FEATURES = [
-  ...["pcid", "spec-ctrl", "stibp", "ssbd", "md-clear"],
-  ...["ibpb", "amd-stibp", "amd-ssbd", "virt-ssbd", "pdpe1gb"],
+export const importantFeatures = [
+  // The levels x86-64-v2, v3 and v4. Source: the System V ABI for x86-64.
+  ...["cx16", "lahf-lm", "popcnt", "pni", "sse4.1", "sse4.2", "ssse3"],
+  ...["xsave", "avx", "avx2", "bmi1", "bmi2", "f16c", "fma", "abm", "movbe"],
+  ...["avx512f", "avx512bw", "avx512cd", "avx512dq", "avx512vl"],
+  ...["aes", "pclmulqdq", "sha-ni", "rdrand"],
+  // Protection against side channels, and large pages. Source: QEMU's documentation, "Important CPU features".
+  ...["pcid", "spec-ctrl", "stibp", "ssbd", "md-clear", "ibpb", "amd-stibp", "amd-ssbd", "virt-ssbd", "pdpe1gb"],
 ];
 
 /** With these, a guest can run guests of its own. QEMU removes their details together with them. */
@@ -77,7 +86,7 @@ export function findLack(offered: Processor, { cpu, cpuVendor, cpuFeatures = [] 
   return missing.length === 0 ? undefined : `lacks ${listFeatures(missing)} for the processor ${model}`;
 }
 
-export function listFeatures(features: readonly string[]): string {
+function listFeatures(features: readonly string[]): string {
   const named = features.slice(0, MAXIMUM_NAMED_FEATURES);
   return [...named, ...(named.length === MAXIMUM_NAMED_FEATURES ? ["…"] : [])].join(", ");
 }
@@ -123,7 +132,7 @@ export function planContinuedCpu(offered: Processor, { cpu, cpuFeatures }: Guest
 export function planCommonCpu(own: Processor, others: Iterable<Processor>): string | undefined {
   const all = [own, ...others].filter(({ vendor }) => vendor === own.vendor);
   const best = own.models.find(({ name }) => all.every((each) => findModel(each, name)?.missing.length === 0));
-  const added = IMPORTANT_FEATURES.filter((feature) => all.every(({ features }) => features.includes(feature)));
+  const added = best?.extras.filter((feature) => all.every(({ features }) => features.includes(feature))) ?? [];
   return best && [best.name, ...added.map((feature) => `+${feature}`)].join(",");
 }
 

@@ -24,6 +24,9 @@ export const GUEST_SENT = "guest_sent";
 export const GUEST_ARRIVED = "guest_arrived";
 export const MIGRATION_FAILED = "migration_failed";
 
+/** Failure of a migration that a user has cancelled. */
+export const CANCELLED = "it was cancelled on request";
+
 /** Longer messages of hypervisors are cut. */
 const MAXIMUM_FAILURE_LENGTH = 500;
 

@@ -3,7 +3,7 @@
  * always agree about who has the VM.
  */
 import { endAssignments, endMigration, type MigrationEnd } from "#model/vm/vm-migration.ts";
-import type { Vm, VmDiskCopy, VmStatus, VmMigration, VmPlacement } from "#model/vm/vm.ts";
+import type { Vm, VmAssignment, VmDiskCopy, VmStatus, VmMigration, VmPlacement } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
 import { assignmentKey, placementKey } from "../kv/keys.ts";
@@ -11,6 +11,7 @@ import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
 import { applyVmRequest, type VmRequest, type VmRequestDone } from "../writes/vm-request.ts";
 import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
+import type { Versioned } from "../records/record-codec.ts";
 import { toTwoNodeWrite, type TwoNodes } from "../writes/two-node-write.ts";
 import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
@@ -18,6 +19,20 @@ export interface PlannedMigration extends TwoNodes {
   readonly migration: VmMigration;
   /** It ends, because the guest can only be sent without it. */
   readonly diskCopy: VmDiskCopy | undefined;
+}
+
+/** The records of a migration that is under way. */
+interface MigrationRecords {
+  readonly migration: VmMigration;
+  readonly placement: Versioned<VmPlacement>;
+  readonly sender: Versioned<VmAssignment> | undefined;
+  readonly receiver: Versioned<VmAssignment> | undefined;
+}
+
+export interface PlannedCancellation extends MigrationRecords {
+  readonly end: MigrationEnd;
+  /** The placement after that. */
+  readonly next: VmPlacement;
 }
 
 export interface EndedMigration {
@@ -41,6 +56,15 @@ export interface MigrationRepository {
     plan: () => PlannedMigration & { readonly answer: Vm },
     options?: CallOptions,
   ): Promise<VmRequestDone>;
+  /**
+   * On request of a user. It competes with the sender's `end` for the same records, so the guest either has arrived, or
+   * stays. @throws BlixardError OPERATION_ID_REUSED, STORE_*
+   */
+  cancel(
+    operation: VmRequest,
+    plan: () => PlannedCancellation & { readonly answer: Vm },
+    options?: CallOptions,
+  ): Promise<VmRequestDone>;
   /** By the leader. @throws BlixardError NOT_LEADER, STORE_* */
   apply(term: LeaderTerm, planned: readonly PlannedMigration[]): Promise<BatchOutcome>;
   /**
@@ -60,6 +84,13 @@ export function createMigrationRepository(store: KeyValueStore): MigrationReposi
       };
       return applyVmRequest(store, "migrate", operation, decide, options);
     },
+    cancel(operation, plan, options) {
+      const decide = (): { readonly write: ControlWrite; readonly answer: Vm } => {
+        const { answer, end, next, ...records } = plan();
+        return { answer, write: toEndWrite(records, end, next) };
+      };
+      return applyVmRequest(store, "cancel the migration of", operation, decide, options);
+    },
     apply: (term, planned) => applyControlWrites(store, term, planned.values().map(toControlWrite)),
     end: ({ vmId, epoch, end, timeMs, status, senderId }, options) =>
       settle(`end the migration of VM ${vmId}`, async () => {
@@ -75,13 +106,8 @@ export function createMigrationRepository(store: KeyValueStore): MigrationReposi
         );
         const next = endMigration(placement, epoch, end, { timeMs, status, spec: (sender ?? receiver)?.value.spec });
         if (next === undefined) return { value: placement };
-        const compare = [unchanged(placementKey(vmId), read), unchanged(from, sender), unchanged(to, receiver)];
-        const success = [putRecord(placementKey(vmId), placementCodec, next)];
-        if (sender !== undefined && receiver !== undefined) {
-          const ended = endAssignments({ sender: sender.value, receiver: receiver.value }, migration, end);
-          success.push(putRecord(from, assignmentCodec, ended.sender), putRecord(to, assignmentCodec, ended.receiver));
-        }
-        const { succeeded } = await store.transact({ compare, success }, options);
+        const { compare, operations } = toEndWrite({ migration, placement: read, sender, receiver }, end, next);
+        const { succeeded } = await store.transact({ compare, success: operations }, options);
         return succeeded ? { value: next } : undefined;
       }),
   };
@@ -89,4 +115,17 @@ export function createMigrationRepository(store: KeyValueStore): MigrationReposi
 
 function toControlWrite({ migration, diskCopy, ...nodes }: PlannedMigration): ControlWrite {
   return toTwoNodeWrite(nodes, diskCopy === undefined ? { migration } : { migration, diskCopy });
+}
+
+function toEndWrite(records: MigrationRecords, end: MigrationEnd, next: VmPlacement): ControlWrite {
+  const { migration, placement, sender, receiver } = records;
+  const { vmId } = next;
+  const [from, to] = [assignmentKey(migration.fromNodeId, vmId), assignmentKey(migration.toNodeId, vmId)];
+  const compare = [unchanged(placementKey(vmId), placement), unchanged(from, sender), unchanged(to, receiver)];
+  const operations = [putRecord(placementKey(vmId), placementCodec, next)];
+  if (sender !== undefined && receiver !== undefined) {
+    const ended = endAssignments({ sender: sender.value, receiver: receiver.value }, migration, end);
+    operations.push(putRecord(from, assignmentCodec, ended.sender), putRecord(to, assignmentCodec, ended.receiver));
+  }
+  return { id: vmId, compare, operations };
 }

@@ -241,6 +241,7 @@ function Properties({ vm }: { readonly vm: Vm }) {
     ["Older disks", vm.olderDisks.map(olderDisksText).join("; ")],
     ["Snapshots", status?.snapshots.join(" ") ?? ""],
     ["Last exit", exit === undefined ? "" : joined(exit.cause, exitText(exit), timestampText(exit.time))],
+    ["Warnings", status?.warnings.join(" ") ?? ""],
     ["Exit details", exit?.detail ?? ""],
     ["Restarts", status?.restarts ? String(status.restarts) : ""],
     ...specProperties(vm),

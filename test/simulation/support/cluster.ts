@@ -13,6 +13,7 @@ import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memor
 import { createSeededRandom, type SeededRandom } from "#test/support/seeded-random.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
 import { createFakeHost, type FakeHost } from "./fake-host.ts";
+import { completeHypervisor, withHardware } from "./hardware.ts";
 import { createFaultyStore, type StoreFaults } from "./faulty-store.ts";
 import { createSimulatedDaemon } from "./simulated-daemon.ts";
 import { createSimulatedNode, type SimulatedNode, type SimulatedNodeOptions } from "./simulated-node.ts";
@@ -87,10 +88,10 @@ export async function createSimulatedCluster(options: {
       const wall: Clock = { ...own, now: () => own.now() + clockOffsetMs };
       return createSimulatedNode({
         nodeId: id,
-        ...(hypervisor === undefined ? {} : { hypervisor }),
+        ...(hypervisor === undefined ? {} : { hypervisor: completeHypervisor(hypervisor) }),
         instanceId: `${id}-${starts}`,
         store: createFaultyStore({ store, faults, clock, random, life: current }),
-        runtime: host.runtimeFor(current),
+        runtime: hypervisor ? withHardware(host.runtimeFor(current), hypervisor) : host.runtimeFor(current),
         clock: wall,
         random: random.next,
         telemetry,

@@ -12,7 +12,6 @@ import { createOrphans, type Orphans } from "#control/vm/orphans.ts";
 import { watchSilentServers } from "#control/cluster/silent-servers.ts";
 import type { Clock } from "#base/clock.ts";
 import type { ImageManifest, MaterializedImage } from "#model/image/image.ts";
-import type { NodeRegistration } from "#model/cluster/node.ts";
 import { createTurns } from "#base/turns.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
@@ -32,6 +31,7 @@ import { aRegistration } from "#test/support/store-fixtures.ts";
 import { createOlderDisksRequests, type OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
+import type { Hypervisor } from "./hardware.ts";
 
 export interface SimulatedNodeOptions {
   readonly nodeId: string;
@@ -43,7 +43,7 @@ export interface SimulatedNodeOptions {
   readonly telemetry: Telemetry;
   readonly capabilities?: RuntimeCapabilities;
   /** As other nodes know it. */
-  readonly hypervisor?: Partial<Pick<NodeRegistration, "accelerator" | "hypervisorVersion">>;
+  readonly hypervisor?: Hypervisor;
   /** Other nodes, to which guests can move. Default: none. */
   readonly peerNodes?: PeerNodes;
   readonly materialize?: (manifest: ImageManifest, signal: AbortSignal) => Promise<MaterializedImage>;

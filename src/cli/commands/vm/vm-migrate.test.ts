@@ -32,6 +32,21 @@ async function migrate(end: ReturnType<typeof fakeVm>, ...options: readonly stri
 }
 
 describe("vm migrate", () => {
+  test("--cancel ends the move, and never begins one", async () => {
+    const cancelled: string[] = [];
+    await using node = await FakeNode.start({
+      vms: {
+        cancelVmMigration({ vm }) {
+          cancelled.push(vm);
+          return { vm: fakeVm({ status: { ...running, state: VmState.MIGRATING, nodeId: "node-1" } }) };
+        },
+      },
+    });
+    assert.match((await runOn(node, ["vm", "migrate", "web", "--cancel"])).io.output, /^web is being kept on its node/);
+    assert.equal((await runOn(node, ["vm", "migrate", "web", "--cancel", "--to", "node-2"])).exitCode, 2);
+    assert.deepEqual(cancelled, ["web"]);
+  });
+
   test("--wait ends when the VM runs on its new node", async () => {
     const end = fakeVm({ status: { ...running, nodeId: "node-2" } });
     const { exitCode, io, nodes } = await migrate(end, "--to", "node-2", "--wait");

@@ -2,7 +2,7 @@
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { parseValue } from "#base/json.ts";
-import { MAXIMUM_NAMED_FEATURES, type Processor } from "#model/cluster/processor.ts";
+import { importantFeatures, MAXIMUM_NAMED_FEATURES, type Processor } from "#model/cluster/processor.ts";
 
 /** Sends a command to the monitor of a QEMU without a machine. */
 type Ask = (command: string, args?: Readonly<Record<string, unknown>>) => Promise<unknown>;
@@ -32,6 +32,9 @@ export async function readProcessor(ask: Ask): Promise<Processor> {
   }
 
   const definitions = parseValue(definitionsSchema, await ask("query-cpu-definitions"), unreadable);
+  // With KVM, `max` is the same as `host`.
+  const host = await expand("max");
+  const important = importantFeatures.filter((feature) => host.features.includes(feature));
   const models = [];
   for (const { name, "unavailable-features": missing, deprecated } of definitions) {
     if (!/-v\d+$/.test(name) || deprecated === true) continue;
@@ -39,14 +42,13 @@ export async function readProcessor(ask: Ask): Promise<Processor> {
     // Guests have 64 bits.
     if (features?.includes("lm") === false) continue;
     const aliases = definitions.flatMap((each) => (each["alias-of"] === name ? each.name : []));
-    const model = { name, aliases, missing: missing.slice(0, MAXIMUM_NAMED_FEATURES) };
+    const extras = important.filter((feature) => features?.includes(feature) === false);
+    const model = { name, aliases, missing: missing.slice(0, MAXIMUM_NAMED_FEATURES), extras };
     models.push({ model, featureCount: features?.length ?? 0 });
   }
   // Of equal models, the later version has QEMU's corrections.
   models.sort((a, b) => b.featureCount - a.featureCount || b.model.name.localeCompare(a.model.name, "en"));
-  // With KVM, `max` is the same as `host`.
-  const { vendor, features } = await expand("max");
-  return { vendor, features: features.toSorted(), models: models.map(({ model }) => model) };
+  return { vendor: host.vendor, features: host.features.toSorted(), models: models.map(({ model }) => model) };
 }
 
 function unreadable(problem: string): BlixardError {

@@ -123,6 +123,10 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
       const hasVirtualization = /^flags.* (?:vmx|svm)\b/m.test(readFileSync("/proc/cpuinfo", "utf8"));
       const isHostBooting = host.isRoot && readUptimeSeconds() < BOOT_SECONDS;
       const testing = { configured: options.accelerator, probe, hasVirtualization, isHostBooting, clock, logger };
+      // Usually, the start then does not wait for the processor.
+      void succeeds(
+        processorOf(hasVirtualization && options.accelerator !== "tcg" ? "kvm" : "tcg", await readVersion()),
+      );
       await askGuardian();
       choice = await chooseAccelerator(testing);
       const live = { ...(await offerOf(choice)).capabilities };

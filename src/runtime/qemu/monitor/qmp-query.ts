@@ -33,6 +33,7 @@ const replies = {
   "query-migrate": z.object({
     status: text,
     "error-desc": text,
+    "cpu-throttle-percentage": count,
     ram: z.optional(z.object({ "dirty-sync-count": count })),
   }),
   "query-named-block-nodes": z.array(z.object({ "node-name": z.string(), image: z.optional(imageInfo) })),

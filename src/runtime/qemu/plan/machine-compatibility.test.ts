@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import type { Processor } from "#model/cluster/processor.ts";
+import { type Processor, TCG_CPU } from "#model/cluster/processor.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import { intel, milan, naples, processorWith, rome } from "#test/support/processors.ts";
 import {
@@ -12,7 +12,6 @@ import {
   planBootMachine,
   planContinuedMachine,
 } from "./machine-compatibility.ts";
-import { TCG_CPU } from "./qemu-arguments.ts";
 
 const emulating = (more: Partial<MachineHost["capabilities"]> = {}): MachineHost => ({
   capabilities: { accelerator: "tcg", hypervisorVersion: "7.2.22", tscKhz: 2_400_000, processor: naples, ...more },

@@ -13,10 +13,11 @@ import {
   planBootProcessor,
   planCommonCpu,
   planContinuedCpu,
+  TCG_CPU,
 } from "#model/cluster/processor.ts";
 import { isVersionSuitable, minorVersionOf, type SavedMachine } from "#model/image/image.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
-import { type QemuPlan, TCG_CPU } from "./qemu-arguments.ts";
+import type { QemuPlan } from "./qemu-arguments.ts";
 
 /** Version 7.2 cannot open files for a migration, and version 11 accepts only sockets and pipes as descriptors. */
 const FIRST_VERSION_WITH_STATE_FILES = 10;
@@ -44,7 +45,6 @@ export function planBootMachine(host: MachineHost, wanted: MachineRequest): Save
 
 function chooseProcessor({ capabilities }: MachineHost, { cpu, commonCpu }: MachineRequest): GuestProcessor {
   const { accelerator, processor } = capabilities;
-  // Every node can emulate it, and guests boot faster than with more features.
   if (cpu === "" && accelerator === "tcg") return { cpu: TCG_CPU };
   if (processor === undefined) {
     throw new BlixardError("HYPERVISOR_FAILED", "the node does not know yet what its processor offers", {

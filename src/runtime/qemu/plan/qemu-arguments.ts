@@ -7,7 +7,7 @@
  * Every user of the host can read these arguments with `ps`, so they contain no secrets. QEMU waits for the kernel
  * command line on its monitor (`-preconfig`) before it creates the machine, and reads baggage from a file.
  */
-import { HOST_CPU, isHostCpu } from "#model/cluster/processor.ts";
+import { HOST_CPU, isHostCpu, TCG_CPU } from "#model/cluster/processor.ts";
 import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
 import type { DiskAccess } from "../host/host-io.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
@@ -102,8 +102,6 @@ export interface PortForward {
   readonly guestPort: number;
 }
 
-// Features of x86-64-v2 that qemu64 lacks. Many distributions need them, and they do not slow down the boot.
-export const TCG_CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+cx16,+lahf-lm";
 // Cache for translated code, per guest. QEMU's default is up to 1 GiB.
 const TCG_CACHE_MIB = 256;
 const MEBIBYTE = 1024 * 1024;

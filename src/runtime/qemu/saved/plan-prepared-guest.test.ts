@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { MaterializedGuest, MaterializedImage, SavedMachine } from "#model/image/image.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
-import { TCG_CPU } from "../plan/qemu-arguments.ts";
+import { TCG_CPU } from "#model/cluster/processor.ts";
 import { type PreparedGuestInput, planPreparedGuest } from "./plan-prepared-guest.ts";
 
 const offered: SavedMachine = {

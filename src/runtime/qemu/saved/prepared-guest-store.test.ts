@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import type { SavedMachine } from "#model/image/image.ts";
-import { TCG_CPU } from "../plan/qemu-arguments.ts";
+import { TCG_CPU } from "#model/cluster/processor.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createPreparedGuestStore } from "./prepared-guest-store.ts";
 

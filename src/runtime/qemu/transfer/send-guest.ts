@@ -14,6 +14,7 @@ import type { ConnectChannel } from "../../runtime.ts";
 import { type GuestPlace, listenToQemu } from "../monitor/qemu-socket.ts";
 import type { HaltedWork } from "../guest/guest-pause.ts";
 import { cancelBlockJob, syncModeOf, awaitBlockJob } from "./block-jobs.ts";
+import { convergenceParameters, firstPass, followConvergence } from "./convergence.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { diskNode } from "../plan/qemu-arguments.ts";
 import { query } from "../monitor/qmp-query.ts";
@@ -33,10 +34,6 @@ export interface SendGuestOptions extends GuestPlace {
 const POLL_MS = 5;
 /** Without any data for this long, the other host counts as lost. */
 const MAXIMUM_SILENCE_MS = 5_000;
-/** A guest that writes faster than the network carries is halted after this many passes over its memory. */
-const MAXIMUM_PASSES = 10;
-/** QEMU halts a guest when the rest of its memory takes no longer than this, times the number of passes. */
-const PAUSE_PER_PASS_MS = 30;
 
 /** Resolves with the time at which the guest was halted. @throws BlixardError HYPERVISOR_FAILED; the signal's reason */
 export async function sendGuest(options: SendGuestOptions): Promise<number> {
@@ -161,15 +158,16 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
     { capability: "return-path", state: true },
     { capability: "pause-before-switchover", state: true },
     { capability: "x-ignore-shared", state: false },
+    { capability: "auto-converge", state: true },
   ];
   await execute("migrate-set-capabilities", { capabilities });
-  await execute("migrate-set-parameters", { "max-bandwidth": 0, "downtime-limit": PAUSE_PER_PASS_MS });
+  await execute("migrate-set-parameters", { "max-bandwidth": 0, ...convergenceParameters });
   let haltTimeMs = haltsFirst ? clock.now() : undefined;
   if (haltsFirst) await execute("stop");
   await execute("migrate", { uri: `unix:${socketName(0)}` });
   const startMs = clock.monotonicMs();
   let isLeaving = false;
-  let passes = 1;
+  let convergence = firstPass;
   for (;;) {
     if (signal.aborted && !isLeaving) {
       await succeeds(execute("migrate_cancel"));
@@ -190,14 +188,18 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
       isLeaving = true;
       await execute("migrate-continue", { state: "pre-switchover" });
     }
-    const passCount = state.ram?.["dirty-sync-count"] ?? passes;
-    if (haltTimeMs === undefined && passCount > passes) {
-      passes = passCount;
-      await execute("migrate-set-parameters", { "downtime-limit": PAUSE_PER_PASS_MS * passes });
-      if (passes > MAXIMUM_PASSES) {
-        haltTimeMs = clock.now();
-        await execute("stop");
+    const next = followConvergence(
+      convergence,
+      state.ram?.["dirty-sync-count"] ?? 0,
+      state["cpu-throttle-percentage"] ?? 0,
+    );
+    if (haltTimeMs === undefined && next !== convergence) {
+      convergence = next;
+      if (next.failure !== undefined) {
+        await succeeds(execute("migrate_cancel"));
+        throw new BlixardError("VM_STATE_CONFLICT", next.failure);
       }
+      await execute("migrate-set-parameters", { "downtime-limit": next.allowedPauseMs });
     }
     await pause(clock, POLL_MS);
   }

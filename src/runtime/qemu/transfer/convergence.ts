@@ -1,0 +1,43 @@
+/**
+ * What happens to a guest that changes its memory faster than the network carries it. Pure.
+ *
+ * QEMU takes more and more of the guest's CPU time away (`auto-converge`), and the allowed pause grows with each pass
+ * over the memory, up to a limit. If that is not enough, the migration fails, and the guest runs on at full speed.
+ */
+
+/** QEMU halts a guest when the rest of its memory takes no longer than this, times the number of passes. */
+const PAUSE_PER_PASS_MS = 30;
+const MAXIMUM_PAUSE_MS = 500;
+const MAXIMUM_THROTTLE_PERCENT = 99;
+const MAXIMUM_THROTTLED_PASSES = 20;
+/** QEMU may never reach the full throttle, because it raises it only while the guest stays above a rate. */
+const MAXIMUM_PASSES = 200;
+
+/** For `migrate-set-parameters`. QEMU's own steps of 10 % need twice as many passes. */
+export const convergenceParameters = {
+  "downtime-limit": PAUSE_PER_PASS_MS,
+  "cpu-throttle-initial": 20,
+  "cpu-throttle-increment": 20,
+  "max-cpu-throttle": MAXIMUM_THROTTLE_PERCENT,
+} as const;
+
+export interface Convergence {
+  readonly passes: number;
+  /** Passes that ended while the guest was slowed down as far as possible. */
+  readonly throttledPasses: number;
+  readonly allowedPauseMs: number;
+  /** Why the migration is given up. */
+  readonly failure?: string;
+}
+
+export const firstPass: Convergence = { passes: 1, throttledPasses: 0, allowedPauseMs: PAUSE_PER_PASS_MS };
+
+/** Returns `before` until another pass has ended. */
+export function followConvergence(before: Convergence, passes: number, throttlePercent: number): Convergence {
+  if (passes <= before.passes) return before;
+  const throttledPasses = before.throttledPasses + (throttlePercent >= MAXIMUM_THROTTLE_PERCENT ? 1 : 0);
+  const next = { passes, throttledPasses, allowedPauseMs: Math.min(MAXIMUM_PAUSE_MS, PAUSE_PER_PASS_MS * passes) };
+  if (throttledPasses <= MAXIMUM_THROTTLED_PASSES && passes <= MAXIMUM_PASSES) return next;
+  const failure = `the guest changes its memory faster than the network carries it, although it was slowed down by ${throttlePercent} %. It would be halted for more than ${MAXIMUM_PAUSE_MS} ms`;
+  return { ...next, failure };
+}

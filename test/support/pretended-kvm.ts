@@ -1,0 +1,39 @@
+/**
+ * A QEMU that pretends to have KVM: it refuses the accelerator until `allow` is called, and then emulates instead.
+ * `npm run test:kvm` has the real one.
+ */
+import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { findTool } from "#process/find-tool.ts";
+import { testTools } from "./qemu-scene.ts";
+
+export interface PretendedKvm extends AsyncDisposable {
+  readonly qemuPath: string;
+  allow(): Promise<void>;
+}
+
+export async function pretendKvm(): Promise<PretendedKvm> {
+  const directory = await mkdtemp(join(tmpdir(), "blixard-kvm-"));
+  const [qemuPath, device] = [join(directory, "qemu"), join(directory, "kvm")];
+  const script = `#!/bin/sh
+for word; do
+  shift
+  if [ "$word" = kvm ]; then
+    [ -e ${device} ] || { echo "qemu: -accel kvm: failed to initialize kvm: Operation not permitted" >&2; exit 1; }
+    word=tcg
+  fi
+  case "$word" in host | host,*) word="max\${word#host}" ;; esac
+  set -- "$@" "$word"
+done
+exec ${findTool("qemu-system-x86_64", testTools)} "$@"
+`;
+  await writeFile(qemuPath, script);
+  // Guests have users of their own.
+  await Promise.all([chmod(qemuPath, 0o755), chmod(directory, 0o755)]);
+  return {
+    qemuPath,
+    allow: () => writeFile(device, ""),
+    [Symbol.asyncDispose]: () => rm(directory, { recursive: true }),
+  };
+}
