@@ -20,6 +20,7 @@ export interface EnsureGuardianOptions {
   /** Undefined: a service manager runs the guardian, so it is never started here. */
   readonly program: GuardianProgram | undefined;
   readonly onExited: (guest: GuestReport) => void;
+  readonly onStderr?: (guest: GuestReport) => void;
   /** The guardian exits after this time without guests and clients. Default 60 s. */
   readonly idleTimeoutMs?: number;
   /** Maximum time to find or start it. Default 15 s. */
@@ -85,7 +86,7 @@ async function findGuardian(options: EnsureGuardianOptions): Promise<GuardianCli
   await refuseCopyInUse(options.stateDir);
   const state = (await isForeignFolder(options.stateDir)) ? undefined : await readGuardianState(options.stateDir);
   if (state === undefined || !isAlive(state.identity)) return undefined;
-  return connectGuardian({ state, onExited: options.onExited });
+  return connectGuardian({ state, onExited: options.onExited, onStderr: options.onStderr });
 }
 
 /** Returns whether it is ready. False if another guardian holds the lock; it will be found soon. */

@@ -66,6 +66,7 @@ export interface SerialStream {
 export interface GuardianClientOptions {
   readonly state: GuardianState;
   readonly onExited: (guest: GuestReport) => void;
+  readonly onStderr?: ((guest: GuestReport) => void) | undefined;
   /** Timeout of one request. Default 10 s. */
   readonly requestTimeoutMs?: number;
 }
@@ -136,6 +137,7 @@ async function openConnection(options: GuardianClientOptions): Promise<Connectio
         const message = parseObject(line);
         const { event, guest } = message as unknown as GuardianEvent;
         if (event === "exited") options.onExited(guest);
+        else if (event === "stderr") options.onStderr?.(guest);
         else waiting.get(Number(message["id"]))?.resolve(message);
       } catch (error) {
         // A guardian never sends this, so the connection is closed.

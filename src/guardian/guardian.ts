@@ -94,6 +94,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
       server.broadcast({ event: "exited", guest });
       watchIdleness();
     },
+    onStderr: (guest) => server.broadcast({ event: "stderr", guest }),
     onTrouble: (message, error) => log.write(message, {}, error),
   });
   const fence = createFence({

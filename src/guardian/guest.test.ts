@@ -30,6 +30,7 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
     hub,
     consoleBuffer: Buffer.alloc(1),
     now: () => 0,
+    onStderr: () => undefined,
     onTrouble: () => undefined,
   });
   const countFiles = (): number => readdirSync("/proc/self/fd").length;

@@ -23,6 +23,7 @@ export interface Guest {
   /** Resolves when the console's output is in the log: at the exit or shortly after. */
   readonly drained: Promise<void>;
   channel(name: string): GuestChannel | undefined;
+  stderrTail(): string;
   /** Ends the guest. The first reason is reported. */
   end(reason: ExitReason, patience: Patience): void;
 }
@@ -43,11 +44,14 @@ export interface StartGuestOptions {
   /** Buffer for reading consoles, shared by all guests. */
   readonly consoleBuffer: Buffer;
   readonly now: () => number;
+  /** Called at most once a second. */
+  readonly onStderr: () => void;
   readonly onTrouble: (message: string, error: unknown) => void;
 }
 
 // If the log is on a disk that hangs, the exit must still be reported.
 const LAST_WORDS_WAIT_MS = 3_000;
+const STDERR_REPORT_MS = 1_000;
 /** If the host has no memory left, the kernel kills a guest, and not the node. The range is -1,000 to 1,000. */
 const OOM_SCORE_ADJUSTMENT = "500";
 
@@ -60,6 +64,7 @@ export async function startGuest(options: StartGuestOptions): Promise<Guest> {
   const { readEnd, writeEnd } = await makePipe(stateDir, `console-${command.instanceId}`);
   opened.defer(() => closeSync(writeEnd));
   const [program = "", ...args] = command.argv;
+  let report: NodeJS.Timeout | undefined;
   const child = await spawnProcess({
     command: program,
     args,
@@ -68,6 +73,12 @@ export async function startGuest(options: StartGuestOptions): Promise<Guest> {
     stdin: "pipe",
     stdout: writeEnd,
     extra: [...command.channels.map(() => "pipe" as const), ...files],
+    onStderr() {
+      report ??= setTimeout(() => {
+        report = undefined;
+        options.onStderr();
+      }, STDERR_REPORT_MS).unref();
+    },
     umask: 0o077,
     parentDeathSignal: "KILL",
   }).catch((error: unknown) => {
@@ -146,6 +157,7 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
     exited: watchExit(),
     drained: serial.drained,
     channel: (name) => channels.get(name),
+    stderrTail: child.stderrTail,
     end,
   };
 }

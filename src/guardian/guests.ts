@@ -43,6 +43,7 @@ export interface GuestsOptions {
   readonly now: () => number;
   readonly readUptimeSeconds: () => number;
   readonly onExited: (report: GuestReport) => void;
+  readonly onStderr: (report: GuestReport) => void;
   readonly onTrouble: (message: string, error: unknown) => void;
 }
 
@@ -78,7 +79,8 @@ export function createGuests(options: GuestsOptions): Guests {
       const { stateDir, now, onTrouble } = options;
       const { hub } = lease;
       const group = command.limits && (await options.groups.create(command, command.limits));
-      entry.guest = await startGuest({ command, group, stateDir, hub, consoleBuffer, now, onTrouble });
+      const onStderr = (): void => options.onStderr(toReport(entry));
+      entry.guest = await startGuest({ command, group, stateDir, hub, consoleBuffer, now, onStderr, onTrouble });
       void entry.guest.drained.finally(release);
     } catch (error) {
       release?.();
@@ -213,5 +215,6 @@ function toEndedEntry(report: GuestReport): Entry {
 function toReport(entry: Entry): GuestReport {
   const { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds } = entry.record;
   const identity = entry.guest?.identity;
-  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity, exit: entry.exit };
+  const stderrTail = entry.guest?.stderrTail() || undefined;
+  return { vmId, instanceId, metadata, startTimeMs, startUptimeSeconds, identity, exit: entry.exit, stderrTail };
 }

@@ -120,6 +120,8 @@ export interface GuestReport {
   readonly identity: ProcessIdentity | undefined;
   /** Undefined while the guest runs. Kept until it is acknowledged. */
   readonly exit: GuestExit | undefined;
+  /** What a running guest has written to stderr, at most 4 KiB. */
+  readonly stderrTail?: string | undefined;
 }
 
 export interface HelloReply {
@@ -159,7 +161,7 @@ export type GuardianRequest =
   | { readonly op: "shutdown"; readonly force: boolean };
 
 export interface GuardianEvent {
-  readonly event: "exited";
+  readonly event: "exited" | "stderr";
   readonly guest: GuestReport;
 }
 

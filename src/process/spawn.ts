@@ -29,6 +29,8 @@ export interface SpawnOptions {
   readonly stdout?: ChildDescriptor;
   /** Default `tail`: keeps the last 4 KiB for `stderrTail()`. */
   readonly stderr?: ChildDescriptor | "tail";
+  /** Called when `stderrTail()` has grown. */
+  readonly onStderr?: () => void;
   /** Descriptors from 3 on. A `pipe` is a readable and writable socket pair. */
   readonly extra?: readonly ChildDescriptor[] | undefined;
   /** Runs in its own session, so that a terminal's Ctrl-C does not reach it. */
@@ -159,6 +161,7 @@ function toHandle(
 ): ChildHandle | undefined {
   const tail = options.stderr === undefined || options.stderr === "tail";
   const stderrTail = keepTail(tail ? child.stderr : null);
+  if (options.onStderr !== undefined) child.stderr?.on("data", options.onStderr);
   const ended = new Promise<ExitStatus>((resolve) => {
     child.once("exit", (code, signal) => resolve({ code: code ?? undefined, signal: signal ?? undefined }));
   });

@@ -77,9 +77,14 @@ describe("a node whose guests may not use KVM yet", () => {
     await end(second);
   });
 
-  it("then gives guests a microvm with a clock, and the processor that the cluster has in common", async () => {
+  it("then gives guests a microvm with a clock, and the processor that the cluster has in common, and passes QEMU's complaints on", async () => {
     const machine = await runtime.launch(launchRequest(await testImage(), {}, { commonCpu: "Nehalem-v1" }), never);
     const words = (await readFile(`/proc/${machine.pid}/cmdline`, "utf8")).replaceAll("\0", " ");
+    for await (const event of machine.events) {
+      if (event.kind !== "warned" || !event.message.startsWith("QEMU")) continue;
+      assert.match(event.message, /^QEMU reports: host doesn't support requested feature/);
+      break;
+    }
     await end(machine);
     assert.equal(machine.hardware?.accelerator, "kvm");
     assert.match(words, /-machine microvm,\S*rtc=on.* -cpu Nehalem-v1 /);

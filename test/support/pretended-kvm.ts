@@ -1,6 +1,6 @@
 /**
- * A QEMU that pretends to have KVM: it refuses the accelerator until `allow` is called, and then emulates instead.
- * `npm run test:kvm` has the real one.
+ * A QEMU that pretends to have KVM: it refuses the accelerator until `allow` is called, and then emulates instead. It
+ * complains about the model Nehalem. `npm run test:kvm` has the real one.
  */
 import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -26,6 +26,7 @@ for word; do
   case "$word" in host | host,*) word="max\${word#host}" ;; esac
   set -- "$@" "$word"
 done
+case "$*" in *Nehalem*) echo "qemu: warning: host doesn't support requested feature: CPUID.01H:EDX.vme" >&2 ;; esac
 exec ${findTool("qemu-system-x86_64", testTools)} "$@"
 `;
   await writeFile(qemuPath, script);

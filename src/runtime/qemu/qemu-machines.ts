@@ -14,7 +14,7 @@ import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { GuestUser } from "./host/confinement.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
-import { planVmExit } from "./machine/exit-cause.ts";
+import { findComplaints, planVmExit } from "./machine/exit-cause.ts";
 import { type InstanceNote, parseInstanceNote } from "./plan/instance-note.ts";
 import { createQemuMachine, type QemuMachine } from "./machine/qemu-machine.ts";
 import { connectAgain } from "./monitor/stay-connected.ts";
@@ -39,6 +39,7 @@ export interface QemuMachines {
   /** What earlier daemons left. */
   recover(client: GuardianClient, reports: readonly GuestReport[]): Promise<readonly RecoveredMachine[]>;
   onExited(report: GuestReport): void;
+  onStderr(report: GuestReport): void;
   /** Connected again, perhaps to another guardian, which also reports guests of the previous one. */
   onReconnected(client: GuardianClient, reports: readonly GuestReport[]): void;
   /** @throws BlixardError HYPERVISOR_FAILED if the VM has a machine; errors of `launch` */
@@ -78,10 +79,15 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       telemetry,
     });
     machines.set(report.instanceId, machine);
+    onStderr(report);
     const early = earlyEnds.get(report.vmId);
     const exit = report.exit ?? (early?.instanceId === report.instanceId ? early.exit : undefined);
     if (exit !== undefined) endMachine(report.instanceId, exit);
     return machine;
+  }
+
+  function onStderr({ instanceId, stderrTail = "" }: GuestReport): void {
+    for (const message of findComplaints(stderrTail)) machines.get(instanceId)?.warn(message);
   }
 
   function endMachine(instanceId: string, exit: GuestExit): void {
@@ -147,6 +153,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       earlyEnds.set(vmId, report);
       ended.addReplaced(report);
     },
+    onStderr,
     onReconnected,
     async whileLaunching({ vmId, vmName }, launch) {
       if (launching.has(vmId) || find(vmId) !== undefined) {

@@ -186,7 +186,8 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   const guardian = { stateDir: join(dataDir, "guardian"), socketPath: join(runDir, "guardian.sock") };
   const probes = createGuardianProbes({ runDir, client, clock });
   const link = createGuardianLink({
-    ensure: (onExited) => ensureGuardian({ ...guardian, program: options.guardianProgram, onExited }),
+    ensure: (onExited) =>
+      ensureGuardian({ ...guardian, program: options.guardianProgram, onExited, onStderr: machines.onStderr }),
     onExited: (report) => (isProbe(report) ? probes : machines).onExited(report),
     onReconnected: (next, reports) => machines.onReconnected(next, probes.takeOut(reports)),
     clock,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { GuestExit } from "#guardian/protocol.ts";
 import type { VmExitCause } from "#model/vm/vm.ts";
-import { planVmExit } from "./exit-cause.ts";
+import { findComplaints, planVmExit } from "./exit-cause.ts";
 
 function exitWith(more: Partial<GuestExit>): GuestExit {
   return { code: 0, signal: undefined, timeMs: 1, reason: "", stderrTail: "", channelTails: {}, ...more };
@@ -137,4 +137,10 @@ describe("the first line of an exit's details, which the CLI and the log show,",
     assert.equal(firstLine({ reason, ...shutdown("guest-shutdown") }), "host_shutdown: the guest powered off");
     assert.match(firstLine({ reason, ...shutdown("host-signal") }), /^host_shutdown: .* without a power-off/);
   });
+});
+
+it("warns of what QEMU says about a running guest, but not about its own options", () => {
+  const stderr =
+    "qemu-system-x86_64: warning: an option is deprecated\nqemu-system-x86_64: Slirp: Failed to send packet\n";
+  assert.deepEqual(findComplaints(stderr), ["QEMU reports: Slirp: Failed to send packet"]);
 });

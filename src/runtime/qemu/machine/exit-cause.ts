@@ -157,3 +157,11 @@ function judgeStatus({ code, signal }: GuestExit): Verdict {
   if (code === 0) return { cause: "shutdown", detail: "" };
   return { cause: "crash", detail: `the hypervisor ended with exit code ${code}` };
 }
+
+/** Warnings for users about the network, the processor or the clock of a running guest. Other lines are about QEMU itself. */
+export function findComplaints(stderr: string): readonly string[] {
+  return stderr
+    .split("\n")
+    .filter((line) => /slirp|support requested feature|TSC frequency mismatch/i.test(line))
+    .map((line) => `QEMU reports: ${quote(line.replace(/^qemu\S*: (?:warning: )?/, ""))}`);
+}
