@@ -92,7 +92,8 @@ describe("a guest's network", () => {
     test.after(() => chmod("/dev/net/tun", mode));
     const { runtime } = await bench.scene.startRuntime();
     const network = { kind: "bridge" as const, bridge, macAddress: undefined };
-    const request = launchRequest(bench.image, { network });
+    // With several vCPUs, its tap has several queues.
+    const request = launchRequest(bench.image, { network, vcpus: 2 });
     const machine = await runtime.launch(request, never);
     assert.equal((await nextEvent(machine.events[Symbol.asyncIterator]())).kind, "ready");
     const attached = async (): Promise<boolean> =>

@@ -49,6 +49,7 @@ export function diagnoseHost(facts: HostFacts): readonly Check[] {
     ],
     "private networks": [
       ["root", judgeRoot(facts)],
+      ["tunnel_ports", judgeTunnelPorts(facts)],
       ...facts.kernelFeatures.map((feature) => [feature.name, judgeKernelFeature(feature)] as const),
     ],
   };
@@ -259,6 +260,15 @@ function judgeRoot({ isRoot }: HostFacts): Verdict {
     "without root, there are no bridges or private networks, and all guests share one user",
     AS_ROOT,
   );
+}
+
+function judgeTunnelPorts({ tunnelPorts, runningNode }: HostFacts): Verdict {
+  const taken = tunnelPorts.find(({ isTaken }) => isTaken)?.port;
+  const all = tunnelPorts.map(({ port }) => port).join(" and ");
+  if (taken === undefined) return ok(`UDP ports ${all} are free; a firewall must let other nodes reach them`);
+  if (runningNode !== undefined) return skipped(`UDP port ${taken} is in use, and a node runs`);
+  const fix = `Stop the program that \`ss -lunp sport = :${taken}\` shows, or change network.tunnel_port.`;
+  return warning("tunnel_port_taken", `UDP port ${taken} is in use, so private networks do not reach other nodes`, fix);
 }
 
 const modules = { vxlan: "vxlan", wireguard: "wireguard", nftables: "nf_tables", conntrack: "nft_ct" } as const;

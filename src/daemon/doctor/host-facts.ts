@@ -13,6 +13,8 @@ export interface HostFacts {
   readonly groups: GroupFacts;
   readonly clock: ClockFacts;
   readonly ports: readonly PortFact[];
+  /** UDP ports of VXLAN and WireGuard. */
+  readonly tunnelPorts: readonly { readonly port: number; readonly isTaken: boolean }[];
   readonly disk: DiskFacts;
   readonly appArmor: AppArmorFacts;
   /** Empty without root. */

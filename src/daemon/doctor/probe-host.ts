@@ -2,6 +2,7 @@
  * Collects the facts for `node doctor`, with the node's own probes where it has them. It needs no node, and disturbs
  * none: it only writes to temporary directories, and makes interfaces and rules in a namespace of its own.
  */
+import { createSocket } from "node:dgram";
 import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { chmod, mkdtempDisposable, readdir, readFile, realpath, statfs } from "node:fs/promises";
 import { createServer } from "node:net";
@@ -14,6 +15,7 @@ import { matchJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { Config } from "#config/config.ts";
 import { defaultDataDirectory, ENDPOINTS_FILE, resolveRunDirectory } from "#config/paths.ts";
+import { tunnelPortsOf } from "#config/schema.ts";
 import { CGROUP_ROOT, readControllers } from "#guardian/control-groups.ts";
 import { connectGuardian } from "#guardian/guardian-client.ts";
 import type { HelloReply } from "#guardian/protocol.ts";
@@ -73,6 +75,7 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
     },
     clock: await probeClock(options),
     ports: await probePorts(config),
+    tunnelPorts: await Promise.all(Object.values(tunnelPortsOf(config)).map(probeTunnelPort)),
     appArmor: await probeAppArmor(tools),
     kernelFeatures: isRoot ? await probeKernelFeatures(options) : [],
   };
@@ -264,6 +267,15 @@ async function probePorts(config: Config): Promise<HostFacts["ports"]> {
     facts.push({ key, address: `${address.host}:${address.port}`, error });
   }
   return facts;
+}
+
+async function probeTunnelPort(port: number): Promise<HostFacts["tunnelPorts"][number]> {
+  await using socket = createSocket("udp4");
+  const isTaken = await new Promise<boolean>((done) => {
+    socket.once("error", (cause) => done(systemCodeOf(cause) === "EADDRINUSE"));
+    socket.bind(port, () => done(false));
+  });
+  return { port, isTaken };
 }
 
 async function probeDisk({ config: { node }, clock }: ProbeHostOptions, qemu: ConfinedQemu | undefined) {
