@@ -1,7 +1,8 @@
 import { asRoot, findExecutable, requireApt, splitPath } from "./host.mjs";
 import { tryCommand, runCommand } from "./run-command.mjs";
 
-const PACKAGES = ["qemu-system-x86", "qemu-utils", "xz-utils"];
+// The pinned Node.js needs libatomic1, which minimal systems lack.
+const PACKAGES = ["qemu-system-x86", "qemu-utils", "xz-utils", "libatomic1"];
 const COMMANDS = ["qemu-system-x86_64", "qemu-img"];
 
 // These packages contain no services, which a test checks. RUNLEVEL=1 also prevents services of future dependencies

@@ -23,11 +23,11 @@ mmdebstrap --quiet --variant=apt --include=systemd-sysv,procps,man-db,needrestar
 
 const outDir = mkdtempSync(join(tmpdir(), "blixard-debs-"));
 after(() => rmSync(outDir, { recursive: true }));
-const first = await buildPackage({ outDir });
+const first = await buildPackage({ outDir, compression: "zstd" });
 const upgrade = await buildPackage({ outDir, revision: 2, compression: "zstd" });
 
 test("lintian finds no errors and has no warnings", async () => {
-  await runCommand(["lintian", "--fail-on", "error,warning", first]);
+  await runCommand(["lintian", "--fail-on", "error,warning", await buildPackage({ outDir: join(outDir, "release") })]);
 });
 
 for (const release of ["bookworm", "trixie"]) {
