@@ -92,6 +92,7 @@ function decompress(payload, { busybox, pinnedNode }) {
  */
 function pipeThrough([command, ...args], input) {
   const result = spawnSync(command, args, { input, maxBuffer: MAX_KERNEL_BYTES });
-  if (result.status !== 0) throw new SetupError(`${command} could not decompress the kernel: ${String(result.stderr)}`);
+  if (result.status !== 0)
+    throw new SetupError(`${command} could not decompress the kernel: ${String(result.error ?? result.stderr)}`);
   return result.stdout;
 }

@@ -46,7 +46,7 @@ const pinnedNode = join(repositoryDir, "node_modules", ".bin", "node");
 
 /** @type {Step[]} */
 const steps = [
-  createNodeModulesStep({ repositoryDir }),
+  createNodeModulesStep({ repositoryDir, pinnedNode }),
   createQemuStep({ path }),
   createToolCacheStep({
     cacheDir,

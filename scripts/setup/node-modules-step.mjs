@@ -1,5 +1,5 @@
-import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { runCommand } from "./run-command.mjs";
 
 /**
@@ -18,17 +18,21 @@ const INSTALL = ["npm", "ci", "--ignore-scripts", "--include=dev", "--include=op
 /**
  * The locked packages. npm writes node_modules/.package-lock.json last, so comparing it with the lockfile
  * tells a finished install from an interrupted one; no stamp of our own is needed.
- * @param {{ repositoryDir: string }} options
+ * @param {{ repositoryDir: string, pinnedNode: string }} options
  * @returns {import('./main.mjs').Step}
  */
-export function createNodeModulesStep({ repositoryDir }) {
+export function createNodeModulesStep({ repositoryDir, pinnedNode }) {
   return {
     name: "packages",
-    findMissing: () => findMissingPackages(repositoryDir),
+    findMissing: () => [...findMissingPackages(repositoryDir), ...(existsSync(pinnedNode) ? [] : ["the pinned Node"])],
     describe: () => [INSTALL.join(" ")],
     run: async (say) => {
       say(INSTALL.join(" "));
       await runCommand(INSTALL, { cwd: repositoryDir, env: asPinnedNode(repositoryDir) });
+      // The packages of both architectures have this command. npm 9 deletes its link with the one that it skips.
+      rmSync(pinnedNode, { force: true });
+      mkdirSync(dirname(pinnedNode), { recursive: true });
+      symlinkSync(`../node-linux-${process.arch}/bin/node`, pinnedNode);
       say("installed");
     },
   };
