@@ -39,7 +39,7 @@ async function downloadFrom(lists, { roots, isWanted, downloadDir, say }) {
   // Must run in another folder, because apt does not list files that are already in the current one.
   const files = parseUris(await runCommand([...download, "--print-uris", ...names], { cwd: "/" }));
   if (files.length !== names.length) throw new SetupError(`apt knows ${files.length} of ${names.length} packages`);
-  for (const file of files) removeDamaged(join(downloadDir, file.name), file.sha256);
+  for (const file of files) removeDamaged(join(downloadDir, file.name), file.checksum);
   say(`apt-get download ${names.join(" ")}`);
   await runCommand([...download, ...names], { cwd: downloadDir });
   return files.map((file) => join(downloadDir, file.name));
@@ -97,22 +97,23 @@ export function parseDependencies(listing) {
 /**
  * apt continues an interrupted download, but does not verify one that has the right size.
  * @param {string} file
- * @param {string} sha256
+ * @param {string} checksum such as "SHA256:01ab…"
  */
-function removeDamaged(file, sha256) {
+function removeDamaged(file, checksum) {
   if (!existsSync(file)) return;
-  if (createHash("sha256").update(readFileSync(file)).digest("hex") !== sha256) rmSync(file);
+  const [algorithm = "", digest] = checksum.split(":");
+  if (createHash(algorithm).update(readFileSync(file)).digest("hex") !== digest) rmSync(file);
 }
 
 /**
  * @param {string} listing the output of `apt-get download --print-uris`: 'uri' file size hash
- * @returns {{ name: string, sha256: string }[]}
+ * @returns {{ name: string, checksum: string }[]} Debian uses SHA-256, Ubuntu SHA-512
  */
 export function parseUris(listing) {
   const files = [];
   for (const line of listing.split("\n")) {
-    const match = /^'[^']+' (\S+\.deb) \d+ SHA256:([0-9a-f]{64})$/.exec(line);
-    if (match?.[1] !== undefined && match[2] !== undefined) files.push({ name: match[1], sha256: match[2] });
+    const match = /^'[^']+' (\S+\.deb) \d+ (SHA(?:256|512):[0-9a-f]+)$/.exec(line);
+    if (match?.[1] !== undefined && match[2] !== undefined) files.push({ name: match[1], checksum: match[2] });
   }
   return files;
 }

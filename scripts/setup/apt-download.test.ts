@@ -32,5 +32,6 @@ test("the files of a download and their checksums are read from its list of URLs
   const listing = `'http://mirror.example/pool/e/etcd/etcd-server_3.4.23-4%2bb4_amd64.deb' etcd-server_3.4.23-4+b4_amd64.deb 8438488 SHA256:${digest}
 'http://mirror.example/pool/b/busybox_1_amd64.deb' busybox-static_1%3a1.35.0_amd64.deb 928188 MD5Sum:${digest.slice(0, 32)}
 `;
-  assert.deepEqual(parseUris(listing), [{ name: "etcd-server_3.4.23-4+b4_amd64.deb", sha256: digest }]);
+  assert.deepEqual(parseUris(listing), [{ name: "etcd-server_3.4.23-4+b4_amd64.deb", checksum: `SHA256:${digest}` }]);
+  assert.equal(parseUris(listing.replace("SHA256:", `SHA512:${digest}`))[0]?.checksum, `SHA512:${digest}${digest}`);
 });
