@@ -70,8 +70,8 @@ for (const release of ["bookworm", "trixie"]) {
       ]);
     });
 
-    test("the demo image runs with nothing but the dependencies", async () => {
-      await sh("blixard vm create web --image demo --disk name=data,size=16MiB,persistent --wait");
+    test("the demo image runs with egress, and with nothing but the dependencies", async () => {
+      await sh("blixard vm create web --image demo --egress --disk name=data,size=16MiB,persistent --wait");
       await sh("blixard vm exec web -- sh -c 'echo kept | dd of=/dev/vda conv=fsync'");
     });
 

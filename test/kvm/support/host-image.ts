@@ -59,11 +59,10 @@ END
 cat >etc/systemd/system/test-journal.service <<'END'
 [Unit]
 DefaultDependencies=no
-After=qemu-guest-agent.service
+Wants=dev-virtio\x2dports-journal.device
+After=dev-virtio\x2dports-journal.device systemd-journal-flush.service
 [Service]
 ExecStart=sh -c 'exec journalctl --boot --follow --no-tail --output=short-monotonic >/dev/virtio-ports/journal'
-Restart=on-failure
-RestartSec=1
 [Install]
 WantedBy=multi-user.target
 END
