@@ -28,9 +28,16 @@ export const metricName = (metric: number): string => `blixard.vm.bench_${metric
 
 export function createFullEngine(clock: Clock): MetricsEngine {
   const engine = createMetricsEngine({ clock });
+  const { "blixard.project.name": _project, ...attributes } = vmUptime.attributes;
   for (let metric = 0; metric < METRICS; metric++) {
     const name = metricName(metric);
-    const descriptor = { ...vmUptime, name, prometheusName: name.replaceAll(".", "_"), seriesLimit: VMS + 2 };
+    const descriptor = {
+      ...vmUptime,
+      attributes,
+      name,
+      prometheusName: name.replaceAll(".", "_"),
+      seriesLimit: VMS + 2,
+    };
     for (let vm = 0; vm < VMS; vm++) engine.bind(descriptor, vmLabels(vm)).set(valueOf(metric, vm));
   }
   return engine;

@@ -30,7 +30,7 @@ exporters:
   awsxray:
     region: ${env:AWS_REGION}
     # X-Ray can search by these attributes: annotation[blixard.vm.name] = "web".
-    indexed_attributes: [blixard.vm.name, blixard.vm.id, blixard.node.id]
+    indexed_attributes: [blixard.vm.name, blixard.vm.id, blixard.project.name, blixard.node.id]
     # X-Ray accepts W3C trace IDs since October 2023, so no special ID generator is needed.
 
 service:

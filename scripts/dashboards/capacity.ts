@@ -2,6 +2,11 @@
 import {
   nodeAllocationUtilization,
   nodeFragmentation,
+  projectDiskUsage,
+  projectMemoryUsage,
+  projectQuotaUtilization,
+  projectVcpuUsage,
+  projectVmUsage,
   schedulerQueueSize,
   schedulerQueueAge,
   vmCpuTime,
@@ -10,8 +15,8 @@ import {
 } from "../../src/gen/telemetry/metrics.ts";
 import type { Row } from "./dashboard.ts";
 import { nodeLink, vmLink } from "./links.ts";
-import { timeSeries } from "./panels.ts";
-import { legend, max, named, rate, select, sum, topk } from "./promql.ts";
+import { table, timeSeries } from "./panels.ts";
+import { labelName, legend, max, named, rate, select, sum, topk } from "./promql.ts";
 
 export function room(): Row {
   const given = (title: string, resource: "cpu" | "memory" | "disk", advice: string) =>
@@ -64,15 +69,56 @@ export function room(): Row {
   };
 }
 
+export function projects(): Row {
+  const perProject = ["job", "blixard.project.name"] as const;
+  const perQuota = [...perProject, "blixard.project.resource"] as const;
+  return {
+    question: "What do projects hold?",
+    panels: [
+      table({
+        title: "Projects",
+        description:
+          "What counts towards the quotas, including stopped VMs. Servers report it, so select at least one.",
+        width: 12,
+        height: 8,
+        labels: { [labelName("blixard.project.name")]: "Project" },
+        sortBy: "Memory",
+        columns: [
+          { title: "VMs", expr: max(perProject, select(projectVmUsage)) },
+          { title: "vCPUs", expr: max(perProject, select(projectVcpuUsage)) },
+          { title: "Memory", unit: "bytes", expr: max(perProject, select(projectMemoryUsage)) },
+          { title: "Disk", unit: "bytes", expr: max(perProject, select(projectDiskUsage)) },
+        ],
+      }),
+      timeSeries({
+        title: "Quotas used",
+        description: "At 100 %, the project can create nothing more. `blixard project get NAME` shows its quotas.",
+        unit: "percentunit",
+        steps: [[0.9, "red"]],
+        width: 12,
+        queries: [
+          {
+            expr: max(perQuota, select(projectQuotaUtilization)),
+            legend: legend("blixard.project.name", "blixard.project.resource"),
+          },
+        ],
+        emptyUntil: ["a project has a quota", "no quotas"],
+      }),
+    ],
+  };
+}
+
 export function costs(): Row {
-  const perVm = ["job", "blixard.vm.name"] as const;
+  const perVm = ["job", "blixard.project.name", "blixard.vm.name"] as const;
   return {
     question: "Which VMs use the most?",
     panels: [
       timeSeries({
         title: "CPU, ten highest",
         description: "CPUs used by the hypervisors of these VMs, including their guests.",
-        queries: [{ expr: topk(10, sum(perVm, rate(vmCpuTime))), legend: legend("blixard.vm.name") }],
+        queries: [
+          { expr: topk(10, sum(perVm, rate(vmCpuTime))), legend: legend("blixard.project.name", "blixard.vm.name") },
+        ],
         links: [vmLink("series")],
         emptyUntil: ["a VM runs", "no VM runs"],
       }),
@@ -83,7 +129,7 @@ export function costs(): Row {
         queries: [
           {
             expr: topk(10, sum(perVm, select(vmMemoryUsage, { "blixard.vm.memory_state": "resident" }))),
-            legend: legend("blixard.vm.name"),
+            legend: legend("blixard.project.name", "blixard.vm.name"),
           },
         ],
         links: [vmLink("series")],
@@ -93,7 +139,9 @@ export function costs(): Row {
         title: "Disk, ten highest",
         description: "Bytes read and written by guests.",
         unit: "Bps",
-        queries: [{ expr: topk(10, sum(perVm, rate(vmDiskIo))), legend: legend("blixard.vm.name") }],
+        queries: [
+          { expr: topk(10, sum(perVm, rate(vmDiskIo))), legend: legend("blixard.project.name", "blixard.vm.name") },
+        ],
         links: [vmLink("series")],
         emptyUntil: ["a VM with a disk runs", "no VM with a disk runs"],
       }),

@@ -20,7 +20,13 @@ import {
   type VariableModel,
 } from "@grafana/grafana-foundation-sdk/dashboard";
 import { DataqueryBuilder } from "@grafana/grafana-foundation-sdk/prometheus";
-import { nodeBuildInfo, otelSdkSpanStarted, raftLeaderChanges, vmRestarts } from "../../src/gen/telemetry/metrics.ts";
+import {
+  nodeBuildInfo,
+  otelSdkSpanStarted,
+  projectVmUsage,
+  raftLeaderChanges,
+  vmRestarts,
+} from "../../src/gen/telemetry/metrics.ts";
 import { type PanelSpec, prometheusSource } from "./panels.ts";
 import { labelName, type Metric, type Label, select } from "./promql.ts";
 
@@ -172,6 +178,12 @@ export function labelVariable(options: {
     .current({ selected: true, text: ["All"], value: ["$__all"] })
     .refresh(VariableRefresh.OnTimeRangeChanged)
     .sort(VariableSort.NaturalAsc);
+}
+
+/** For dashboards with metrics of VMs or projects. Every server reports every project. */
+export function projectVariable(): Variable {
+  const project = { name: "project", label: "Project", of: "blixard.project.name" } as const;
+  return labelVariable({ ...project, metric: projectVmUsage, where: 'job=~"$job"' });
 }
 
 export function lokiVariable(): Variable {

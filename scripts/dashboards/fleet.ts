@@ -12,11 +12,11 @@ import {
   vmExits,
   vmPlacementAttempts,
 } from "../../src/gen/telemetry/metrics.ts";
-import type { DashboardSpec, Row } from "./dashboard.ts";
+import { type DashboardSpec, projectVariable, type Row } from "./dashboard.ts";
 import { dashboardLink, nodeLink, uids } from "./links.ts";
 import { stat, states, table, timeSeries, yesNo } from "./panels.ts";
 import { increaseFromZero, labelName, legend, max, named, rate, select, sum } from "./promql.ts";
-import { costs, room } from "./capacity.ts";
+import { costs, projects, room } from "./capacity.ts";
 import { objectives } from "./objectives.ts";
 import { operationPanels, recoveryPanels, timeUntilReady } from "./vm-operations.ts";
 
@@ -29,7 +29,8 @@ export function fleetDashboard(): DashboardSpec {
     uid: uids.fleet,
     title: "Blixard / Fleet",
     description: "Overview of all nodes and VMs of a cluster.",
-    rows: [up(), objectives(), asked(), nodes(), room(), costs(), broken()],
+    variables: [projectVariable()],
+    rows: [up(), objectives(), asked(), nodes(), room(), projects(), costs(), broken()],
   };
 }
 

@@ -19,7 +19,8 @@ export function nodeLink(at: "series" | "row"): Link {
 
 /** Link to the VM of a series or row. */
 export function vmLink(at: "series" | "row"): Link {
-  return { title: "Open this VM", url: url(uids.vm, "job,node", { vm: valueOf("blixard.vm.name", at) }) };
+  const project = at === "series" ? valueOf("blixard.project.name", at) : "${__data.fields.Project}";
+  return { title: "Open this VM", url: url(uids.vm, "job,node", { project, vm: valueOf("blixard.vm.name", at) }) };
 }
 
 /** Link to another dashboard with the same selection. */

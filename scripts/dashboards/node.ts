@@ -27,7 +27,7 @@ import {
   vmUsageAge,
   processUptime,
 } from "../../src/gen/telemetry/metrics.ts";
-import { type DashboardSpec, type Row, lokiVariable } from "./dashboard.ts";
+import { type DashboardSpec, type Row, lokiVariable, projectVariable } from "./dashboard.ts";
 import { dashboardLink, uids, vmLink } from "./links.ts";
 import { logs, stat, states, table, timeSeries, yesNo, stateTimeline } from "./panels.ts";
 import { increase, labelName, legend, max, named, rate, select, sum, type Metric } from "./promql.ts";
@@ -41,7 +41,7 @@ export function nodeDashboard(): DashboardSpec {
     uid: uids.node,
     title: "Blixard / Node",
     description: "One node: its state, resources, VMs and daemon.",
-    variables: [lokiVariable()],
+    variables: [projectVariable(), lokiVariable()],
     rows: [fit(), given(), short(), vms(), operations(), daemon(), words()],
   };
 }
@@ -193,7 +193,7 @@ function given(): Row {
 }
 
 function vms(): Row {
-  const perVm = ["job", "blixard.vm.name"] as const;
+  const perVm = ["job", "blixard.project.name", "blixard.vm.name"] as const;
   return {
     question: "Which VMs run here, and what do they use?",
     panels: [
@@ -201,7 +201,7 @@ function vms(): Row {
         title: "VMs",
         description:
           "Guests on this node. Names link to the VM's dashboard. “Usage is” shows the age of the values, which grows if a guest hangs.",
-        labels: { [labelName("blixard.vm.name")]: "VM" },
+        labels: { [labelName("blixard.project.name")]: "Project", [labelName("blixard.vm.name")]: "VM" },
         rowLink: { ...vmLink("row"), column: "VM" },
         sortBy: "CPUs used",
         emptyUntil: ["a VM runs here", "no VM runs here"],

@@ -1,6 +1,6 @@
 /**
  * Builds PromQL from the generated metrics, so unknown metrics, labels and label values do not compile. Every selector
- * contains the nodes that are selected in the dashboard.
+ * contains the nodes that are selected in the dashboard, and the projects if the metric has one.
  *
  * Prometheus stores a histogram with classic buckets, as a native histogram, or both. So queries are `classic or native`.
  */
@@ -42,7 +42,7 @@ export function legend(...labels: readonly Label[]): string {
 }
 
 export function select<M extends Metric>(metric: M, matchers: Matchers<M> = {}): string {
-  return `${metric.prometheusName}${selection(matchers)}`;
+  return `${metric.prometheusName}${selection(withProject(metric, matchers))}`;
 }
 
 /** Rate per second. For a histogram, this is the rate of its count, as `classic or native`, and must be aggregated. */
@@ -61,13 +61,9 @@ export function increaseFromZero<M extends Metric>(metric: M, matchers: Matchers
   return `(${now} unless ${now} offset ${WINDOW}) or ${increase(metric, matchers)}`;
 }
 
-function over(
-  reader: "rate" | "increase",
-  { prometheusName, instrument }: Metric,
-  matchers: object,
-  window = WINDOW,
-): string {
-  const range = `${selection(matchers)}[${window}]`;
+function over(reader: "rate" | "increase", metric: Metric, matchers: object, window = WINDOW): string {
+  const { prometheusName, instrument } = metric;
+  const range = `${selection(withProject(metric, matchers))}[${window}]`;
   return instrument === "histogram"
     ? `${reader}(${prometheusName}_count${range}) or histogram_count(${reader}(${prometheusName}${range}))`
     : `${reader}(${prometheusName}${range})`;
@@ -131,6 +127,10 @@ const names = `group by (job, instance, ${labelName("blixard.node.id")}) (${sele
 /** Adds the node's name, `blixard_node_id`, to series with `job` and `instance`. */
 export function named(expression: string): string {
   return `${expression} * on (job, instance) group_left (${labelName("blixard.node.id")}) ${names}`;
+}
+
+function withProject(metric: Metric, matchers: object): object {
+  return "blixard.project.name" in metric.attributes ? { "blixard.project.name": "$project", ...matchers } : matchers;
 }
 
 function selection(matchers: object): string {

@@ -15,14 +15,16 @@ import {
   vmUsageAge,
   vmVcpuLimit,
 } from "../../src/gen/telemetry/metrics.ts";
-import { type DashboardSpec, labelVariable, lokiVariable, type Row } from "./dashboard.ts";
+import { type DashboardSpec, labelVariable, lokiVariable, projectVariable, type Row } from "./dashboard.ts";
 import { nodeLink, uids } from "./links.ts";
 import { logs, stat, table, timeSeries } from "./panels.ts";
 import { increase, labelName, legend, max, named, quantile, rate, select, sum } from "./promql.ts";
 import { recoveryPanels, timeUntilReady } from "./vm-operations.ts";
 
 const chosen = { "blixard.vm.name": "$vm" } as const;
-const NAME = legend("blixard.vm.name");
+/** Names are unique only within a project. */
+const VM = ["blixard.project.name", "blixard.vm.name"] as const;
+const NAME = legend(...VM);
 const running = ["a chosen VM runs", "no VM runs"] as const;
 
 export function vmDashboard(): DashboardSpec {
@@ -32,13 +34,14 @@ export function vmDashboard(): DashboardSpec {
     description:
       "Resource use, start times and restarts of VMs. For the state of a VM and its reason, run `blixard vm get NAME`.",
     variables: [
+      projectVariable(),
       labelVariable({
         name: "vm",
         label: "VM",
         // Unlike the uptime, this metric also exists for stopped VMs.
         metric: vmFailed,
         of: "blixard.vm.name",
-        where: 'job=~"$job", instance=~"$instance"',
+        where: `job=~"$job", instance=~"$instance", ${labelName("blixard.project.name")}=~"$project"`,
       }),
       lokiVariable(),
     ],
@@ -47,7 +50,7 @@ export function vmDashboard(): DashboardSpec {
 }
 
 function which(): Row {
-  const perVm = ["job", "instance", "blixard.vm.name", "blixard.vm.id"] as const;
+  const perVm = ["job", "instance", ...VM, "blixard.vm.id"] as const;
   return {
     question: "Which VMs are these, and where do they run?",
     panels: [
@@ -79,6 +82,7 @@ function which(): Row {
         width: 12,
         height: 4,
         labels: {
+          [labelName("blixard.project.name")]: "Project",
           [labelName("blixard.vm.name")]: "VM",
           [labelName("blixard.node.id")]: "Node",
           [labelName("blixard.vm.id")]: "Id",
@@ -105,8 +109,8 @@ function uses(): Row {
           "CPUs used by the hypervisor and its guest, and the VM's vCPUs. At the limit, the guest needs more.",
         limits: ["/limit$/"],
         queries: [
-          { expr: sum(["blixard.vm.name"], rate(vmCpuTime, chosen)), legend: NAME },
-          { expr: sum(["blixard.vm.name"], select(vmVcpuLimit, chosen)), legend: `${NAME} limit` },
+          { expr: sum(VM, rate(vmCpuTime, chosen)), legend: NAME },
+          { expr: sum(VM, select(vmVcpuLimit, chosen)), legend: `${NAME} limit` },
         ],
         emptyUntil: running,
       }),
@@ -116,7 +120,7 @@ function uses(): Row {
         stacked: true,
         queries: [
           {
-            expr: sum(["blixard.vm.name", "cpu.mode"], rate(vmCpuTime, chosen)),
+            expr: sum([...VM, "cpu.mode"], rate(vmCpuTime, chosen)),
             legend: `${NAME} ${legend("cpu.mode")}`,
           },
         ],
@@ -130,10 +134,10 @@ function uses(): Row {
         limits: ["/limit$/"],
         queries: [
           {
-            expr: sum(["blixard.vm.name", "blixard.vm.memory_state"], select(vmMemoryUsage, chosen)),
+            expr: sum([...VM, "blixard.vm.memory_state"], select(vmMemoryUsage, chosen)),
             legend: `${NAME} ${legend("blixard.vm.memory_state")}`,
           },
-          { expr: sum(["blixard.vm.name"], select(vmMemoryLimit, chosen)), legend: `${NAME} limit` },
+          { expr: sum(VM, select(vmMemoryLimit, chosen)), legend: `${NAME} limit` },
         ],
         emptyUntil: running,
       }),
@@ -144,7 +148,7 @@ function uses(): Row {
         width: 12,
         queries: [
           {
-            expr: sum(["blixard.vm.name", "blixard.vm.disk_name", "disk.io.direction"], rate(vmDiskIo, chosen)),
+            expr: sum([...VM, "blixard.vm.disk_name", "disk.io.direction"], rate(vmDiskIo, chosen)),
             legend: `${NAME} ${legend("blixard.vm.disk_name", "disk.io.direction")}`,
           },
         ],
@@ -157,7 +161,7 @@ function uses(): Row {
         width: 12,
         queries: [
           {
-            expr: sum(["blixard.vm.name", "blixard.vm.disk_name", "disk.io.direction"], rate(vmDiskOperations, chosen)),
+            expr: sum([...VM, "blixard.vm.disk_name", "disk.io.direction"], rate(vmDiskOperations, chosen)),
             legend: `${NAME} ${legend("blixard.vm.disk_name", "disk.io.direction")}`,
           },
         ],
@@ -241,14 +245,14 @@ function staysUp(): Row {
         description:
           "Failed VMs that should run. `blixard vm get NAME` shows the reason. If a VM appears repeatedly, it is in a crash loop.",
         width: 12,
-        queries: [{ expr: sum(["blixard.vm.name"], select(vmFailed, chosen)), legend: NAME }],
+        queries: [{ expr: sum(VM, select(vmFailed, chosen)), legend: NAME }],
         emptyUntil: running,
       }),
       timeSeries({
         title: "Restarts, by VM",
         description: "Automatic restarts. The delay between restarts increases to five minutes.",
         width: 12,
-        queries: [{ expr: `${sum(["blixard.vm.name"], increase(vmRecoveries, chosen))} > 0`, legend: NAME }],
+        queries: [{ expr: `${sum(VM, increase(vmRecoveries, chosen))} > 0`, legend: NAME }],
         emptyUntil: until,
       }),
       ...recoveryPanels(),
@@ -264,7 +268,7 @@ function words(): Row {
       logs({
         title: "Logs about these VMs",
         description: "States, exits, restarts and other records about the VM. Records link to their trace.",
-        expr: `{service_name=~".+"} | ${labelName("blixard.vm.name")}=~"$vm"`,
+        expr: `{service_name=~".+"} | ${labelName("blixard.vm.name")}=~"$vm" | ${labelName("blixard.project.name")}=~"$project"`,
         emptyUntil: ["logs are sent to Loki", "no logs in Loki"],
       }),
     ],

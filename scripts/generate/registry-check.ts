@@ -10,7 +10,19 @@ import type { UpstreamTable } from "./upstream.ts";
 
 type Report = (id: string, subject: { readonly name: string; readonly file: string }, message: string) => void;
 
-const subsystems = ["raft", "vm", "grpc", "peer", "node", "store", "image", "network", "scheduler", "telemetry"];
+const subsystems = [
+  "raft",
+  "vm",
+  "grpc",
+  "peer",
+  "node",
+  "store",
+  "image",
+  "network",
+  "project",
+  "scheduler",
+  "telemetry",
+];
 const NAME = /^[a-z][a-z0-9]*(_[a-z0-9]+)*(\.[a-z][a-z0-9]*(_[a-z0-9]+)*)+$/;
 const SPAN_NAME = /^[a-z][a-z0-9_]*(\.[a-z][a-z0-9_]*)*$/;
 const UNIT = /^(1|s|By|Hz|By\/s|\{[a-z][a-z_]*\}|\{[a-z][a-z_]*\}\/s)$/;

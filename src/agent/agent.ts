@@ -85,6 +85,7 @@ export interface Agent extends Machines {
 export interface AgentVm {
   readonly vmId: string;
   readonly vmName: string;
+  readonly project: string;
   readonly status: VmStatus;
   readonly assignment: VmAssignment | undefined;
   readonly machine: Machine | undefined;

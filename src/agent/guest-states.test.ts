@@ -17,7 +17,7 @@ describe("an agent", () => {
       assert.deepEqual([after?.state, after?.lastExit?.cause], ["running", "reboot"]);
       assert.deepEqual([after?.reboots, after?.restarts, after?.errorCode], [1, 0, undefined]);
       assert.ok(bench.controlPlane.reports.every(({ state }) => state !== "failed" && state !== "stopped"));
-      const names = { "blixard.vm.id": "vm-1", "blixard.vm.name": "web" };
+      const names = { "blixard.project.name": "default", "blixard.vm.id": "vm-1", "blixard.vm.name": "web" };
       assert.equal(bench.telemetry.value(vmReboots, names), 1);
       assert.equal(bench.telemetry.value(vmRecoveries, names), 0);
       assert.deepEqual(bench.telemetry.spansNamed("vm.recover"), []);
@@ -42,7 +42,14 @@ describe("an agent", () => {
 
     await bench.clock.advance(2000);
     assert.equal(bench.controlPlane.lastReport("vm-1")?.state, "running");
-    assert.equal(bench.telemetry.value(vmRecoveries, { "blixard.vm.id": "vm-1", "blixard.vm.name": "web" }), 1);
+    assert.equal(
+      bench.telemetry.value(vmRecoveries, {
+        "blixard.project.name": "default",
+        "blixard.vm.id": "vm-1",
+        "blixard.vm.name": "web",
+      }),
+      1,
+    );
     await bench.clock.advance(60_000);
     bench.runtime.endGuest("vm-1", "reboot");
     await bench.clock.advance(1000);
@@ -51,7 +58,7 @@ describe("an agent", () => {
 
   test("reports a guest that is paused by a full disk, and when it continues", async (t) => {
     const bench = createAgentBench(t);
-    const names = { "blixard.vm.id": "vm-1", "blixard.vm.name": "web" };
+    const names = { "blixard.project.name": "default", "blixard.vm.id": "vm-1", "blixard.vm.name": "web" };
     await bench.start(anAssignment());
     bench.runtime.failDisk("vm-1", { reason: "disk_full", disk: "data", message: "No space left on device" });
     await bench.clock.advance(60_000);

@@ -53,7 +53,12 @@ export async function admit<D extends SpanDescriptor, Written extends { readonly
     caller: request.caller ?? "",
     trace: telemetry.tracing.active(),
   };
-  const attributes = { ...admission.attributes(operation), "blixard.operation.id": operation.operationId };
+  const { operationId, project } = operation;
+  const attributes = {
+    "blixard.project.name": project,
+    ...admission.attributes(operation),
+    "blixard.operation.id": operationId,
+  };
   return telemetry.tracing.span(admission.span, { attributes }, async (span) => {
     const written = await admission.write(operation, span);
     span.setAttributes({ "blixard.store.revision": Number(written.revision) });

@@ -200,6 +200,9 @@ async function startParts(
     role.follow(grant);
   };
   const agent = await startAgent(environment, { ...nodeRuntime, link, images, onGrant }, lifecycle, signal);
+  environment.telemetry.followProjects(
+    (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
+  );
   known.follow({ nodeId, view: () => link.server?.view(), confirmedTimeMs: () => agent.lastHeartbeat?.sentTimeMs });
   const addresses = await tracing.span(nodeStartListen, { attributes }, () =>
     startApi(

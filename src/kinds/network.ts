@@ -47,7 +47,7 @@ export const networkKind: Kind<Network> = defineKind({
     parseNetworkName(metadata.name);
     const nodes = view.nodes().filter(({ removed }) => !removed);
     return {
-      range: planRange(spec, nodes, view),
+      range: planRange(spec, metadata.project, nodes, view),
       tunnelId: chooseTunnelId(view, metadata.id),
       ...planEncryption(spec, nodes),
     };
@@ -86,10 +86,11 @@ export function networkOf({ metadata, spec, assigned }: ObjectOf<Network>): Priv
   return { id, name, project, range, tunnelId, egress: spec.egress === true, isEncrypted: encrypted };
 }
 
-function planRange({ range }: NetworkSpec, nodes: readonly Node[], view: KindView): string {
+function planRange({ range }: NetworkSpec, project: string, nodes: readonly Node[], view: KindView): string {
   const addresses = nodes.flatMap(addressesOf);
   if (range === "") {
-    const used = new Set(view.objects(networkKind).map((network) => networkOf(network).range));
+    // Ranges may overlap. Avoiding those of other projects would tell how many networks they have.
+    const used = new Set(view.objects(networkKind, { project }).map((network) => networkOf(network).range));
     const chosen = chooseRange(addresses, used);
     if (chosen !== undefined) return chosen;
     throw invalid("spec.range", "the nodes have addresses in all ranges that are chosen by default", "Name a range.");

@@ -58,6 +58,8 @@ export interface TelemetryRuntime extends Telemetry {
   /** Current minimum severity of log records. */
   logLevel(): LogLevel;
   setLogLevel(level: LogLevel): void;
+  /** From now on, log records about a VM also name its project. */
+  followProjects(projectOfVm: (vmId: string) => string | undefined): void;
   /** State of each destination, by signal. */
   destinations(): readonly DestinationStatus[];
   /** Sends one request over a destination's existing connection, for the doctor. */
@@ -96,8 +98,10 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     now: () => clock.now(),
   });
   const tracing = createSpans(options, foundation, { policy, recorder, exceptions });
+  let projectOfVm: ((vmId: string) => string | undefined) | undefined;
   const logger = notingExceptions(
     createLogger({
+      projectOfVm: (vmId) => projectOfVm?.(vmId),
       level: options.logging.level,
       sinks: [foundation.stderrSink, exportRecord],
       now: () => clock.now(),
@@ -144,6 +148,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
         resource: resource.attributes,
         scopeLabels: server.scopeLabels === true ? scope : undefined,
       }),
+    followProjects: (lookUp) => void (projectOfVm = lookUp),
     logLevel: () => logger.level(),
     setLogLevel(level) {
       logger.setLevel(level);

@@ -218,6 +218,7 @@ export interface SpanOptions<D extends SpanDescriptor> {
 export interface SpanGuest {
   readonly vmId: string;
   readonly vmName: string;
+  readonly project: string;
 }
 
 export interface ActiveSpan {

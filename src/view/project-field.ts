@@ -2,9 +2,9 @@
 import type { Interceptor } from "@connectrpc/connect";
 
 /** A request that names a project keeps it. */
-export function fillProject(project: () => string): Interceptor {
+export function fillProject(project: string): Interceptor {
   const fill = <T extends object>(message: T): T =>
-    "project" in message && message.project === "" ? { ...message, project: project() } : message;
+    "project" in message && message.project === "" ? { ...message, project } : message;
 
   async function* fillFirst<T extends object>(messages: AsyncIterable<T>): AsyncGenerator<T> {
     let isFirst = true;

@@ -270,6 +270,7 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
       job: "blixard",
       node: "node-1",
       instance: new URL(target).host,
+      project: "default",
       vm: "web",
       method: ".+",
     };

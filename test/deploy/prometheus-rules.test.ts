@@ -294,10 +294,10 @@ describe("the runbooks", () => {
       const snippets = parseSnippets(text);
       for (const { info } of snippets) assert.match(info, /^(?:sh|promql|toml)$/);
       const shell = snippets.filter(({ info }) => info === "sh").map((snippet) => snippet.text);
-      const first = (alerts.find(({ alert }) => alert === name)?.annotations?.["run"] ?? "").replaceAll(
-        "{{ $labels.blixard_vm_name }}",
-        "VM",
-      );
+      const first = (alerts.find(({ alert }) => alert === name)?.annotations?.["run"] ?? "")
+        .replaceAll(/\{\{ if .*? end \}\}/g, "")
+        .replaceAll("{{ $labels.blixard_vm_name }}", "VM")
+        .replaceAll("{{ $labels.blixard_project_name }}", "PROJECT");
       assert.ok(
         shell.some((part) => part.includes(first)),
         `what the alert says to run: ${first}`,

@@ -125,6 +125,7 @@ test("the dashboards about consensus and peers show these outages", { skip }, as
     __rate_interval: "1m",
     __interval: "15s",
     job: "blixard/blixard",
+    project: ".+",
     node: ".+",
     instance: ".+",
   };

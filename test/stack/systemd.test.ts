@@ -258,7 +258,7 @@ async function followRunbooks(
   await writeFile(machine.path(certificate), loopbackCertificate);
   const problems: string[] = [];
   for (const command of new Set(readRunbooks().flatMap((runbook) => runbook.commands))) {
-    const filled = fillIn(command, { ...names, CERTIFICATE: certificate });
+    const filled = fillIn(command, { ...names, PROJECT: "default", CERTIFICATE: certificate });
     // Only the first program of a pipe must succeed, because `grep` may find nothing. Commands that run until Ctrl-C
     // must start.
     const script = filled.startsWith("blixard vm watch")

@@ -118,19 +118,19 @@ export const noMachines: Machines & GuestReceiver = {
   receiveGuest: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 
-const noPlane = {
+export const noPlane = {
   inspect: () => Promise.resolve(undefined),
   probePath: () => Promise.reject(new BlixardError("OBJECT_NOT_FOUND", "the network is not on this node")),
   probePort: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 
-const noDoctor: TelemetryDoctor = {
+export const noDoctor: TelemetryDoctor = {
   async *diagnose() {
     yield { kind: "summary", summary: { outcome: "ok", ok: 0, warnings: 0, failed: 0, skipped: 0, traceId: "" } };
   },
 };
 
-const noSeries: CardinalityReader = {
+export const noSeries: CardinalityReader = {
   read: () => ({
     metrics: [],
     series: 0,

@@ -16,6 +16,7 @@ import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
@@ -107,6 +108,7 @@ export class FakeNode implements AsyncDisposable {
     const listImages = (): { images: { name: string }[] } => ({ images: [{ name: "demo" }] });
     router.service(ImageService, { listImages, ...services.images }, options);
     router.service(TemplateService, services.templates ?? {}, options);
+    router.service(ProjectService, { listProjects: () => ({}) }, options);
     router.service(NodeService, services.nodes ?? {}, options);
     router.service(OrphanService, services.orphans ?? {}, options);
     router.service(ClusterService, services.cluster ?? {}, options);

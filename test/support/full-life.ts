@@ -89,7 +89,7 @@ class FullLife {
     // Nobody waits for the first of the two boots, which would be slow without KVM.
     await this.#cli("vm start one");
     await this.#cli("vm restart one --force --wait");
-    await this.#cli("project create shop");
+    await this.#cli("project create shop --max-vms 1 --max-vcpus 1 --max-memory 1GiB --max-disk 1GiB");
     await this.#cli("node cordon node-1");
     await this.#cli("node uncordon node-1");
     // A guest that crashes is started again by its policy.

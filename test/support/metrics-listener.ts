@@ -73,7 +73,11 @@ export async function get(
 export function fillWithSeries({ engine }: Served, count: number): void {
   for (let index = 0; index < count; index++) {
     engine
-      .bind(vmUptime, { "blixard.vm.id": `vm-${index}`, "blixard.vm.name": `${"x".repeat(200)}${index}` })
+      .bind(vmUptime, {
+        "blixard.project.name": "default",
+        "blixard.vm.id": `vm-${index}`,
+        "blixard.vm.name": `${"x".repeat(200)}${index}`,
+      })
       .set(index);
   }
 }

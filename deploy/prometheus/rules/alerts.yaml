@@ -113,9 +113,9 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'VM {{ $labels.blixard_vm_name }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is down'
+          summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is down'
           description: 'It should run. Its image cannot boot, its restart policy does not allow a restart, or the node waits before the next one.'
-          run: blixard vm get {{ $labels.blixard_vm_name }}
+          run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-down.md'
 
       # This series exists only while the guest is halted.
@@ -125,21 +125,21 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'VM {{ $labels.blixard_vm_name }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is paused: {{ if eq $labels.blixard_vm_disk_fault "disk_full" }}the disk of its host is full{{ else }}its host cannot write to its disks{{ end }}'
+          summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} is paused: {{ if eq $labels.blixard_vm_disk_fault "disk_full" }}the disk of its host is full{{ else }}its host cannot write to its disks{{ end }}'
           description: 'The guest continues automatically when its host can write again. It loses no data.'
-          run: blixard vm get {{ $labels.blixard_vm_name }}
+          run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-fault.md'
 
       # Only the leader of the control loops reports it, and another one may take over.
       - alert: BlixardVmDiskCopyMissing
         expr: |
-          max by (job, blixard_vm_id, blixard_vm_name) (blixard_vm_disk_copy_missing) == 1
+          max by (job, blixard_project_name, blixard_vm_id, blixard_vm_name) (blixard_vm_disk_copy_missing) == 1
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: 'VM {{ $labels.blixard_vm_name }} has no complete copy of its disks on a second node'
+          summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has no complete copy of its disks on a second node'
           description: 'If its node is lost, it cannot start elsewhere.'
-          run: blixard vm get {{ $labels.blixard_vm_name }}
+          run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-copy-missing.md'
 
       # The node waits 1, 2, 4, … 300 s between restarts. The first condition detects new loops, the second old ones, and
@@ -154,9 +154,9 @@ groups:
           and blixard_vm_failed >= 0
         labels: { severity: warning }
         annotations:
-          summary: 'VM {{ $labels.blixard_vm_name }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} keeps crashing'
+          summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} keeps crashing'
           description: 'It was restarted {{ $value | printf "%.0f" }} times within minutes. The node waits longer before each restart, up to five minutes.'
-          run: blixard vm get {{ $labels.blixard_vm_name }}
+          run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-crash-looping.md'
 
       - alert: BlixardVmRecoverySlow
@@ -177,10 +177,22 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'VM {{ $labels.blixard_vm_name }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} does not respond'
+          summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} does not respond'
           description: 'Its hypervisor has not responded to the node for {{ $value | humanizeDuration }}. Its other metrics are as old.'
-          run: blixard vm get {{ $labels.blixard_vm_name }}
+          run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-unresponsive.md'
+
+      # Every server reports it.
+      - alert: BlixardProjectQuotaNearlyFull
+        expr: |
+          max by (job, blixard_project_name, blixard_project_resource) (blixard_project_quota_utilization_ratio) >= 0.9
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Project {{ $labels.blixard_project_name }} uses {{ $value | humanizePercentage }} of its quota for {{ $labels.blixard_project_resource }}'
+          description: 'Its VMs keep running. When the quota is full, the project can create and grow nothing more.'
+          run: blixard project get {{ $labels.blixard_project_name }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/project-quota-nearly-full.md'
 
       - alert: BlixardPlacementFailing
         expr: |

@@ -6,6 +6,7 @@ import { vmOperationActive, vmOperationDuration } from "#gen/telemetry/metrics.t
 import { guestBoot, guestInit, guestKernel, guestReady, vmRecover, vmStart } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { ReadinessSource, VmAssignment, VmExit } from "#model/vm/vm.ts";
+import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { GuestBoot, Machine, MachineEvent, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { ManualSpan } from "#telemetry/port.ts";
 import { type BootPart, planBootTimeline } from "./boot-spans.ts";
@@ -131,7 +132,7 @@ function recordGuestBoot(
   const { vmTelemetry, capabilities } = options.environment;
   const { tracing } = vmTelemetry.telemetry;
   const timeline = planBootTimeline(boot);
-  const guest = { vmId: assignment.vmId, vmName: assignment.vmName };
+  const guest = { vmId: assignment.vmId, vmName: assignment.vmName, project: assignment.project };
   const bootId = { "blixard.guest.boot_id": boot.bootId };
   const context = tracing.recordSpan(guestBoot, {
     attributes: {
@@ -152,8 +153,7 @@ function recordGuestBoot(
     const { descriptor, phase } = signalsOf(part);
     tracing.recordSpan(descriptor, {
       attributes: {
-        "blixard.vm.id": assignment.vmId,
-        "blixard.vm.name": assignment.vmName,
+        ...vmAttributes(assignment),
         ...bootId,
         "blixard.guest.mark": mark,
       },

@@ -163,7 +163,7 @@ describe("the signals of a VM", () => {
 
   test("show for each VM whether it is down and how often it recovered, until it is deleted", async (t) => {
     const bench = createAgentBench(t);
-    const names = { "blixard.vm.id": "vm-1", "blixard.vm.name": "web" };
+    const names = { "blixard.project.name": "default", "blixard.vm.id": "vm-1", "blixard.vm.name": "web" };
     const seen = () => [vmFailed, vmRecoveries].map((metric) => bench.telemetry.value(metric, names));
     await bench.start(anAssignment());
     assert.deepEqual(seen(), [0, 0], "a rate sees the first time only after a zero");

@@ -3,8 +3,9 @@ import { isDeepStrictEqual } from "node:util";
 import type { Accelerator, KeptVm, RuntimeDriver, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import type { VmGoal } from "../state/plan-vm-step.ts";
 import { isKept, type VmObservation } from "../state/vm-observation.ts";
-import type { VmIdentity } from "./vm-telemetry.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
+import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 
 export interface VmLife {
   readonly vmId: string;
@@ -23,7 +24,8 @@ export interface ReportingNode {
 }
 
 export function identityOf({ vmId, goal, orphan }: VmLife): VmIdentity {
-  return { vmId, vmName: goal.assignment?.vmName ?? orphan?.description?.vmName ?? vmId };
+  const { vmName = vmId, project = DEFAULT_PROJECT } = goal.assignment ?? orphan?.description ?? {};
+  return { vmId, vmName, project };
 }
 
 /** Each set counts with the size of the VM's disks, as for the scheduler. */

@@ -46,6 +46,7 @@ import { readSetAsideDisks } from "./disk-steps.ts";
 export interface VmSupervisor {
   readonly vmId: string;
   readonly vmName: string;
+  readonly project: string;
   readonly status: VmStatus;
   /** The machine that runs now. */
   readonly machine: Machine | undefined;
@@ -241,6 +242,9 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     vmId,
     get vmName() {
       return identityOf(life).vmName;
+    },
+    get project() {
+      return identityOf(life).project;
     },
     get status() {
       return statusOf(environment.identity, life);

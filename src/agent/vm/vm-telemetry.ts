@@ -17,20 +17,16 @@ import { vmAdopted, vmDiskFault, vmExited, vmRestarted, vmStateChanged } from "#
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { type VmAssignment, type VmExit, type VmState, vmStates, type ReadinessSource } from "#model/vm/vm.ts";
+import { vmAttributes, type VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { DiskFault } from "#runtime/runtime.ts";
 import type { Attributes, CounterCell, GaugeCell, Telemetry } from "#telemetry/port.ts";
 import type { GuestEnd } from "../state/guest-end.ts";
 import type { VmObservation } from "../state/vm-observation.ts";
 
-export interface VmIdentity {
-  readonly vmId: string;
-  readonly vmName: string;
-}
-
 export interface VmTelemetry {
   readonly telemetry: Telemetry;
   /** Attributes of all spans of this VM. */
-  identify(vm: VmIdentity): { "blixard.vm.id": string; "blixard.vm.name": string; "blixard.node.id": string };
+  identify(vm: VmIdentity): ReturnType<typeof vmAttributes> & { "blixard.node.id": string };
   /** The node has a new VM. Without a name, it is an orphan. */
   appeared(vm: VmIdentity | undefined, observed: VmObservation): void;
   /** The node no longer has the VM. */
@@ -68,17 +64,13 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
     metrics.bind(vmCount, { "blixard.vm.state": state }).add(difference);
   }
 
-  const identify: VmTelemetry["identify"] = ({ vmId, vmName }) => ({
-    "blixard.vm.id": vmId,
-    "blixard.vm.name": vmName,
-    "blixard.node.id": nodeId,
-  });
+  const identify: VmTelemetry["identify"] = (vm) => ({ ...vmAttributes(vm), "blixard.node.id": nodeId });
 
   /** Series of single VMs, which end with the VM. */
   const series = new Map<string, VmSeries>();
 
-  function beginSeries({ vmId, vmName }: VmIdentity, observed: VmObservation): void {
-    const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vmName };
+  function beginSeries(vm: VmIdentity, observed: VmObservation): void {
+    const attributes = vmAttributes(vm);
     const cells: VmSeries = {
       failed: metrics.bind(vmFailed, attributes),
       recoveries: metrics.bind(vmRecoveries, attributes),
@@ -88,8 +80,8 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
     cells.failed.set(isFailed(observed));
     cells.recoveries.inherit(observed.restarts);
     cells.reboots.inherit(observed.reboots);
-    series.set(vmId, cells);
-    followDiskFault(cells, { vmId, vmName }, observed);
+    series.set(vm.vmId, cells);
+    followDiskFault(cells, vm, observed);
   }
 
   function followSeries(vm: VmIdentity, before: VmObservation, after: VmObservation): void {
@@ -102,7 +94,7 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
     followDiskFault(cells, vm, after);
   }
 
-  function followDiskFault(cells: VmSeries, { vmId, vmName }: VmIdentity, observed: VmObservation): void {
+  function followDiskFault(cells: VmSeries, vm: VmIdentity, observed: VmObservation): void {
     const fault = diskFaultOf(observed);
     if (cells.diskFault?.fault === fault) return;
     cells.diskFault?.cell.remove();
@@ -110,7 +102,7 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
       cells.diskFault = undefined;
       return;
     }
-    const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vmName, "blixard.vm.disk_fault": fault };
+    const attributes = { ...vmAttributes(vm), "blixard.vm.disk_fault": fault };
     const cell = metrics.bind(vmDiskFaults, attributes);
     cell.set(1);
     cells.diskFault = { fault, cell };

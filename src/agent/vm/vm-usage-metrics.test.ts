@@ -20,12 +20,17 @@ const usage = (cpu: number): MachineUsage => ({
 
 const vm = (vmId: string, ask: () => Promise<MachineUsage>): AgentVm => ({
   vmId,
+  project: "default",
   vmName: vmId,
   status: aStatus({ vmId }),
   assignment: anAssignment({ vmId }),
   machine: aMachine({ vmId, usage: ask }),
 });
-const series = (vmId: string) => ({ "blixard.vm.id": vmId, "blixard.vm.name": vmId });
+const series = (vmId: string) => ({
+  "blixard.project.name": "default",
+  "blixard.vm.id": vmId,
+  "blixard.vm.name": vmId,
+});
 
 function createBench(vms: AgentVm[]) {
   const clock = createManualClock();

@@ -19,6 +19,7 @@ import type { Machine, MachineUsage } from "#runtime/runtime.ts";
 import type { Observer, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
 import { createSlots } from "#base/slots.ts";
+import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 
 export interface VmUsageMetricsOptions {
   readonly vms: () => readonly AgentVm[];
@@ -84,7 +85,7 @@ export function observeVmUsage(options: VmUsageMetricsOptions): Disposable {
 }
 
 function observeVm(observer: Observer, vm: AgentVm, sample: Sample | undefined, nowMs: number): void {
-  const attributes = { "blixard.vm.id": vm.vmId, "blixard.vm.name": vm.vmName };
+  const attributes = vmAttributes(vm);
   if (vm.assignment !== undefined) {
     observer.observe(vmVcpuLimit, vm.assignment.spec.vcpus, attributes);
     observer.observe(vmMemoryLimit, vm.assignment.spec.memoryBytes, attributes);

@@ -11,11 +11,12 @@ import {
   maySee,
   ownProjects,
   type Principal,
+  type ProjectSelection,
   requireRole,
 } from "#model/access/principal.ts";
 import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
-import { DEFAULT_PROJECT, parseProjectName } from "#model/project.ts";
+import { parseProjectName } from "#model/project.ts";
 import type { Call, Refusal } from "./call.ts";
 import { fieldsOf } from "./request-attributes.ts";
 
@@ -44,7 +45,7 @@ export function enterProject(request: CallRequest, call: Call | undefined, proje
     // Otherwise, a typing error would give an empty list.
     const isList = call.rules.scope === "project" && fields["allProjects"] === false;
     if (isList && projects?.has(project) === false) throw projectNotFound(project);
-    if (call.rules.scope === "project" && !allProjects) call.span?.setAttributes({ "blixard.project.name": project });
+    if (belongsTo(call, call.selection)) call.span?.setAttributes({ "blixard.project.name": project });
     return Object.assign(message, { project });
   };
   return request.stream
@@ -66,6 +67,7 @@ export function recheckProject(call: Call, now: Principal): Refusal | undefined 
   }
 }
 
+/** Empty if the caller has several projects, and the method needs none. */
 function chooseProject(
   { caller: { principal }, rules }: Call,
   fields: Readonly<Record<string, unknown>>,
@@ -75,15 +77,22 @@ function chooseProject(
   const reference = REFERENCE_FIELDS.map((name) => fields[name]).find((text) => typeof text === "string");
   const owner = reference === undefined ? undefined : projects?.projectOfId(reference);
   if (owner !== undefined && maySee(principal, owner)) return owner;
-  const own = ownProjects(principal);
-  const needsNone = fields["allProjects"] === true || rules.scope === "any-project";
-  const project = named ?? defaultProjectOf(principal) ?? (needsNone ? own[0] : undefined);
-  if (project !== undefined || own.length === 0) return project ?? DEFAULT_PROJECT;
+  // Handlers trust the field, and with all projects no role is checked in it.
+  const isForAll = fields["allProjects"] === true;
+  if (named !== undefined && (!isForAll || maySee(principal, named))) return named;
+  const project = defaultProjectOf(principal);
+  if (project !== undefined || isForAll || rules.scope === "any-project") return project ?? "";
   throw invalid(
     "project",
-    `you have several projects: ${own.join(", ")}`,
+    `you have several projects: ${ownProjects(principal).join(", ")}`,
     "Choose one with --project, or for all commands with `blixard context use --project NAME`.",
   );
+}
+
+/** The call is about nothing else, so the users of the project may see its span. */
+function belongsTo({ caller: { principal }, rules }: Call, { project, allProjects }: ProjectSelection): boolean {
+  if (rules.scope === "project" && !allProjects) return true;
+  return !hasRole(principal, "viewer") && ownProjects(principal).join() === project;
 }
 
 function checkRole({ rules: { scope, requiredRole }, selection }: Call, principal: Principal): void {

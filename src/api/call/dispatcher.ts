@@ -232,7 +232,8 @@ function rejectionOf(call: Call): RejectionReason | undefined {
 }
 
 function isDenial({ selection, caller, rules }: Call, status: string): boolean {
-  const isHidden = rules.scope === "project" && selection !== undefined && !maySee(caller.principal, selection.project);
+  const isHidden =
+    rules.scope === "project" && selection?.allProjects === false && !maySee(caller.principal, selection.project);
   return isHidden || status === "UNAUTHENTICATED" || (selection !== undefined && status === "PERMISSION_DENIED");
 }
 

@@ -70,7 +70,7 @@ export async function openConnection(
     const interceptors = [
       newsInterceptor(onOutdated, (servers) => followServers(server, servers)),
       tracingInterceptor(trace, server),
-      ...(project === undefined ? [] : [fillProject(() => project)]),
+      ...(project === undefined ? [] : [fillProject(project)]),
       ...(address.kind === "tcp" && address.token !== undefined ? [tokenInterceptor(address.token.reveal())] : []),
     ];
     const options = { baseUrl, interceptors, defaultTimeoutMs: UNARY_TIMEOUT_MS, open: firstOr(opened) };

@@ -8,7 +8,7 @@ import { runCli } from "../run-cli.ts";
 
 test("the web console changes VMs as the user, in a trace of its own, and ends with Ctrl-C", async () => {
   const vms = { stopVm: () => ({ vm: fakeVm() }) };
-  await using node = await FakeNode.start({ vms, cluster: { getClusterStatus: () => ({ name: "blixard" }) } });
+  await using node = await FakeNode.start({ vms });
   const shown = Promise.withResolvers<string>();
   const io = new FakeCliIo({
     environment: node.environment,

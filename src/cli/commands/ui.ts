@@ -1,6 +1,6 @@
 /** `blixard ui` */
 import { once } from "node:events";
-import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { toBlixardError } from "#base/errors.ts";
 import { defineCommand, option } from "../command.ts";
 import { connectionOptions } from "../node-options.ts";
@@ -31,15 +31,18 @@ export const ui = defineCommand({
       import("../console/call-as-command.ts"),
     ]);
     // Fails now if there is no node, or if the user may not call it.
-    const cluster = await node.client(ClusterService);
-    await cluster.getClusterStatus({}, { signal });
+    await (await node.client(ProjectService)).listProjects({ pageSize: 1 }, { signal });
+    const project = node.address?.project;
+    const inProject = (link: string): string =>
+      project === undefined ? link : link.replace("#", `?${new URLSearchParams({ project }).toString()}#`);
 
     await using calls = callAsCommand(node, io);
     const options = {
       files: await readPages(),
       node: calls,
       sources: io,
-      onSession: (nextLink: string) => void io.stdout.write(`A browser is connected. For another one: ${nextLink}\n`),
+      onSession: (nextLink: string) =>
+        void io.stdout.write(`A browser is connected. For another one: ${inProject(nextLink)}\n`),
     };
     await using server = await startConsoleServer({ ...options, port: port ?? DEFAULT_PORT }).catch(
       (error: unknown) => {
@@ -48,7 +51,7 @@ export const ui = defineCommand({
         throw error;
       },
     );
-    await io.stdout.write(`Open this link in your browser: ${server.link}\nCtrl-C ends the console.\n`);
+    await io.stdout.write(`Open this link in your browser: ${inProject(server.link)}\nCtrl-C ends the console.\n`);
     if (!signal.aborted) await once(signal, "abort");
   },
 });

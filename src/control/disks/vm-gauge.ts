@@ -1,5 +1,6 @@
 /** A metric of the leader with one series for each VM whose value is not 0. */
 import type { Vm } from "#model/vm/vm.ts";
+import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { GaugeCell } from "#telemetry/port.ts";
 
@@ -11,7 +12,7 @@ export interface VmGauge {
 }
 
 export function createVmGauge(
-  bind: (attributes: { "blixard.vm.id": string; "blixard.vm.name": string }) => GaugeCell,
+  bind: (attributes: ReturnType<typeof intentAttributes>) => GaugeCell,
   valueOf: (vm: Vm) => number,
 ): VmGauge {
   const cells = new Map<string, GaugeCell>();
@@ -26,7 +27,7 @@ export function createVmGauge(
       const vm = view.vm(vmId);
       const value = vm === undefined ? 0 : valueOf(vm);
       if (vm === undefined || value === 0) return remove(vmId);
-      const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vm.intent.name };
+      const attributes = intentAttributes(vm.intent);
       cells.getOrInsertComputed(vmId, () => bind(attributes)).set(value);
     },
     forgetDeleted({ intents }) {

@@ -1,6 +1,7 @@
 /** Moves VMs away from drained nodes, and deletes the records of removed nodes without VMs. */
 import { vmPlace } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
+import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { AssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import type { MigrationRepository, PlannedMigration } from "#store/repositories/migration-repository.ts";
 import type { NodeRepository } from "#store/repositories/node-repository.ts";
@@ -59,9 +60,9 @@ export function createDrainReconciler(options: DrainReconcilerOptions): Reconcil
 /** Nobody requested the move of this VM, so it has its own trace. */
 function traceMigration({ tracing }: Telemetry, planned: PlannedMigration): PlannedMigration {
   const { vm, receiver, migration } = planned;
-  const { id, name, origin } = vm.value;
+  const { id, project, name, origin } = vm.value;
   const span = tracing.startSpan(vmPlace, {
-    attributes: { "blixard.vm.id": id, "blixard.vm.name": name, "blixard.node.id": migration.toNodeId },
+    attributes: { ...intentAttributes({ id, name, project }), "blixard.node.id": migration.toNodeId },
     parent: null,
     links: origin === undefined ? [] : [{ context: origin, relation: "origin" }],
   });

@@ -60,7 +60,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     const spec = kind.fields
       .filter((field) => isSet(input.spec, field))
       .map((field) => JSON.stringify([field.name, readField(input.spec, field)]));
-    const { object } = await admit(options, { ...input, project: kind.isProject ? undefined : project }, signal, {
+    const { object } = await admit(options, { ...input, project }, signal, {
       action: `${verb} ${kind.name}`,
       content: {
         project,
@@ -76,15 +76,21 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
       },
       span: objectAdmit,
       attributes: () => ({
+        "blixard.project.name": project,
         "blixard.object.kind": kind.name,
         "blixard.object.name": name,
         "blixard.object.verb": verb,
       }),
       write(operation) {
+        // Changes of projects have the operation IDs of the cluster, which no user of a project can ask about.
         const what = `${verb} ${describeObject({ kind: kind.name, project, name })}`;
         return options.repository.write(
           kind,
-          { what, operation, plan: (view) => checkRights(kind, input, plan(view, changeOf(operation))) },
+          {
+            what,
+            operation: kind.isProject ? { ...operation, project: undefined } : operation,
+            plan: (view) => checkRights(kind, input, plan(view, changeOf(operation))),
+          },
           signal,
         );
       },

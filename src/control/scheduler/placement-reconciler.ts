@@ -34,6 +34,7 @@ import { type PlannedMove, planMoves } from "./plan-moves.ts";
 import { joinOutcomes, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 import type { PlacementDecision } from "./plan-placements.ts";
 import { leaveDisks } from "#model/vm/older-disks.ts";
+import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 
 export interface PlacementReconcilerOptions {
   readonly placements: PlacementRepository;
@@ -256,8 +257,7 @@ function beginAttempt(
   const attempt = (previous?.value.attempts ?? 0) + 1;
   const span = telemetry.tracing.startSpan(vmPlace, {
     attributes: {
-      "blixard.vm.id": intent.id,
-      "blixard.vm.name": intent.name,
+      ...intentAttributes(intent),
       "blixard.operation.id": operation.operationId,
       "blixard.node.id": decision.nodeId,
       "blixard.scheduler.candidate_count": decision.candidateCount,

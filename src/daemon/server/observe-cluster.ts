@@ -1,9 +1,29 @@
 /** Metrics about the cluster from the watch cache. */
-import { imageCount } from "#gen/telemetry/metrics.ts";
+import {
+  imageCount,
+  projectDiskLimit,
+  projectDiskUsage,
+  projectMemoryLimit,
+  projectMemoryUsage,
+  projectQuotaUtilization,
+  projectVcpuLimit,
+  projectVcpuUsage,
+  projectVmLimit,
+  projectVmUsage,
+} from "#gen/telemetry/metrics.ts";
+import { projectKind, quotasOf } from "#kinds/project.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { Telemetry } from "#telemetry/port.ts";
+import type { Observer, Telemetry } from "#telemetry/port.ts";
 
 const INTERVAL_MS = 5_000;
+
+const resources = [
+  { resource: "vmCount", name: "vms", usage: projectVmUsage, limit: projectVmLimit },
+  { resource: "vcpus", name: "vcpus", usage: projectVcpuUsage, limit: projectVcpuLimit },
+  { resource: "memoryBytes", name: "memory", usage: projectMemoryUsage, limit: projectMemoryLimit },
+  { resource: "diskBytes", name: "disk", usage: projectDiskUsage, limit: projectDiskLimit },
+] as const;
 
 export function observeCluster({
   cache,
@@ -14,11 +34,29 @@ export function observeCluster({
 }): Disposable {
   return telemetry.metrics.observeGroup({
     name: "cluster",
-    metrics: [imageCount],
+    metrics: [imageCount, projectQuotaUtilization, ...resources.flatMap(({ usage, limit }) => [usage, limit])],
     intervalMs: INTERVAL_MS,
     timeoutMs: INTERVAL_MS,
     collect: async (observer) => {
       observer.observe(imageCount, cache.snapshot().images.size, {});
+      observeProjects(observer, cache.snapshot());
     },
   });
+}
+
+function observeProjects(observer: Observer, view: StoreView): void {
+  for (const { metadata, spec } of view.objects(projectKind)) {
+    const attributes = { "blixard.project.name": metadata.name };
+    const [used, quotas] = [view.usageOf(metadata.name), quotasOf(spec)];
+    for (const { resource, name, usage, limit } of resources) {
+      const quota = quotas[resource];
+      observer.observe(usage, used[resource], attributes);
+      if (quota !== undefined) observer.observe(limit, quota, attributes);
+      if (quota === undefined || quota === 0) continue;
+      observer.observe(projectQuotaUtilization, used[resource] / quota, {
+        ...attributes,
+        "blixard.project.resource": name,
+      });
+    }
+  }
 }

@@ -114,6 +114,7 @@ export const vmStateChanged = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.vm.previous_state": { type: "string", requirement: "recommended", values: attributes["blixard.vm.previous_state"].values },
     "blixard.vm.state": { type: "string", requirement: "required", values: attributes["blixard.vm.state"].values },
@@ -132,6 +133,7 @@ export const vmRestarted = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.vm.exit_cause": { type: "string", requirement: "required", values: attributes["blixard.vm.exit_cause"].values },
     "blixard.vm.restart_count": { type: "int", requirement: "recommended" },
@@ -148,6 +150,7 @@ export const vmExited = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
     "blixard.vm.exit_cause": { type: "string", requirement: "required", values: attributes["blixard.vm.exit_cause"].values },
@@ -164,6 +167,7 @@ export const vmDiskFault = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.vm.disk_name": { type: "string", requirement: "recommended" },
     "blixard.vm.disk_fault": { type: "string", requirement: "required", values: attributes["blixard.vm.disk_fault"].values },
@@ -178,6 +182,7 @@ export const vmDiskCopyComplete = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.vm.target_node": { type: "string", requirement: "recommended" },
   },
@@ -191,6 +196,7 @@ export const vmDiskCopyEnded = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.vm.target_node": { type: "string", requirement: "recommended" },
   },
@@ -204,6 +210,7 @@ export const vmAdopted = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.vm.instance_id": { type: "string", requirement: "recommended" },
     "process.pid": { type: "int", requirement: "recommended" },

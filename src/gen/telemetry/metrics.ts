@@ -703,6 +703,124 @@ export const peerPortIo = {
   attributes: {},
 } as const;
 
+/** VMs of the project, also stopped ones. Every server reports it. */
+export const projectVmUsage = {
+  name: "blixard.project.vm.usage",
+  prometheusName: "blixard_project_vm_usage",
+  instrument: "updowncounter",
+  unit: "{vm}",
+  valueType: "int",
+  brief: "VMs of the project, also stopped ones. Every server reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** The project's quota for VMs. Absent without a quota. */
+export const projectVmLimit = {
+  name: "blixard.project.vm.limit",
+  prometheusName: "blixard_project_vm_limit",
+  instrument: "updowncounter",
+  unit: "{vm}",
+  valueType: "int",
+  brief: "The project's quota for VMs. Absent without a quota.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** vCPUs of the project's VMs, also of stopped ones. Every server reports it. */
+export const projectVcpuUsage = {
+  name: "blixard.project.vcpu.usage",
+  prometheusName: "blixard_project_vcpu_usage",
+  instrument: "updowncounter",
+  unit: "{cpu}",
+  valueType: "int",
+  brief: "vCPUs of the project's VMs, also of stopped ones. Every server reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** The project's quota for vCPUs. Absent without a quota. */
+export const projectVcpuLimit = {
+  name: "blixard.project.vcpu.limit",
+  prometheusName: "blixard_project_vcpu_limit",
+  instrument: "updowncounter",
+  unit: "{cpu}",
+  valueType: "int",
+  brief: "The project's quota for vCPUs. Absent without a quota.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Memory of the project's VMs, also of stopped ones. Every server reports it. */
+export const projectMemoryUsage = {
+  name: "blixard.project.memory.usage",
+  prometheusName: "blixard_project_memory_usage_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "Memory of the project's VMs, also of stopped ones. Every server reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** The project's quota for memory. Absent without a quota. */
+export const projectMemoryLimit = {
+  name: "blixard.project.memory.limit",
+  prometheusName: "blixard_project_memory_limit_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "The project's quota for memory. Absent without a quota.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Size of the project's disks, images and templates. Every server reports it. */
+export const projectDiskUsage = {
+  name: "blixard.project.disk.usage",
+  prometheusName: "blixard_project_disk_usage_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "Size of the project's disks, images and templates. Every server reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** The project's quota for disk space. Absent without a quota. */
+export const projectDiskLimit = {
+  name: "blixard.project.disk.limit",
+  prometheusName: "blixard_project_disk_limit_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "The project's quota for disk space. Absent without a quota.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Share of a quota that the project uses. Above 1 if the quota was lowered. Absent without a quota, or if it is 0. */
+export const projectQuotaUtilization = {
+  name: "blixard.project.quota.utilization",
+  prometheusName: "blixard_project_quota_utilization_ratio",
+  instrument: "gauge",
+  unit: "1",
+  valueType: "double",
+  brief: "Share of a quota that the project uses. Above 1 if the quota was lowered. Absent without a quota, or if it is 0.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.project.resource": { type: "string", requirement: "required", values: attributes["blixard.project.resource"].values },
+  },
+} as const;
+
 /** Whether this node's member is the leader (1) or not (0). Absent on nodes without a member. */
 export const raftIsLeader = {
   name: "blixard.raft.is_leader",
@@ -1554,6 +1672,7 @@ export const vmUptime = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;
@@ -1569,6 +1688,7 @@ export const vmFailed = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;
@@ -1584,6 +1704,7 @@ export const vmRecoveries = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;
@@ -1599,6 +1720,7 @@ export const vmReboots = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;
@@ -1614,6 +1736,7 @@ export const vmDiskFaults = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.vm.disk_fault": { type: "string", requirement: "required", values: attributes["blixard.vm.disk_fault"].values },
   },
   seriesLimit: 50000,
@@ -1630,6 +1753,7 @@ export const vmDiskCopyMissing = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;
@@ -1645,6 +1769,7 @@ export const vmOlderDisks = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;
@@ -1660,6 +1785,7 @@ export const vmCpuTime = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
     "cpu.mode": { type: "string", requirement: "required", values: attributes["cpu.mode"].values },
   },
   seriesLimit: 50000,
@@ -1676,6 +1802,7 @@ export const vmVcpuLimit = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;
@@ -1691,6 +1818,7 @@ export const vmMemoryLimit = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;
@@ -1706,6 +1834,7 @@ export const vmMemoryUsage = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.vm.memory_state": { type: "string", requirement: "required", values: attributes["blixard.vm.memory_state"].values },
   },
   seriesLimit: 50000,
@@ -1722,6 +1851,7 @@ export const vmDiskIo = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.vm.disk_name": { type: "string", requirement: "required" },
     "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
   },
@@ -1739,6 +1869,7 @@ export const vmDiskOperations = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.vm.disk_name": { type: "string", requirement: "required" },
     "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
   },
@@ -1756,6 +1887,7 @@ export const vmUsageAge = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
   },
   seriesLimit: 50000,
 } as const;

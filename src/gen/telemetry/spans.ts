@@ -169,6 +169,7 @@ export const objectAdmit = {
   kind: "internal",
   brief: "The API validates a request for an object and stores it.",
   attributes: {
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.object.kind": { type: "string", requirement: "required" },
     "blixard.object.name": { type: "string", requirement: "required" },
     "blixard.object.verb": { type: "string", requirement: "required", values: attributes["blixard.object.verb"].values },
@@ -201,6 +202,7 @@ export const qemuSpawn = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -224,6 +226,7 @@ export const guestBoot = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -248,6 +251,7 @@ export const guestKernel = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.guest.boot_id": { type: "string", requirement: "recommended" },
     "blixard.guest.mark": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },
@@ -262,6 +266,7 @@ export const guestInit = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.guest.boot_id": { type: "string", requirement: "recommended" },
     "blixard.guest.mark": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },
@@ -276,6 +281,7 @@ export const guestReady = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.guest.boot_id": { type: "string", requirement: "recommended" },
     "blixard.guest.mark": { type: "string", requirement: "recommended" },
     "error.type": { type: "string", requirement: "conditionally_required" },
@@ -300,6 +306,7 @@ export const vmAdmit = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.vm.operation": { type: "string", requirement: "required", values: attributes["blixard.vm.operation"].values },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
@@ -322,6 +329,7 @@ export const vmPlace = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -343,6 +351,7 @@ export const vmStart = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -370,6 +379,7 @@ export const vmStop = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -392,6 +402,7 @@ export const vmRestart = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -412,6 +423,7 @@ export const vmPause = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -431,6 +443,7 @@ export const vmResume = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -450,6 +463,7 @@ export const vmSuspend = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -469,6 +483,7 @@ export const vmSnapshot = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.snapshot.operation": { type: "string", requirement: "required", values: attributes["blixard.snapshot.operation"].values },
     "blixard.snapshot.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
@@ -486,6 +501,7 @@ export const vmMigrate = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -503,6 +519,7 @@ export const vmCopy = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
     "blixard.vm.target_node": { type: "string", requirement: "recommended" },
@@ -518,6 +535,7 @@ export const vmReceive = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -534,6 +552,7 @@ export const vmMigratePause = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -565,6 +584,7 @@ export const vmDelete = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -585,6 +605,7 @@ export const vmRecover = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -613,6 +634,7 @@ export const vmImage = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -632,6 +654,7 @@ export const vmDisks = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },
@@ -648,6 +671,7 @@ export const vmNetwork = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.operation.id": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.error.code": { type: "string", requirement: "recommended" },

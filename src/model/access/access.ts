@@ -57,8 +57,8 @@ export const DEFAULT_USER_ROLE: UserRole = "operator";
 export const accessLimits = {
   tokens: 1_000,
   users: 10_000,
-  /** Maximum number of projects in which one user has a role. */
-  projects: 64,
+  /** Maximum number of projects in which one user has a role. Each adds up to three keys to a transaction. */
+  projects: 32,
   /** Maximum number of keys per user or node. The oldest is removed first. */
   keys: 16,
   /** Maximum number of keys that a node without a store remembers, and asks a server about at once. */

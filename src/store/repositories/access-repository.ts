@@ -2,10 +2,13 @@
  * Stores who may access the cluster: tokens, users, node keys and certificate authorities. A token and the access that
  * it grants are written in one transaction, so a token works only once.
  */
+import { create } from "@bufbuild/protobuf";
+import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { useOfProject } from "#kinds/links.ts";
 import type { AccessToken, NodeKeys, User } from "#model/access/access.ts";
 import type { ClusterAuthorities } from "#model/access/authority.ts";
 import { BlixardError } from "#base/errors.ts";
-import { authoritiesKey, kindPrefix, nodeKeysKey, nodePolicyKey, tokenKey, userKey } from "../kv/keys.ts";
+import { authoritiesKey, kindPrefix, nodeKeysKey, nodePolicyKey, objectKey, tokenKey, userKey } from "../kv/keys.ts";
 import type { CallOptions, Compare, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
 import { changeOnce, type OnceChange, type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
 import {
@@ -18,6 +21,8 @@ import {
 } from "../records/access-codec.ts";
 import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 import { type GrantLease, withLease } from "../kv/with-lease.ts";
+import { holderCodec } from "../records/object-codec.ts";
+import { linkKeys } from "../writes/link-writes.ts";
 import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
 
 export interface StoredToken extends Versioned<AccessToken> {
@@ -91,12 +96,17 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
       prepare(tokenKey(token.id), accessTokenCodec, { previous: undefined, next: token }, lease.id),
       ...(user === undefined ? [] : [prepare(userKey(user.next.name), userCodec, user)]),
     ];
+    const exist = projectUses("token", token.id, token.projects).map(({ compare }) => compare);
+    const uses = [
+      ...projectUses("token", token.id, token.projects, lease.id).map(({ put }) => put),
+      ...changeUses(user),
+    ];
     const answer = { token, user: user?.next };
     const revoked = await revokedTokens(user, token.id, options);
     const result = await store.transact(
       {
-        compare: [once.compare, ...changes.map((change) => change.compare)],
-        success: [...changes.map((change) => change.put), ...revoked, once.record(answer)],
+        compare: [once.compare, ...changes.map((change) => change.compare), ...exist],
+        success: [...changes.map((change) => change.put), ...uses, ...revoked, once.record(answer)],
       },
       options,
     );
@@ -160,8 +170,10 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
     deleteToken(operation, id, options) {
       const key = tokenKey(id);
       const attempt: OnceChange["attempt"] = async (once) => {
+        const token = await readRecord(store, key, accessTokenCodec, options);
+        const uses = projectUses("token", id, token?.value.projects).map((use) => deleteKey(use.key));
         const result = await store.transact(
-          { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), once.record] },
+          { compare: [once.compare, { kind: "exists", key }], success: [deleteKey(key), ...uses, once.record] },
           options,
         );
         if (result.succeeded) return result.revision;
@@ -184,6 +196,7 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
       const isNewNode = nodeKeys !== undefined && nodeKeys.previous === undefined;
       return write(changes, options, [
         ...(isNewNode ? [deleteKey(nodePolicyKey(nodeKeys.next.nodeId))] : []),
+        ...changeUses(user),
         ...(await revokedTokens(user, token?.next.id, options)),
       ]);
     },
@@ -195,7 +208,10 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
         const rest = plan(user.value);
         const change = rest === undefined ? deleteKey(key) : putRecord(key, userCodec, rest);
         const result = await store.transact(
-          { compare: [once.compare, unchanged(key, user)], success: [change, once.record] },
+          {
+            compare: [once.compare, unchanged(key, user)],
+            success: [change, ...changeUses({ previous: user, next: rest }), once.record],
+          },
           options,
         );
         return result.succeeded ? result.revision : undefined;
@@ -203,6 +219,34 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
       return changeOnce(store, { what: `revoke user ${name}`, operation, attempt }, options);
     },
   };
+}
+
+/**
+ * Users and tokens keep their projects from being deleted. Otherwise, they would have their roles in a later project
+ * with the same name.
+ */
+function projectUses(kind: "user" | "token", name: string, projects: Iterable<string> = [], leaseId?: string) {
+  return [...projects].flatMap((project) => {
+    const used = useOfProject(project);
+    const holder = create(ObjectReferenceSchema, { kind, project, name });
+    return linkKeys(`${kind}:${name}`, { uses: [used], claims: [] }).map((key) => ({
+      key,
+      compare: { kind: "exists", key: objectKey(used) } as const,
+      put: putRecord(key, holderCodec, holder, leaseId),
+    }));
+  });
+}
+
+/** A user gets a project only from a token, whose own use shows that the project exists. */
+function changeUses(change: RecordChange<User | undefined, Versioned<User>> | undefined): readonly StoreOperation[] {
+  const [before, after] = [change?.previous?.value, change?.next];
+  const onlyIn = (one: User | undefined, other: User | undefined) =>
+    projectUses(
+      "user",
+      one?.name ?? "",
+      one?.projects?.keys().filter((project) => other?.projects?.has(project) !== true),
+    );
+  return [...onlyIn(after, before).map(({ put }) => put), ...onlyIn(before, after).map(({ key }) => deleteKey(key))];
 }
 
 interface PreparedChange {

@@ -96,13 +96,17 @@ describe("the metrics page", () => {
 
   test("omits gauges that were never set, and families without samples", () => {
     const engine = createMetricsEngine({ clock: createManualClock() });
-    engine.bind(vmUptime, { "blixard.vm.id": "a", "blixard.vm.name": "a" });
+    engine.bind(vmUptime, { "blixard.project.name": "default", "blixard.vm.id": "a", "blixard.vm.name": "a" });
     assert.deepEqual(linesOf(pageOf(engine), "blixard_vm_uptime_seconds"), []);
   });
 
   test("omits a removed series immediately", () => {
     const engine = createMetricsEngine({ clock: createManualClock() });
-    const cell = engine.bind(vmUptime, { "blixard.vm.id": "a", "blixard.vm.name": "a" });
+    const cell = engine.bind(vmUptime, {
+      "blixard.project.name": "default",
+      "blixard.vm.id": "a",
+      "blixard.vm.name": "a",
+    });
     cell.set(1);
     assert.equal(linesOf(pageOf(engine), "blixard_vm_uptime_seconds").length, 4);
     cell.remove();
@@ -148,7 +152,13 @@ describe("the metrics page", () => {
   test("is sent in chunks whose size does not depend on the number of series", () => {
     const engine = createMetricsEngine({ clock: createManualClock() });
     for (let index = 0; index < 2_000; index++) {
-      engine.bind(vmUptime, { "blixard.vm.id": `vm-${index}`, "blixard.vm.name": `n-${index}` }).set(index);
+      engine
+        .bind(vmUptime, {
+          "blixard.project.name": "default",
+          "blixard.vm.id": `vm-${index}`,
+          "blixard.vm.name": `n-${index}`,
+        })
+        .set(index);
     }
     const chunks = [...renderPage(engine.families(), { format: "openmetrics", resource, chunkBytes: 4_096 })];
     assert.ok(chunks.length > 20);
@@ -161,7 +171,12 @@ describe("the metrics page", () => {
 
   test("stays valid if series change while a slow scraper reads", () => {
     const engine = createMetricsEngine({ clock: createManualClock() });
-    const bind = (index: number) => engine.bind(vmUptime, { "blixard.vm.id": `vm-${index}`, "blixard.vm.name": "x" });
+    const bind = (index: number) =>
+      engine.bind(vmUptime, {
+        "blixard.project.name": "default",
+        "blixard.vm.id": `vm-${index}`,
+        "blixard.vm.name": "x",
+      });
     const cells = Array.from({ length: 1_000 }, (_, index) => bind(index));
     for (const cell of cells) cell.set(1);
     let text = "";
@@ -196,7 +211,9 @@ describe("the metrics page", () => {
       123_456_789.25,
     ];
     for (const [index, value] of values.entries()) {
-      engine.bind(vmUptime, { "blixard.vm.id": `vm-${index}`, "blixard.vm.name": "x" }).set(value);
+      engine
+        .bind(vmUptime, { "blixard.project.name": "default", "blixard.vm.id": `vm-${index}`, "blixard.vm.name": "x" })
+        .set(value);
     }
     const family = readPage(pageOf(engine), "openmetrics").find(({ name }) => name === "blixard_vm_uptime_seconds");
     const read = new Map(family?.samples.map(({ labels, value }) => [labels.get("blixard_vm_id"), value]));

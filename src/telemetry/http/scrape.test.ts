@@ -18,7 +18,11 @@ async function readSlowly(socket: Socket, bytes: number, ended: () => boolean): 
 
 test("a series that ended between two scrapes is only in the first one", async () => {
   await using served = await serve();
-  const cell = served.engine.bind(vmUptime, { "blixard.vm.id": "gone", "blixard.vm.name": "gone" });
+  const cell = served.engine.bind(vmUptime, {
+    "blixard.project.name": "default",
+    "blixard.vm.id": "gone",
+    "blixard.vm.name": "gone",
+  });
   cell.set(1);
   assert.match((await get(served, "/metrics")).body.toString(), /"gone"/);
   cell.remove();

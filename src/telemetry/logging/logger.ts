@@ -23,6 +23,8 @@ export interface LoggerOptions {
   readonly rateLimit?: MessageRateLimitOptions;
   /** Attributes that the current context adds to each record. */
   readonly contextAttributes?: (context: TraceContext) => Readonly<Record<string, string>>;
+  /** Adds the project to each record about a VM. */
+  readonly projectOfVm?: (vmId: string) => string | undefined;
   /** Default: any. */
   readonly isKnownAttribute?: (key: string) => boolean;
   readonly limits?: { readonly attributeCount?: number; readonly attributeValueLength?: number } | undefined;
@@ -96,7 +98,9 @@ export function createLogger(options: LoggerOptions): LoggerRuntime {
         return;
       }
       const context = options.activeContext();
-      const all = { ...(context && options.contextAttributes?.(context)), ...attributes };
+      const vmId = attributes?.["blixard.vm.id"];
+      const project = typeof vmId === "string" ? { "blixard.project.name": options.projectOfVm?.(vmId) } : undefined;
+      const all = { ...(context && options.contextAttributes?.(context)), ...project, ...attributes };
       emit({
         timeMs,
         level,

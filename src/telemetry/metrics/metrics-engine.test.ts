@@ -17,8 +17,8 @@ import type { MetricDescriptor } from "../port.ts";
 import { createMetricsEngine, type MetricsEngine, type MetricsEngineOptions } from "./metrics-engine.ts";
 import type { NumberSeries, Series } from "./snapshot.ts";
 
-const vmA = { "blixard.vm.id": "vm-a", "blixard.vm.name": "a" };
-const vmB = { "blixard.vm.id": "vm-b", "blixard.vm.name": "b" };
+const vmA = { "blixard.project.name": "default", "blixard.vm.id": "vm-a", "blixard.vm.name": "a" };
+const vmB = { "blixard.project.name": "default", "blixard.vm.id": "vm-b", "blixard.vm.name": "b" };
 
 function seriesOf(engine: MetricsEngine, descriptor: MetricDescriptor): readonly Series[] {
   return engine.families().find((family) => family.descriptor.name === descriptor.name)?.series ?? [];
@@ -36,15 +36,23 @@ function valueWith(engine: MetricsEngine, descriptor: MetricDescriptor, value: s
 describe("cells", () => {
   test("are the same for the same attributes in any order", () => {
     const engine = createMetricsEngine({ clock: createManualClock() });
-    const one = engine.bind(vmUptime, { "blixard.vm.id": "vm-a", "blixard.vm.name": "a" });
-    const two = engine.bind(vmUptime, { "blixard.vm.name": "a", "blixard.vm.id": "vm-a" });
+    const one = engine.bind(vmUptime, {
+      "blixard.project.name": "default",
+      "blixard.vm.id": "vm-a",
+      "blixard.vm.name": "a",
+    });
+    const two = engine.bind(vmUptime, {
+      "blixard.project.name": "default",
+      "blixard.vm.name": "a",
+      "blixard.vm.id": "vm-a",
+    });
     assert.equal(one, two);
   });
 
   test("differ for values that are equal only when joined", () => {
     const engine = createMetricsEngine({ clock: createManualClock() });
-    engine.bind(vmUptime, { "blixard.vm.id": "ab", "blixard.vm.name": "c" }).set(1);
-    engine.bind(vmUptime, { "blixard.vm.id": "a", "blixard.vm.name": "bc" }).set(2);
+    engine.bind(vmUptime, { "blixard.project.name": "default", "blixard.vm.id": "ab", "blixard.vm.name": "c" }).set(1);
+    engine.bind(vmUptime, { "blixard.project.name": "default", "blixard.vm.id": "a", "blixard.vm.name": "bc" }).set(2);
     assert.deepEqual(
       valuesOf(engine, vmUptime).toSorted((a, b) => a - b),
       [1, 2],
@@ -133,7 +141,11 @@ describe("removal", () => {
   test("does not affect other series, in any order", () => {
     const engine = createMetricsEngine({ clock: createManualClock() });
     const cells = Array.from({ length: 10 }, (_, index) => {
-      const cell = engine.bind(vmUptime, { "blixard.vm.id": `vm-${index}`, "blixard.vm.name": "x" });
+      const cell = engine.bind(vmUptime, {
+        "blixard.project.name": "default",
+        "blixard.vm.id": `vm-${index}`,
+        "blixard.vm.name": "x",
+      });
       cell.set(index);
       return cell;
     });
@@ -211,7 +223,11 @@ describe("readers", () => {
     const engine = createMetricsEngine({ clock: createManualClock(), maximumEnded: 10 });
     using reader = engine.createReader();
     const cells = Array.from({ length: 100 }, (_, index) =>
-      engine.bind(vmUptime, { "blixard.vm.id": `vm-${index}`, "blixard.vm.name": "x" }),
+      engine.bind(vmUptime, {
+        "blixard.project.name": "default",
+        "blixard.vm.id": `vm-${index}`,
+        "blixard.vm.name": "x",
+      }),
     );
     for (const cell of cells) cell.set(1);
     reader.read();
@@ -226,7 +242,7 @@ describe("readers", () => {
 describe("the limit on series", () => {
   const limited = { ...vmUptime, seriesLimit: 3 };
   const bindNumber = (engine: MetricsEngine, index: number) =>
-    engine.bind(limited, { "blixard.vm.id": `vm-${index}`, "blixard.vm.name": "x" });
+    engine.bind(limited, { "blixard.project.name": "default", "blixard.vm.id": `vm-${index}`, "blixard.vm.name": "x" });
 
   test("merges further series into a marked one, and counts each", () => {
     const engine = createMetricsEngine({ clock: createManualClock() });
@@ -249,7 +265,8 @@ describe("the limit on series", () => {
     const engine = createMetricsEngine({ clock: createManualClock(), seriesLimit: 2 });
     const metrics = [0, 1, 2, 3].map((index) => ({ ...vmUptime, name: `blixard.test.gauge_${index}` }));
     for (const metric of metrics) {
-      for (const id of ["a", "b", "c"]) engine.bind(metric, { "blixard.vm.id": id, "blixard.vm.name": "x" }).set(1);
+      for (const id of ["a", "b", "c"])
+        engine.bind(metric, { "blixard.project.name": "default", "blixard.vm.id": id, "blixard.vm.name": "x" }).set(1);
     }
     for (const { name } of metrics) {
       assert.equal(valueWith(engine, telemetrySeriesCount, name), 2);
@@ -338,7 +355,13 @@ describe("cardinality", () => {
   test("shows the cost of each metric: series, lines of the page, refused series, values of each attribute", () => {
     const engine = createMetricsEngine({ clock: createManualClock(), seriesLimits: { [vmUptime.name]: 4 } });
     for (let index = 0; index < 5; index++) {
-      engine.bind(vmUptime, { "blixard.vm.id": `vm-${index}`, "blixard.vm.name": "same" }).set(1);
+      engine
+        .bind(vmUptime, {
+          "blixard.project.name": "default",
+          "blixard.vm.id": `vm-${index}`,
+          "blixard.vm.name": "same",
+        })
+        .set(1);
     }
     for (const method of ["a/B", "a/C"]) {
       engine.bind(rpcServerCallDuration, { "rpc.system.name": "grpc", "rpc.method": method }).record(1);
@@ -357,6 +380,7 @@ describe("cardinality", () => {
         attributes: [
           { name: "blixard.vm.id", distinctValues: 3 },
           { name: "blixard.vm.name", distinctValues: 1 },
+          { name: "blixard.project.name", distinctValues: 1 },
           { name: "otel.metric.overflow", distinctValues: 1 },
         ],
         perVm: true,

@@ -15,7 +15,11 @@ import type { MetricDescriptor, Observer } from "../port.ts";
 import { createMetricsEngine, type MetricsEngine } from "./metrics-engine.ts";
 import type { Series } from "./snapshot.ts";
 
-const vm = (name: string) => ({ "blixard.vm.id": `vm-${name}`, "blixard.vm.name": name });
+const vm = (name: string) => ({
+  "blixard.project.name": "default",
+  "blixard.vm.id": `vm-${name}`,
+  "blixard.vm.name": name,
+});
 const schedule = { name: "test", intervalMs: 10_000, timeoutMs: 1_000 };
 
 function seriesOf(engine: MetricsEngine, descriptor: MetricDescriptor): readonly Series[] {

@@ -35,6 +35,7 @@ export function createGuestResource(node: SpanResource, guest: SpanGuest): SpanR
       "service.instance.id": uuidV5(INSTANCE_ID_NAMESPACE, `guest/${guest.vmId}`),
       "host.id": guest.vmId,
       "host.name": guest.vmName,
+      "blixard.project.name": guest.project,
       "os.type": "linux",
     },
   };

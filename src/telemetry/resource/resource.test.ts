@@ -36,7 +36,7 @@ test("a guest is a separate host in the node's cluster, the same at every boot",
     { ...options, deploymentEnvironment: "test", attributes: { team: "a" } },
     { ...readHostFacts(), architecture: "x64" },
   );
-  const web = createGuestResource(node, { vmId: "vm-1", vmName: "web" });
+  const web = createGuestResource(node, { vmId: "vm-1", project: "shop", vmName: "web" });
   const { "service.instance.id": id, ...attributes } = web.attributes;
   assert.deepEqual(attributes, {
     "service.name": "blixard-guest",
@@ -44,6 +44,7 @@ test("a guest is a separate host in the node's cluster, the same at every boot",
     "deployment.environment.name": "test",
     "host.id": "vm-1",
     "host.name": "web",
+    "blixard.project.name": "shop",
     "host.arch": "amd64",
     "os.type": "linux",
     "telemetry.sdk.name": "blixard",
@@ -51,8 +52,11 @@ test("a guest is a separate host in the node's cluster, the same at every boot",
     "telemetry.sdk.version": "0.1.0",
   });
   assert.equal(web.schemaUrl, SCHEMA_URL);
-  assert.deepEqual(createGuestResource(node, { vmId: "vm-1", vmName: "web" }), web);
-  assert.notEqual(createGuestResource(node, { vmId: "vm-2", vmName: "web" }).attributes["service.instance.id"], id);
+  assert.deepEqual(createGuestResource(node, { vmId: "vm-1", project: "shop", vmName: "web" }), web);
+  assert.notEqual(
+    createGuestResource(node, { vmId: "vm-2", project: "shop", vmName: "web" }).attributes["service.instance.id"],
+    id,
+  );
 });
 
 test("every signal identifies its node, without the arguments of its command", () => {

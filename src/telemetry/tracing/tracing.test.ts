@@ -156,7 +156,7 @@ test("external timestamps become a span with these times, a link and an error", 
 
 test("a guest's spans have the guest's resource, which is exported once", () => {
   const { tracing, recorded } = start();
-  const guest = { vmId: "vm-1", vmName: "web" };
+  const guest = { vmId: "vm-1", project: "default", vmName: "web" };
   const options = { attributes: none, startTimeMs: 1_700_000_000_000, endTimeMs: 1_700_000_000_750 };
   const attempt = tracing.startSpan(descriptor, { attributes: none });
   const boot = tracing.recordSpan(descriptor, { ...options, parent: attempt.context, guest });

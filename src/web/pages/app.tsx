@@ -1,4 +1,5 @@
 /** Frame of all pages: navigation, the page for the address, and the data that pages share. */
+import { Fragment } from "preact";
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { DataAge } from "./data-age.tsx";
@@ -9,12 +10,14 @@ import { ObjectPage, ObjectsPage, titleOf } from "./object-pages.tsx";
 import { OverviewPage } from "./overview-page.tsx";
 import type { PageProps } from "./page-props.ts";
 import { Clock, CommandLine, Failure, Outdated } from "./parts.tsx";
+import { keepProject, projectOfAddress, ProjectSwitcher } from "./project-switcher.tsx";
 import { VmPage } from "./vm-page.tsx";
 import { VmsPage } from "./vms-page.tsx";
 
 interface Address {
   readonly path: string;
   readonly search: string;
+  readonly project: string;
 }
 
 /** Of pages without a name in their address. */
@@ -27,14 +30,22 @@ const TITLES: ReadonlyMap<string, string> = new Map([
 export function App() {
   const [address, setAddress] = useState(readAddress);
   const [isSessionOver, setSessionOver] = useState(false);
-  const calls = useMemo(() => createNodeCalls(() => setSessionOver(true)), []);
+  const { project } = address;
+  const calls = useMemo(() => createNodeCalls(project, () => setSessionOver(true)), [project]);
   const main = useRef<HTMLElement>(null);
   const [noun = "", encodedName = "", ...rest] = address.path.split("/").slice(1);
   const name = decodeName(encodedName);
   const showsAll = noun !== "vms" || name === "";
-  const all = useVms(calls, "", showsAll && !isSessionOver);
+  const all = useVms(calls, "", showsAll && !isSessionOver, noun === "nodes");
   const setSearch = useCallback((search: string) => {
-    history.replaceState(null, "", `${location.pathname}${search}`);
+    history.replaceState(null, "", keepProject(`${location.pathname}${search}`));
+    setAddress(readAddress());
+  }, []);
+  const chooseProject = useCallback((chosen: string, isFirst: boolean) => {
+    // A name in the address means something else in another project.
+    const list = location.pathname.startsWith("/nodes/") ? "/" : `/${location.pathname.split("/")[1] ?? ""}`;
+    if (isFirst) history.replaceState(null, "", keepProject(`${location.pathname}${location.search}`, chosen));
+    else history.pushState(null, "", keepProject(list, chosen));
     setAddress(readAddress());
   }, []);
 
@@ -43,7 +54,7 @@ export function App() {
       const target = linkTarget(event);
       if (target === undefined) return;
       event.preventDefault();
-      history.pushState(null, "", target);
+      history.pushState(null, "", keepProject(target));
       setAddress(readAddress());
       scrollTo(0, 0);
       // Screen readers continue on the new page.
@@ -51,9 +62,11 @@ export function App() {
     };
     const onBack = (): void => setAddress(readAddress());
     document.addEventListener("click", onClick);
+    for (const type of LINK_EVENTS) document.addEventListener(type, completeLink);
     addEventListener("popstate", onBack);
     return () => {
       document.removeEventListener("click", onClick);
+      for (const type of LINK_EVENTS) document.removeEventListener(type, completeLink);
       removeEventListener("popstate", onBack);
     };
   }, []);
@@ -79,7 +92,7 @@ export function App() {
       <a class="skip" href="#main">
         Skip to the content
       </a>
-      <header class="top">
+      <header class="top" key={project}>
         <a class="brand" href="/">
           <img src="/icon.svg" alt="" width="24" height="24" />
           Blixard
@@ -91,6 +104,7 @@ export function App() {
             </a>
           ))}
         </nav>
+        {isSessionOver ? null : <ProjectSwitcher calls={calls} project={project} onChoose={chooseProject} />}
       </header>
       <main id="main" ref={main} tabIndex={-1}>
         {isSessionOver ? null : <DataAge calls={calls} />}
@@ -99,14 +113,23 @@ export function App() {
         ) : (
           <Outdated error={all.failure} />
         )}
-        {page}
+        <Fragment key={project}>{page}</Fragment>
       </main>
     </Clock>
   );
 }
 
 function readAddress(): Address {
-  return { path: location.pathname.replace(/(?<=.)\/+$/, ""), search: location.search };
+  return { path: location.pathname.replace(/(?<=.)\/+$/, ""), search: location.search, project: projectOfAddress() };
+}
+
+/** One of them comes before a link is opened in another tab, or copied. */
+const LINK_EVENTS = ["pointerdown", "focusin"] as const;
+
+function completeLink({ target }: Event): void {
+  const link = target instanceof Element ? target.closest("a") : null;
+  const path = link?.getAttribute("href");
+  if (path?.startsWith("/") === true) link?.setAttribute("href", keepProject(path));
 }
 
 function decodeName(text: string): string {

@@ -12,7 +12,7 @@ export function DataAge({ calls }: { readonly calls: NodeCalls }) {
     async (signal) => {
       let dataTimeMs: number | undefined;
       const onHeader = (header: Headers): void => void (dataTimeMs = readDataTime(header));
-      await calls.nodes.listNodes({}, { signal, onHeader });
+      await calls.projects.listProjects({ pageSize: 1 }, { signal, onHeader });
       return dataTimeMs;
     },
     { key: "age", intervalMs: INTERVAL_MS },

@@ -1,5 +1,5 @@
 /** Data that stays up to date while the page is visible. A hidden page has no connections: browsers allow only six. */
-import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { type NodeCalls, toFailure } from "./node-calls.ts";
@@ -19,26 +19,33 @@ export interface LiveVms {
 }
 
 /** @param vm name or ID of the only one, or "" for all */
-export function useVms(calls: NodeCalls, vm: string, isNeeded: boolean): LiveVms {
+export function useVms(calls: NodeCalls, vm: string, isNeeded: boolean, allProjects = false): LiveVms {
+  // The VMs of an earlier request must not be shown.
+  const request = useMemo(() => ({ calls, vm, allProjects }), [calls, vm, allProjects]);
   const isVisible = useVisibility();
-  const [live, setLive] = useState<LiveVms & { readonly of: string }>({ of: vm, vms: undefined, failure: undefined });
+  const [live, setLive] = useState<LiveVms & { readonly of: object }>({
+    of: request,
+    vms: undefined,
+    failure: undefined,
+  });
   useEffect(() => {
     if (!isNeeded || !isVisible) return undefined;
     const end = new AbortController();
-    const watch = (signal: AbortSignal) => calls.vms.watchVms(vm === "" ? {} : { vm }, { signal });
+    const watch = (signal: AbortSignal) => calls.vms.watchVms(vm === "" ? { allProjects } : { vm }, { signal });
     void followStream(
       end.signal,
       async (onProgress) => {
         await followVms(watch(end.signal), (vms) => {
           onProgress();
-          if (!end.signal.aborted) setLive({ of: vm, vms, failure: undefined });
+          if (!end.signal.aborted) setLive({ of: request, vms, failure: undefined });
         });
       },
-      (failure) => setLive((previous) => ({ ...previous, of: vm, failure })),
+      (failure) =>
+        setLive((previous) => ({ vms: previous.of === request ? previous.vms : undefined, of: request, failure })),
     );
     return () => end.abort();
-  }, [calls, vm, isNeeded, isVisible]);
-  return live.of === vm ? live : { vms: undefined, failure: undefined };
+  }, [request, calls, vm, allProjects, isNeeded, isVisible]);
+  return live.of === request ? live : { vms: undefined, failure: undefined };
 }
 
 /** Repeats `attempt` until the signal, at longer and longer intervals while there is no progress. */
@@ -117,6 +124,8 @@ export function usePolled<T>(
         } catch (error) {
           if (!end.signal.aborted)
             setAnswer((last) => ({ ...(last.key === key ? last : { key }), failure: toFailure(error) }));
+          // Each attempt would be a line in the audit log.
+          if (toFailure(error).code === "PERMISSION_DENIED") return;
         }
         await new Promise((resolve) => setTimeout(resolve, intervalMs));
       }

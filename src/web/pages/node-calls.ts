@@ -4,16 +4,19 @@ import { createConnectTransport } from "@connectrpc/connect-web";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Kind } from "#kinds/kind.ts";
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
+import { fillProject } from "#view/project-field.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { sessionKey } from "./session.ts";
 
 export interface NodeCalls {
   readonly vms: Client<typeof VmService>;
+  readonly projects: Client<typeof ProjectService>;
   readonly nodes: Client<typeof NodeService>;
   readonly cluster: Client<typeof ClusterService>;
   readonly explain: Client<typeof ExplainService>;
@@ -21,8 +24,11 @@ export interface NodeCalls {
   objects(kind: Kind): ObjectCalls;
 }
 
-/** @param onSessionEnd this browser must open a new link */
-export function createNodeCalls(onSessionEnd: () => void): NodeCalls {
+/**
+ * @param project for all requests that name none
+ * @param onSessionEnd this browser must open a new link
+ */
+export function createNodeCalls(project: string, onSessionEnd: () => void): NodeCalls {
   const authenticate: Interceptor = (next) => async (request) => {
     request.header.set("authorization", `Bearer ${sessionKey()}`);
     try {
@@ -34,9 +40,14 @@ export function createNodeCalls(onSessionEnd: () => void): NodeCalls {
       throw error;
     }
   };
-  const transport = createConnectTransport({ baseUrl: "/api", useBinaryFormat: true, interceptors: [authenticate] });
+  const transport = createConnectTransport({
+    baseUrl: "/api",
+    useBinaryFormat: true,
+    interceptors: [authenticate, fillProject(project)],
+  });
   return {
     vms: createClient(VmService, transport),
+    projects: createClient(ProjectService, transport),
     nodes: createClient(NodeService, transport),
     cluster: createClient(ClusterService, transport),
     explain: createClient(ExplainService, transport),

@@ -7,18 +7,22 @@ import type { PageProps } from "./page-props.ts";
 import { usePolled } from "./live-data.ts";
 import { NodeTable } from "./node-table.tsx";
 import { Failure, Loading, Section, Sentence, StateMark, Time } from "./parts.tsx";
-import { NoVms } from "./vms-page.tsx";
+import { projectOfAddress } from "./project-switcher.tsx";
+import { NoVms, VmsPage } from "./vms-page.tsx";
 
 const INTERVAL_MS = 4_000;
 const SHOWN_PROBLEMS = 20;
 
-export function OverviewPage({ calls, all }: PageProps) {
+export function OverviewPage(props: PageProps) {
+  const { calls, all } = props;
   const nodes = usePolled((signal) => calls.nodes.listNodes({}, { signal }), { key: "nodes", intervalMs: INTERVAL_MS });
   const cluster = usePolled((signal) => calls.cluster.getClusterStatus({}, { signal }), {
     key: "cluster",
     intervalMs: INTERVAL_MS,
   });
   const ownFailure = nodes.failure ?? cluster.failure;
+  // Users of single projects do not see the cluster.
+  if (ownFailure?.code === "PERMISSION_DENIED") return <VmsPage {...props} />;
   // Usually, all calls fail for the same reason, which is shown already.
   const failure = all.failure === undefined && ownFailure !== undefined ? <Failure error={ownFailure} /> : null;
   if (all.vms === undefined || nodes.value === undefined || cluster.value === undefined)
@@ -61,10 +65,12 @@ function Tolerance({ text }: { readonly text: string }) {
 }
 
 function Problems({ problems }: { readonly problems: readonly Problem[] }) {
+  const project = projectOfAddress();
   if (problems.length === 0)
     return (
       <p class="notice" data-kind="fine">
-        <strong>No problems.</strong> Every node responds, and every VM is in the state that was requested.
+        <strong>No problems.</strong> Every node responds, and every VM{project === "" ? "" : ` of project ${project}`}{" "}
+        is in the state that was requested.
       </p>
     );
   return (

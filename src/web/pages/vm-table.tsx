@@ -2,6 +2,8 @@
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { nodePath, vmPath } from "#view/problems.ts";
+import { projectOrDefault } from "#model/project.ts";
+import { keepProject, projectOfAddress } from "./project-switcher.tsx";
 import type { SortKey, VmSelection } from "#view/vm-selection.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
 import { Sentence, StateMark, Time } from "./parts.tsx";
@@ -82,13 +84,19 @@ export function VmTable({ vms, selection, onSelect, hidesNode = false }: VmTable
 }
 
 function VmRow({ vm, hidesNode }: { readonly vm: Vm; readonly hidesNode: boolean }) {
-  const { name, spec, status, createTime } = vm;
+  const { project, name, spec, status, createTime } = vm;
+  // The page of a node has the VMs of all projects.
+  const isForeign = project !== projectOrDefault(projectOfAddress());
   const why = whyNotRunning(vm);
   const nodeId = status?.nodeId ?? "";
   return (
     <tr>
       <th scope="row">
-        <a href={vmPath(name)}>{name}</a>
+        {isForeign ? (
+          <a href={keepProject(vmPath(name), project)}>{`${project}/${name}`}</a>
+        ) : (
+          <a href={vmPath(name)}>{name}</a>
+        )}
       </th>
       <td class="why">
         <StateMark state={stateName(status?.state)} />

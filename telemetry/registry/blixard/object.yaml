@@ -31,6 +31,7 @@ groups:
     annotations:
       blixard: { span_name: object.admit }
     attributes:
+      - ref: blixard.project.name
       - { ref: blixard.object.kind, requirement_level: required }
       - { ref: blixard.object.name, requirement_level: required }
       - { ref: blixard.object.verb, requirement_level: required }

@@ -88,6 +88,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -111,6 +112,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -135,6 +137,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.guest.boot_id
       - ref: blixard.guest.mark
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
@@ -149,6 +152,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.guest.boot_id
       - ref: blixard.guest.mark
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
@@ -163,6 +167,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.guest.boot_id
       - ref: blixard.guest.mark
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }

@@ -9,6 +9,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.node.id
       - ref: blixard.vm.previous_state
       - { ref: blixard.vm.state, requirement_level: required }
@@ -27,6 +28,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.node.id
       - { ref: blixard.vm.exit_cause, requirement_level: required }
       - ref: blixard.vm.restart_count
@@ -43,6 +45,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.node.id
       - ref: blixard.vm.instance_id
       - { ref: blixard.vm.exit_cause, requirement_level: required }
@@ -59,6 +62,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.node.id
       - ref: blixard.vm.disk_name
       - { ref: blixard.vm.disk_fault, requirement_level: required }
@@ -73,6 +77,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.node.id
       - ref: blixard.vm.target_node
 
@@ -86,6 +91,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.node.id
       - ref: blixard.vm.target_node
 
@@ -99,6 +105,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.node.id
       - ref: blixard.vm.instance_id
       - ref: process.pid

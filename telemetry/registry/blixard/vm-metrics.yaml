@@ -154,6 +154,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
 
   - id: metric.blixard.vm.failed
     type: metric
@@ -167,6 +168,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
 
   - id: metric.blixard.vm.recoveries
     type: metric
@@ -180,6 +182,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
 
   - id: metric.blixard.vm.reboots
     type: metric
@@ -193,6 +196,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
 
   - id: metric.blixard.vm.disk.faults
     type: metric
@@ -206,6 +210,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.vm.disk_fault, requirement_level: required }
 
   - id: metric.blixard.vm.disk.copy.missing
@@ -220,6 +225,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
 
   - id: metric.blixard.vm.older_disks
     type: metric
@@ -233,6 +239,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
 
   - id: metric.blixard.vm.cpu.time
     type: metric
@@ -246,6 +253,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
       - { ref: cpu.mode, requirement_level: required }
 
   - id: metric.blixard.vm.vcpu.limit
@@ -260,6 +268,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
 
   - id: metric.blixard.vm.memory.limit
     type: metric
@@ -273,6 +282,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
 
   - id: metric.blixard.vm.memory.usage
     type: metric
@@ -286,6 +296,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.vm.memory_state, requirement_level: required }
 
   - id: metric.blixard.vm.disk.io
@@ -300,6 +311,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.vm.disk_name, requirement_level: required }
       - { ref: disk.io.direction, requirement_level: required }
 
@@ -315,6 +327,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.vm.disk_name, requirement_level: required }
       - { ref: disk.io.direction, requirement_level: required }
 
@@ -330,3 +343,4 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }

@@ -9,6 +9,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - { ref: blixard.vm.operation, requirement_level: required }
       - ref: blixard.operation.id
       - ref: blixard.node.id
@@ -31,6 +32,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -52,6 +54,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -79,6 +82,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -101,6 +105,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -121,6 +126,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -140,6 +146,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -159,6 +166,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -178,6 +186,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - { ref: blixard.snapshot.operation, requirement_level: required }
       - ref: blixard.snapshot.name
       - ref: blixard.operation.id
@@ -195,6 +204,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -212,6 +222,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.node.id
       - ref: blixard.error.code
       - ref: blixard.vm.target_node
@@ -227,6 +238,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -243,6 +255,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -274,6 +287,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -294,6 +308,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -322,6 +337,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -341,6 +357,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code
@@ -357,6 +374,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - ref: blixard.vm.name
+      - ref: blixard.project.name
       - ref: blixard.operation.id
       - ref: blixard.node.id
       - ref: blixard.error.code

@@ -14,7 +14,7 @@ groups:
       - id: blixard.vm.name
         type: string
         stability: development
-        brief: Name of the VM, unique while it exists.
+        brief: Name of the VM, unique in its project while it exists.
         examples: ["web-1"]
         annotations:
           blixard: { per_vm_attribute: true }

@@ -7,6 +7,7 @@ import { guardianSpawn, qemuSpawn, vmDisks, vmNetwork } from "#gen/telemetry/spa
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { unlessAborted } from "#base/waiting.ts";
+import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
@@ -137,7 +138,7 @@ async function makeDisks(
   };
   const count = spec.disks.length + (image.disk === undefined ? 0 : 1);
   if (count === 0) return ensure();
-  const attributes = { ...identify(request), "blixard.vm.disk_count": count };
+  const attributes = { ...vmAttributes(request), "blixard.vm.disk_count": count };
   return host.telemetry.tracing.span(vmDisks, { attributes }, ensure);
 }
 
@@ -169,7 +170,7 @@ async function makeNetwork(
     });
   };
   if (spec.network.kind === "none") return ensure();
-  const attributes = { ...identify(request), "blixard.vm.network_kind": spec.network.kind };
+  const attributes = { ...vmAttributes(request), "blixard.vm.network_kind": spec.network.kind };
   return host.telemetry.tracing.span(vmNetwork, { attributes }, async (span) => {
     const plan = await ensure();
     const ports = plan.publishedPorts.map(
@@ -204,7 +205,7 @@ async function startMachine(
   });
   const machine = host.addMachine(report, note);
   try {
-    const attributes = { ...identify(request), ...describe(request, host, command), "process.pid": machine.pid };
+    const attributes = { ...vmAttributes(request), ...describe(request, host, command), "process.pid": machine.pid };
     await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(machine, client, signal));
     if (saved?.memory === "private") await host.renewals.begin(machine, signal);
     else if (request.arriving === undefined) await machine.begin();
@@ -213,7 +214,7 @@ async function startMachine(
     await machine
       .kill("start_failed")
       .catch((failure: unknown) =>
-        host.telemetry.logger.error("could not stop a guest that did not start", identify(request), failure),
+        host.telemetry.logger.error("could not stop a guest that did not start", vmAttributes(request), failure),
       );
     await client.acknowledge(request.instanceId).catch(() => undefined);
     signal.throwIfAborted();
@@ -297,10 +298,6 @@ async function connectOrAwaitEnd(machine: QemuMachine, client: GuardianClient, f
     );
     await Promise.race([failed, late]);
   }
-}
-
-function identify({ vmId, vmName }: LaunchRequest): { "blixard.vm.id": string; "blixard.vm.name": string } {
-  return { "blixard.vm.id": vmId, "blixard.vm.name": vmName };
 }
 
 function describe({ instanceId, spec }: LaunchRequest, { capabilities }: OfferingHost, { argv }: GuestCommand) {

@@ -307,7 +307,7 @@ export type CreateUserRequest = Message<"blixard.v1.CreateUserRequest"> & {
 
   /**
    * The user gets the role in these projects, keeps the roles in others, and has none in the whole cluster. Empty: the
-   * user gets it in the whole cluster. At most 64.
+   * user gets it in the whole cluster. At most 32.
    *
    * @generated from field: repeated string projects = 5;
    */

@@ -1,0 +1,23 @@
+/** How every signal about a VM names it. */
+
+export interface VmIdentity {
+  readonly vmId: string;
+  readonly vmName: string;
+  readonly project: string;
+}
+
+export function vmAttributes({ vmId, vmName, project }: VmIdentity) {
+  return { "blixard.vm.id": vmId, "blixard.vm.name": vmName, "blixard.project.name": project };
+}
+
+export function intentAttributes({
+  id,
+  name,
+  project,
+}: {
+  readonly id: string;
+  readonly name: string;
+  readonly project: string;
+}) {
+  return vmAttributes({ vmId: id, vmName: name, project });
+}

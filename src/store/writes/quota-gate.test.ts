@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { test, type TestContext } from "node:test";
+import { startProjects } from "#test/support/project-scene.ts";
+import { aCreateVm } from "#test/support/store-fixtures.ts";
+import type { KeyValueStore } from "../kv/key-value-store.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createVmRepository } from "../repositories/vm-repository.ts";
+import { createQuotaGate } from "./quota-gate.ts";
+import { createVmWriter } from "./vm-writer.ts";
+
+/** @param beforeTransaction called before each one of this server reaches the store */
+async function aServer(context: TestContext, quotas: string, beforeTransaction: () => Promise<unknown>) {
+  const scene = await startProjects(context);
+  await scene.owner.run(`project create shop ${quotas}`);
+  await scene.addImage("default", "demo");
+  await scene.owner.run("image share demo");
+  const { store: real, cache, telemetry } = scene.api;
+  const store: KeyValueStore = {
+    ...real,
+    transact: (...call) => beforeTransaction().then(() => real.transact(...call)),
+  };
+  const clock = createSystemClock();
+  const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
+  const vms = createVmRepository(store, createVmWriter({ store, cache, clock, withinQuota }));
+  const create = (name: string) => vms.create(aCreateVm({ project: "shop", name, operationId: name }));
+  return { owner: scene.owner, create };
+}
+
+test("many creates under a quota need few transactions", async (context) => {
+  let count = 0;
+  const { create } = await aServer(context, "--max-vms 500", async () => count++);
+  await Promise.all(Array.from({ length: 200 }, (_, index) => create(`vm-${index}`)));
+  assert.ok(count <= 15, `${count} transactions`);
+});
+
+for (const [what, quotas, command, refusal] of [
+  [
+    "another server takes the last place",
+    "--max-vms 1",
+    "vm create first --image demo --project shop",
+    "QUOTA_EXCEEDED",
+  ],
+  ["the quota is lowered", "--max-vms 1", "project update shop --max-vms 0", "QUOTA_EXCEEDED"],
+  ["the project gets its first quota", "--label a=b", "project update shop --max-vms 0", "QUOTA_EXCEEDED"],
+  ["the project is deleted", "--label a=b", "project delete shop", "OBJECT_NOT_FOUND"],
+  ["the project with a quota is deleted", "--max-vms 1", "project delete shop", "OBJECT_NOT_FOUND"],
+] as const) {
+  test(`a create that was checked is refused if ${what} before it is written`, async (context) => {
+    const commands: string[] = [command];
+    const { owner, create } = await aServer(context, quotas, async (): Promise<void> => {
+      for (const each of commands.splice(0)) await owner.run(each);
+    });
+    await assert.rejects(create("web"), { code: refusal });
+  });
+}

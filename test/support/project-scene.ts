@@ -1,0 +1,141 @@
+/** A server with projects, people who have logged in to it, and an agent in front of it. No guests run. */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import type { DescService } from "@bufbuild/protobuf";
+import { type Client, createClient, type Transport } from "@connectrpc/connect";
+import { createApiServer } from "#api/api-server.ts";
+import { createAgentServices } from "#api/api-services.ts";
+import { openContextFiles } from "#cli/client/contexts.ts";
+import { runCli } from "#cli/run-cli.ts";
+import { checkKeys } from "#peer/check-keys.ts";
+import { joinCluster } from "#peer/join-cluster.ts";
+import { createPeerConnections } from "#peer/peer-connections.ts";
+import { createServerList } from "#peer/server-list.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createCheckedKeys } from "#trust/checked-keys.ts";
+import {
+  type ApiFixture,
+  type ApiFixtureOptions,
+  noDoctor,
+  noMachines,
+  noPlane,
+  noSeries,
+  startApi,
+} from "./api-server.ts";
+import { FakeCliIo } from "./fake-cli-io.ts";
+import { createMemoryTelemetry } from "./memory-telemetry.ts";
+import { anImage } from "./store-fixtures.ts";
+import type { ImageManifest } from "#model/image/image.ts";
+
+export interface Terminal {
+  /** Words are separated by spaces. Resolves with the output. @throws AssertionError if the command fails */
+  run(command: string, environment?: Readonly<Record<string, string>>): Promise<string>;
+  /** Resolves with the error. @throws AssertionError if the command succeeds */
+  fail(command: string): Promise<string>;
+}
+
+export interface Person extends Terminal {
+  /** @param address default: the server */
+  transport(address?: string): Transport;
+  client<S extends DescService>(service: S): Client<S>;
+}
+
+export interface ProjectScene {
+  readonly api: ApiFixture;
+  /** On the server's socket. */
+  readonly owner: Terminal;
+  /** @param grants options of `blixard access create` */
+  logIn(name: string, grants: string): Promise<Person>;
+  /** Only its manifest. */
+  addImage(project: string, name: string, more?: Partial<ImageManifest>): Promise<void>;
+  /** Resolves with its address. */
+  startAgent(): Promise<string>;
+}
+
+/** Commands choose operation IDs with it. */
+const randomHex = (bytes: number): string => randomBytes(bytes).toString("hex");
+
+function openTerminal(own: Readonly<Record<string, string>>): Terminal {
+  async function execute(command: string, environment?: Readonly<Record<string, string>>) {
+    const io = new FakeCliIo({ environment: { ...own, ...environment }, randomHex });
+    return { exitCode: await runCli(command.split(" "), io), io };
+  }
+  return {
+    async run(command, environment) {
+      const { exitCode, io } = await execute(command, environment);
+      assert.equal(exitCode, 0, `${command}: ${io.errors}`);
+      return io.output;
+    },
+    async fail(command) {
+      const { exitCode, io } = await execute(command);
+      assert.notEqual(exitCode, 0, `${command}: ${io.output}`);
+      return io.errors;
+    },
+  };
+}
+
+export async function startProjects(context: TestContext, options: ApiFixtureOptions = {}): Promise<ProjectScene> {
+  const api = await startApi(context, { ...options, trust: true });
+  const owner = openTerminal({ BLIXARD_ENDPOINT: `unix:${api.addresses.unix}` });
+  const clock = createSystemClock();
+  const parts = { now: () => clock.now(), telemetry: createMemoryTelemetry() };
+
+  return {
+    api,
+    owner,
+    async logIn(name, grants) {
+      const environment = { HOME: join(api.directory, name) };
+      const terminal = openTerminal(environment);
+      await terminal.run(`login ${(await owner.run(`access create ${name} ${grants}`)).trim()}`);
+      const files = openContextFiles(environment);
+      const [{ clusterId }, trust] = await Promise.all([files.read("test"), files.readTrust("test")]);
+      const connections = createPeerConnections({ ...parts, clusterId, trust: () => trust });
+      context.after(() => connections.close());
+      const transport = (address = api.addresses.tcp): Transport => connections.transport(address);
+      return { ...terminal, transport, client: (service) => createClient(service, transport()) };
+    },
+    async addImage(project, name, more) {
+      const { revision } = await api.manifests.create(anImage({ project, name, ...more }));
+      await api.cache.waitForRevision(revision);
+    },
+    async startAgent() {
+      const invitation = (await owner.run("cluster token create --role node")).trim();
+      const own = { nodeId: "node-2", version: "0.1.0", addresses: ["127.0.0.1"] };
+      const joined = await joinCluster({ ...own, invitation, now: parts.now });
+      const peers = createPeerConnections({ ...parts, clusterId: joined.clusterId, trust: () => joined });
+      const link = { peers, servers: createServerList([api.addresses.tcp]), clock };
+      const { identify } = createCheckedKeys({
+        clusterId: joined.clusterId,
+        authoritiesPem: () => joined.authoritiesPem,
+        ask: (keys, signal) => checkKeys(link, keys, signal),
+        clock,
+      });
+      const tokenFile = join(api.directory, "agent-token");
+      const server = createApiServer({
+        socketPath: join(api.directory, "run", "agent.sock"),
+        tcp: { host: "127.0.0.1", port: 0, tokenFile, tls: { material: () => joined, identify } },
+        services: createAgentServices({
+          ...link,
+          nodeId: own.nodeId,
+          localMachines: noMachines,
+          localPlane: noPlane,
+          images: api.images,
+          doctor: noDoctor,
+          cardinality: noSeries,
+          traces: { trace: () => undefined, ingest: (spans) => ({ accepted: spans.length }) },
+          logLevel: { logLevel: () => "info", setLogLevel: () => undefined },
+        }),
+        telemetry: parts.telemetry,
+        clock,
+      });
+      const { tcp = "" } = await server.start();
+      context.after(async () => {
+        await server.stop({ timeoutMs: 1000 });
+        peers.close();
+      });
+      return tcp;
+    },
+  };
+}
