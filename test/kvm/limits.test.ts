@@ -23,8 +23,9 @@ test("a guest has a control group of its own, and its tap has vhost and a queue 
   const network = ["--network", "bridge=br-limits", "--cmdline", "blixard.network=none"];
   await host.createVm("busy", "--vcpus", "2", "--disk", "name=data,size=16MiB", "--disk-iops", "10", ...network);
   const pid = await host.pidOf("busy");
+  // Threads of the kernel that work for the guest are in its group too.
   const seen = await host.run(
-    `cat ${GROUP}cgroup.procs ${GROUP}cpu.weight ${GROUP}memory.max /proc/${pid}/oom_score_adj`,
+    `grep -x ${pid} ${GROUP}cgroup.procs; cat ${GROUP}cpu.weight ${GROUP}memory.max /proc/${pid}/oom_score_adj`,
   );
   assert.deepEqual(seen.split("\n").map(Number), [pid, 200, 466 * 2 ** 20, 500]);
   assert.equal(await host.run(`ls -l /proc/${pid}/fd | grep -c /dev/vhost-net`), "2");
