@@ -10,6 +10,7 @@ import { openLayoutDirectory } from "#cli/registry/layout-directory.ts";
 import { pullContainerImage } from "#cli/registry/pull-image.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import { findTool } from "#process/find-tool.ts";
+import { createApplyScene } from "#test/support/apply-scene.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import { pushLayout, writeContainerImage } from "#test/support/container-image.ts";
 import { startDockerRegistry } from "#test/support/docker-registry.ts";
@@ -69,6 +70,31 @@ test("a container image is pulled from a registry with a password", async (conte
   });
   assert.equal(progress.at(-1), progress.at(-2), "the progress ends with the whole size");
   assert.equal(await readAdded(image), "new");
+});
+
+test("an export pins a container image by its digest, which a new cluster gets after the tag has moved", async (context) => {
+  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  const [first, second] = [await createApplyScene(context), await createApplyScene(context)];
+  const folder = first.api.directory;
+  await using registry = await startDockerRegistry(folder);
+  const push = async (command: string): Promise<void> => {
+    await writeContainerImage(folder, ["-c", command]);
+    await pushLayout(join(folder, "layers"), registry, { repository: "team/app", tag: "latest" });
+  };
+  const auths = { [registry.host]: { auth: registry.auth } };
+  await first.write(".docker/config.json", JSON.stringify({ auths }));
+  for (const { environment } of [first, second]) environment["HOME"] = folder;
+  await push("id");
+  const file = await first.write(
+    "shop.toml",
+    `[[image]]\nname = "pulled"\nsource = "docker://${registry.host}/team/app"`,
+  );
+  await first.succeed("apply", "-f", file);
+  const exported = await first.succeed("export");
+  assert.match(exported, /team\/app"\ndigest = "sha256:/);
+  await push("date");
+  await second.succeed("apply", "-f", await second.write("shop.toml", exported));
+  assert.equal(await second.succeed("export"), exported);
 });
 
 test("a container image is read from a directory, by its tag if there are several", async (context) => {

@@ -75,9 +75,11 @@ export const vmCreate = defineCommand({
       explanation: "Create a VM from a file and add a label",
     },
   ],
-  run: async (context, { name, command }, options) => {
-    const { io, trace, signal } = context;
-    const file = await loadFile(options.file, context);
+  run: async (given, { name, command }, options) => {
+    const { io, trace, signal } = given;
+    const file = await loadFile(options.file, given);
+    await using node = file?.project && options.project === undefined ? given.node.inProject(file.project) : undefined;
+    const context = { ...given, node: node ?? given.node };
     const chosenName = name ?? file?.name;
     if (chosenName === undefined)
       usageError("the VM needs a name", "Write `blixard vm create NAME …`, or `name = …` in the file.");
@@ -91,7 +93,6 @@ export const vmCreate = defineCommand({
     const template = options.template ?? (draft.image === undefined ? file?.template : undefined);
     const count = options.count ?? file?.count;
     const request = create(CreateVmRequestSchema, {
-      project: options.project ?? file?.project ?? "",
       name: chosenName,
       operationId,
       stopped,
