@@ -60,7 +60,9 @@ export function isPassing({ code }: BlixardError): boolean {
 /** Returns the VM's final state, or undefined after a deletion. @throws WaitTimeoutError, BlixardError VM_FAILED */
 export async function waitForVm(context: CommandContext, options: WaitOptions): Promise<Vm | undefined> {
   const deadline = AbortSignal.timeout(Math.min(options.leftMs ?? options.timeoutMs, MAXIMUM_TIMER_MS));
-  const signal = AbortSignal.any([deadline, context.signal]);
+  // Leaving the loop over a stream does not end it, and a node serves only so many streams for one caller.
+  const finished = new AbortController();
+  const signal = AbortSignal.any([deadline, context.signal, finished.signal]);
   const progress = createProgress(context.io, options.vm.name);
   let latest = options.vm;
   let hinted = false;
@@ -96,6 +98,7 @@ export async function waitForVm(context: CommandContext, options: WaitOptions): 
     if (deadline.aborted) return await checkOnce(context, options, latest);
     throw error;
   } finally {
+    finished.abort();
     progress.end();
   }
 }

@@ -3,7 +3,7 @@ import { DesiredVmState, type Vm, VmService, VmState } from "#gen/api/blixard/v1
 import { BlixardError } from "#base/errors.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
-import { waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
+import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
 import { DEFAULT_WAIT_TIMEOUT_MS } from "../vm/vm-operation.ts";
 
 export interface RollOut {
@@ -70,10 +70,14 @@ function goalOf({ desiredState, generation, status }: Vm): WaitGoal | undefined 
 }
 
 async function awaitAll(context: CommandContext, vms: readonly Vm[], timeoutMs: number): Promise<void> {
+  const client = await context.node.client(VmService);
   const endMs = performance.now() + timeoutMs;
   for (const vm of vms) {
     const [goal, leftMs] = [goalOf(vm), Math.max(1, Math.round(endMs - performance.now()))];
-    if (goal !== undefined) await waitForVm(context, { goal, vm, timeoutMs, leftMs });
+    if (goal === undefined) continue;
+    // Most have arrived while the command waited for others. A failure of this call shows in the wait.
+    const { vm: now = vm } = await client.getVm({ vm: vm.id }, { signal: context.signal }).catch(() => ({ vm }));
+    if (judgeVm(goal, now, vm).kind !== "reached") await waitForVm(context, { goal, vm, timeoutMs, leftMs });
   }
 }
 

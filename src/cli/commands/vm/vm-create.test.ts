@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
@@ -9,7 +10,7 @@ import { toConnectError } from "#api/call/errors.ts";
 import { runCli } from "../../run-cli.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
-import { fakeVm, runOn } from "#test/support/fake-vm.ts";
+import { fakeVm, runningVm, runOn } from "#test/support/fake-vm.ts";
 
 /** A node that accepts every `vm create`, and adds its request to the list. */
 function acceptCreates(requests: CreateVmRequest[]): Promise<FakeNode> {
@@ -84,6 +85,24 @@ test("vm create --count creates numbered VMs, each in a separate operation", asy
   assert.match(io.output, /^job-1 is .*\n(job-\d+ is .*\n){18}job-20 is /);
   const tooMany = await runOn(node, ["vm", "create", "job", "--template", "ready", "--count", "100000"]);
   assert.equal(tooMany.exitCode, 2);
+});
+
+test("a command that waits for many VMs ends each watch, so it stays within the node's limit of streams", async () => {
+  let [open, most] = [0, 0];
+  await using node = await FakeNode.start({
+    vms: {
+      createVm: () => ({ vm: fakeVm() }),
+      async *watchVms(_request, { signal }) {
+        most = Math.max(most, ++open);
+        signal.addEventListener("abort", () => open--);
+        yield { event: { case: "changed", value: runningVm } };
+        if (!signal.aborted) await once(signal, "abort");
+      },
+    },
+  });
+  const { exitCode, io } = await runOn(node, ["vm", "create", "job", "--image", "app", "--count", "20", "--wait"]);
+  assert.equal(exitCode, 0, io.errors);
+  assert.ok(most < 5, `${most} watches were open at once`);
 });
 
 test("vm create --count that was interrupted can be continued", async () => {
