@@ -4,8 +4,13 @@ import type { KindView } from "./kind.ts";
 import { type Links, noLinks, useOfProject } from "./links.ts";
 import { claimOfAddress, findNetwork, planAddress, useOfNetwork } from "./network.ts";
 
+/** What the links of a VM follow from. An apply has this before the VM exists. */
+interface LinkedVm extends Pick<VmIntent, "project" | "pending" | "networkAddress"> {
+  readonly spec: Pick<VmIntent["spec"], "network">;
+}
+
 /** The network of pending settings counts too, so that it still exists when the VM starts in it. */
-export function linksOfVm(intent: VmIntent | undefined): Links {
+export function linksOfVm(intent: LinkedVm | undefined): Links {
   if (intent === undefined) return noLinks;
   const { project, spec, pending, networkAddress } = intent;
   const networks = [spec.network, pending?.spec.network].flatMap((network) =>
@@ -21,7 +26,11 @@ export function linksOfVm(intent: VmIntent | undefined): Links {
  * The VM with an address in its network. It keeps the one that it has for as long as it stays in that network.
  * @throws BlixardError OBJECT_NOT_FOUND, NETWORK_FULL
  */
-export function withAddress(view: KindView, before: VmIntent | undefined, intent: VmIntent): VmIntent {
+export function withAddress<T extends LinkedVm & { readonly id: string }>(
+  view: KindView,
+  before: LinkedVm | undefined,
+  intent: T,
+): T {
   const { network } = intent.spec;
   if (network.kind !== "private") return intent.networkAddress ? { ...intent, networkAddress: undefined } : intent;
   const earlier = before?.spec.network;

@@ -150,6 +150,39 @@ test("the operator of a project can apply its export, but nothing beyond their r
   assert.match(await ada.run("explain vm web"), /user ada \(shop\.toml\)/);
 });
 
+describe("networks in a file", () => {
+  const network = (...lines: readonly string[]) => `${['[[network]]\nname = "shop"', ...lines].join("\n")}\n`;
+  const members = `[[service]]\nname = "web"\nnetwork = "shop"\nselect = "app=web"\nport = 80
+    [[rule]]\nname = "web-to-db"\nnetwork = "shop"\nfrom = "app=web"\nto = "app=db"\nports = [5432]
+    ${vmTable("web", 'network = "shop"', "count = 2")}`;
+
+  test("may follow what uses them, and are pruned after it", async (t) => {
+    const scene = await createApplyScene(t);
+    const text = members + network() + vmTable("other");
+    assert.match(await applied(scene, text), /^\+ network shop\n\+ rule web-to-db\n\+ service web\n\+ vm /);
+    assert.equal((await scene.diff(await scene.succeed("export"))).exitCode, 0);
+    assert.match((await scene.diff(text.replace("5432", "5433"))).output, /ports: \["5432"\] → \["5433"\] \(at once\)/);
+    assert.match(
+      await refused(scene, members + network('range = "10.9.0.0/24"')),
+      /network shop: range: .*decided when/,
+    );
+    assert.match(await refused(scene, members, "--prune"), /--prune would delete network shop/);
+    const { output } = await scene.diff(vmTable("other"), "--prune");
+    assert.match(output, /^- vm web-1\n- vm web-2\n- service web\n- rule web-to-db\n- network shop\n/);
+  });
+
+  test("must be in the same project, and have addresses for all their VMs", async (t) => {
+    const scene = await createApplyScene(t);
+    const elsewhere = `${network('project = "blog"')}[[project]]\nname = "blog"`;
+    assert.match(
+      await refused(scene, members + elsewhere),
+      /shop\.toml:3:1: service web: network: there is no network shop/,
+    );
+    const crowded = network('range = "10.9.0.0/28"') + vmTable("web", 'network = "shop"', "count = 20");
+    assert.match(await refused(scene, crowded), /shop\.toml:7:1: vm web: network: all \d+ addresses/);
+  });
+});
+
 describe("images in a file", () => {
   test("are imported from their source, which an export names with its digest", async (t) => {
     const [scene, other] = [await createApplyScene(t), await createApplyScene(t)];

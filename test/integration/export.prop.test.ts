@@ -8,6 +8,7 @@ import fc from "fast-check";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import type { Field, Kind } from "#kinds/kind.ts";
+import { networkKind } from "#kinds/network.ts";
 import { callsOf } from "#kinds/object-calls.ts";
 import { buildSpec, type FieldValue, readField } from "#kinds/spec.ts";
 import { parseVmSpecValues, type VmSpecInput } from "#model/vm/vm-spec.ts";
@@ -61,6 +62,7 @@ const anyObject = fc.oneof(
 const anyVm = fc.record({
   input: anyVmSpecInput,
   image: fc.constantFrom("app", "v1"),
+  preferred: fc.constantFrom(undefined, { kind: "private", network: networkKind.example[0] } as const),
   command: fc.array(anyText, { maxLength: 2 }),
   labels: anyLabels,
   stopped: fc.boolean(),
@@ -128,12 +130,13 @@ test("an export follows the JSON Schema, changes nothing when it is applied, and
         const spec = buildSpec(kind, (field) => values[field.name] ?? readField(example.spec, field));
         await unlessRefused(() => callsFor(kind).create({ name: `object${index}`, labels, spec }, {}));
       }
-      for (const [index, { input, image, command, labels, stopped, count }] of vms.entries()) {
+      for (const [index, { input, image, preferred, command, labels, stopped, count }] of vms.entries()) {
         for (let number = 1; number <= count; number++) {
           await unlessRefused(async () => {
             const values = parseVmSpecValues({
               ...(image === "app" && { command }),
               labels,
+              network: preferred,
               ...(input as VmSpecInput),
               image,
             });

@@ -83,6 +83,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
   const planning: Planning = {
     ...input,
     ...{ view, targets, timeMs, planned: objects.view, appliedFrom: set.own, replaceRootDisk: header.replaceRootDisk },
+    claim: objects.claim,
     use(target, used) {
       const [path, kind] = [pathOf(used), kindNamed(used.kind)];
       if (!uses.has(path)) uses.set(path, { target, used });

@@ -74,7 +74,7 @@ function declaredUses(target: Target) {
 
 /** Each object is planned in a view that has the earlier ones, so what they choose and claim is validated too. */
 export function createObjectPlanner(stored: KindView) {
-  const { view, add } = createOverlay(stored);
+  const { view, add, claim } = createOverlay(stored);
   const change = create(ChangeSchema);
 
   function plan(planning: Planning, target: Target): Step | undefined {
@@ -109,7 +109,7 @@ export function createObjectPlanner(stored: KindView) {
     );
   }
 
-  return { view, plan };
+  return { view, plan, claim };
 }
 
 function differenceOf(kind: Kind, before: ObjectOf, after: ObjectOf) {
@@ -163,18 +163,25 @@ function createOverlay(stored: KindView) {
   const view = Object.assign(Object.create(stored) as KindView, own);
 
   /** @throws BlixardError VALUE_TAKEN */
+  const claim: Planning["claim"] = ({ kind, project, name, id }, before, after) => {
+    for (const { scope, value } of before.claims) claimsOf(scope).delete(value);
+    for (const wanted of after.claims) {
+      const other = claimsOf(wanted.scope).get(wanted.value);
+      if (other !== undefined) throw valueTaken(wanted, other, project);
+      claimsOf(wanted.scope).set(wanted.value, create(ObjectReferenceSchema, { kind, project, name, id }));
+    }
+  };
+
   function add(kind: Kind, object: ObjectOf | undefined): void {
     if (object === undefined) return;
-    const holder = create(ObjectReferenceSchema, { ...nameOf(kind, object), id: object.metadata.id });
-    const before = linksOf(kind, view.object(kind, holder.project, holder.name));
-    for (const { scope, value } of before.claims) claimsOf(scope).delete(value);
-    for (const claim of linksOf(kind, object).claims) {
-      const other = claimsOf(claim.scope).get(claim.value);
-      if (other !== undefined) throw valueTaken(claim, other, holder.project);
-      claimsOf(claim.scope).set(claim.value, holder);
-    }
-    added.set(pathOf(holder), object);
+    const name = nameOf(kind, object);
+    claim(
+      { ...name, id: object.metadata.id },
+      linksOf(kind, view.object(kind, name.project, name.name)),
+      linksOf(kind, object),
+    );
+    added.set(pathOf(name), object);
   }
 
-  return { view, add };
+  return { view, add, claim };
 }

@@ -8,6 +8,9 @@ import {
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { pathOf } from "#kinds/kind.ts";
+import { noLinks } from "#kinds/links.ts";
+import { networkKind } from "#kinds/network.ts";
+import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { parseSecretReferences } from "#model/applied.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
@@ -20,6 +23,7 @@ import { wantedSettings } from "#model/vm/vm-intent.ts";
 import { fixedPortsOf } from "#model/vm/vm-network.ts";
 import { decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { costOf, differingFields, findRootChange } from "#model/vm/vm-update.ts";
+import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { createPortClaims } from "../scheduler/port-claims.ts";
 import { stateConflict } from "../vm/operation-legality.ts";
@@ -60,11 +64,21 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
     ports.add(publisher);
   }
 
+  /** A network must have addresses for all its new VMs. */
+  function claimAddress(target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
+    const vm = { id: before?.id ?? vmIdOf(pathOf(target)), project: target.project, spec };
+    const { network } = spec;
+    // A network that is missing here is declared, and has a problem of its own.
+    if (network.kind !== "private" || !planning.planned.object(networkKind, vm.project, network.network)) return;
+    planning.claim({ ...target, id: vm.id }, noLinks, linksOfVm(withAddress(planning.planned, before, vm)));
+  }
+
   function planCreation(target: Target, { declared, input, values, image, settings }: Wanted): Step {
     if (image !== undefined) checkFitsTemplate(values, image);
     checkUserData(values.userData);
     requireHostAccess(principal, values.network);
     requireQuota(target, undefined, settings);
+    claimAddress(target, undefined, settings);
     const { template, stopped, secretReferences } = declared;
     const vm = {
       name: target.name,
@@ -88,6 +102,7 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
     const { replaceRootDisk, timeMs } = planning;
     if (changed.length > 0) {
       requireHostAccess(principal, values.network, before.spec.network);
+      claimAddress(target, intent, settings);
       if (image === undefined) planSettings(intent, settings, { replaceRootDisk, timeMs });
       requireQuota(
         target,
@@ -137,9 +152,7 @@ function parseWanted(planning: Planning, target: Target, own: ImageManifest | un
   const image = own?.name === name ? own : named;
   const values = parseNewVmSpec({ spec: input, template }, image);
   const { network } = values;
-  if (network.kind === "private") {
-    planning.use(target, { kind: "network", project: target.project, name: network.network, field: "spec.network" });
-  }
+  for (const used of linksOfVm({ project: target.project, spec: values }).uses) planning.use(target, used);
   if (count > 1 && network.kind === "bridge" && network.macAddress !== undefined) {
     throw invalid("spec.network.bridge.macAddress", "each VM needs its own MAC address", "Leave it out.");
   }

@@ -2,10 +2,11 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { type Declaration, type PlannedChange, PlannedChangeSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { Kind, KindView, ObjectName } from "#kinds/kind.ts";
-import type { UsedObject } from "#kinds/links.ts";
+import type { Links, UsedObject } from "#kinds/links.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { ProjectObject } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { Holder } from "#store/writes/link-writes.ts";
 import type { ObjectAdmission } from "../objects/object-admission.ts";
 import type { Request } from "../request.ts";
 import type { VmAdmission } from "../vm/vm-admission.ts";
@@ -47,6 +48,8 @@ export interface Planning extends Caller {
   readonly timeMs: number;
   /** Records what a declared object needs, so that it is not pruned. */
   use(target: Target, used: UsedObject): void;
+  /** Changes what an object or a VM holds in `planned`. @throws BlixardError VALUE_TAKEN */
+  claim(holder: Holder, before: Links, after: Links): void;
 }
 
 export function stepFor(
