@@ -14,6 +14,10 @@ export interface ProjectObject {
   readonly name: string;
 }
 
+export function isProjectName(text: string): boolean {
+  return PROJECT_NAME.test(text);
+}
+
 /** @throws BlixardError INVALID_ARGUMENT */
 export function parseProjectName(value: unknown, field = "project"): string {
   if (typeof value === "string" && PROJECT_NAME.test(value)) return value;

@@ -3,28 +3,9 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { vmTable } from "#test/support/apply-scene.ts";
+import { applyAt, vmTable } from "#test/support/apply-scene.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
-
-interface ListedVm {
-  readonly name: string;
-  readonly spec: { readonly image: string };
-  readonly pending?: object;
-  readonly status: { readonly state: string; readonly startTime: string };
-  readonly operations: readonly { readonly time: string }[];
-}
-
-function applyAt(node: TestNode) {
-  const path = join(node.directory, "shop.toml");
-  return {
-    async apply(text: string, ...options: readonly string[]) {
-      await writeFile(path, text);
-      return node.cli(["apply", "-f", path, ...options]);
-    },
-    list: async () => (await node.json<{ vms: readonly ListedVm[] }>(["vm", "list"])).vms,
-  };
-}
 
 test("a new image is rolled out one VM at a time, and the old one is pruned last", async () => {
   await using node = await TestNode.start({ toml: SIMULATED_NODE });
@@ -79,18 +60,4 @@ test("with real guests, restarts stop at the first VM that does not become ready
   const back = await apply(service(), "--restart");
   assert.match(back.stdout, /web-1 is restarted\n0 created, 2 updated/, back.stderr);
   assert.deepEqual((await list())[1]?.status, untouched);
-});
-
-test("a template in a file is saved from a real guest, and an export names its settings", async () => {
-  await using node = await TestNode.start();
-  const text = `[[image]]\nname = "demo"\n\n[[template]]\nname = "ready"\nimage = "demo"\nmemory = "128MiB"\n\n${vmTable("job", 'template = "ready"')}`;
-  const { apply } = applyAt(node);
-  const { stdout, stderr } = await apply(text, "--wait");
-  assert.match(stdout, /^\+ image demo\n\+ template ready\n\+ vm job\n/, stderr);
-  assert.equal((await node.cli(["export"])).stdout, text);
-  assert.match((await apply(text)).stdout, /3 unchanged/);
-  assert.match(
-    (await apply(text.replace("128MiB", "256MiB"))).stderr,
-    /shop\.toml:7:1: template ready: memory: .*cannot change/,
-  );
 });

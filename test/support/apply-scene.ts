@@ -7,6 +7,7 @@ import { runCli } from "#cli/run-cli.ts";
 import { type ApiFixture, type ApiFixtureOptions, startApi } from "./api-server.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
 import { anImage } from "./store-fixtures.ts";
+import type { TestNode } from "./test-node.ts";
 
 export type ApplyScene = Awaited<ReturnType<typeof createApplyScene>>;
 
@@ -67,4 +68,24 @@ export async function addImages({ manifests, cache }: ApiFixture, project: strin
 export function vmTable(name: string, ...lines: readonly string[]): string {
   const image = lines.some((line) => /^(image|template) /.test(line)) ? [] : ['image = "app"'];
   return `${["[[vm]]", `name = "${name}"`, ...image, ...lines].join("\n")}\n`;
+}
+
+interface ListedVm {
+  readonly name: string;
+  readonly spec: { readonly image: string };
+  readonly pending?: object;
+  readonly status: { readonly state: string; readonly startTime: string };
+  readonly operations: readonly { readonly time: string }[];
+}
+
+/** For a whole node. */
+export function applyAt(node: TestNode) {
+  const path = join(node.directory, "shop.toml");
+  return {
+    async apply(text: string, ...options: readonly string[]) {
+      await writeFile(path, text);
+      return node.cli(["apply", "-f", path, ...options]);
+    },
+    list: async () => (await node.json<{ vms?: readonly ListedVm[] }>(["vm", "list"])).vms ?? [],
+  };
 }

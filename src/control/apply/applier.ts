@@ -8,6 +8,7 @@ import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
 import { projectKind } from "#kinds/project.ts";
 import { describePrincipal, hasRole } from "#model/access/principal.ts";
+import { isProjectName } from "#model/project.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
@@ -91,7 +92,7 @@ function lockedProjects({ declarations, project = "", principal }: ApplyInput): 
   const named = declarations.map(({ content, ...each }) =>
     content.case === "object" && content.value.kind === projectKind.name ? each.name : each.project || project,
   );
-  return [...new Set(named)].filter((name) => name !== "" && hasRole(principal, "operator", name));
+  return [...new Set(named)].filter((name) => isProjectName(name) && hasRole(principal, "operator", name));
 }
 
 /** VMs do not depend on each other, so those in a row are written together. */

@@ -12,7 +12,7 @@ export interface RollOut {
   readonly timeoutMs: number | undefined;
 }
 
-/** Returns the VMs that were not restarted. @throws BlixardError for the first VM that does not become ready */
+/** Returns the VMs that are still unsettled. @throws BlixardError for the first VM that does not become ready */
 export async function rollOut(context: CommandContext, vms: readonly Vm[], options: RollOut): Promise<Vm[]> {
   const { wait, restart, timeoutMs = DEFAULT_WAIT_TIMEOUT_MS } = options;
   const isRunning = ({ status }: Vm): boolean => status?.state === VmState.RUNNING;
@@ -43,7 +43,7 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
       );
     throw error;
   }
-  return others;
+  return others.filter((vm) => vm.pending !== undefined || goalOf(vm) === "deleted");
 }
 
 /** Returns whether any VM was being deleted. */
