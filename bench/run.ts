@@ -12,6 +12,7 @@ import { benchFailover } from "./failover.ts";
 import { benchFreedMemory } from "./freed-memory.ts";
 import { benchHostileCalls } from "./hostile-calls.ts";
 import { benchLargeCluster } from "./large-cluster.ts";
+import { benchPrivateNetworks } from "./private-networks.ts";
 import { benchRecordCell } from "./record-cell.ts";
 import { describeMachine, report, type BenchmarkRow } from "./report.ts";
 import { benchScrapeSeries } from "./scrape-series.ts";
@@ -33,6 +34,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   failover: benchFailover,
   "create-vms": benchCreateVms,
   "large-cluster": benchLargeCluster,
+  "private-networks": benchPrivateNetworks,
   "console-flood": benchConsoleFlood,
   "hostile-calls": benchHostileCalls,
 };

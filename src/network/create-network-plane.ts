@@ -190,7 +190,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   };
 }
 
-async function findSupport({ tunnel, tools, isRoot, dataDir }: NetworkPlaneOptions) {
+async function findSupport({ tunnel, tools, isRoot, dataDir, telemetry }: NetworkPlaneOptions) {
   const unsupported = (reason: string) => ({
     support: { kind: "unsupported", reason } as const,
     privateKey: undefined,
@@ -199,7 +199,11 @@ async function findSupport({ tunnel, tools, isRoot, dataDir }: NetworkPlaneOptio
   if ("reason" in host) return unsupported(host.reason);
   const { address } = tunnel;
   if (address === undefined) return unsupported("its API has no IPv4 address. Set network.tunnel_address.");
-  const keys = host.hasWireGuard ? await ensureWireGuardKeys(join(dataDir, "wireguard.json")) : undefined;
+  // A node with a full disk must start.
+  const warn = (error: unknown): undefined => {
+    telemetry.logger.warn("cannot store a key for WireGuard", {}, error);
+  };
+  const keys = host.hasWireGuard ? await ensureWireGuardKeys(join(dataDir, "wireguard.json")).catch(warn) : undefined;
   const wireGuard = keys && { publicKey: keys.publicKey, port: tunnel.wireGuard };
   const endpoint = { address, port: tunnel.vxlan, wireGuard };
   return { support: { kind: "supported", endpoint } as const, privateKey: keys?.privateKey };

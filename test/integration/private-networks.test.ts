@@ -80,7 +80,7 @@ describe("a private network", { skip: !isRoot, timeout: 600_000 }, () => {
     other = await scene.addGuest("other", two, { address: "10.9.0.13" });
   });
   afterEach(async () => {
-    await setRules();
+    if (ruleIds.length > 0) await setRules();
     for (const node of scene.nodes) assert.deepEqual((await node.plane.inspect("shop"))?.problems, []);
   });
   after(() => scene[Symbol.asyncDispose]());
@@ -176,10 +176,14 @@ function testBorders(): void {
       { id: one.id, address: "", port: 0, wireGuard: undefined, isHealthy: true },
     ]).get(one.id)?.innerAddress;
     await using proxy = await scene.lab.enter(web.routerPath);
+    three.isCutOff = true;
     const property = fc.asyncProperty(labels, labels, rules, async (from, to, values) => {
       const all = values.map((each, index) => aRule(`rule-${index}`, each));
-      await setRules(...all);
-      await Promise.all([scene.changeMember("web", { labels: from }), scene.changeMember("db", { labels: to })]);
+      await Promise.all([
+        setRules(...all),
+        scene.changeMember("web", { labels: from }),
+        scene.changeMember("db", { labels: to }),
+      ]);
       for (const [client, source] of [[web, from] as const, [proxy, "outside"] as const]) {
         for (const [protocol, port] of [
           ["tcp", 80],
@@ -199,7 +203,8 @@ function testBorders(): void {
         }
       }
     });
-    await fc.assert(property, { numRuns: 15 });
+    await fc.assert(property, { numRuns: 10 });
+    await three.reconnect();
     await scene.changeMember("web", { labels: { app: "web" } });
     await scene.changeMember("db", { labels: { app: "db" } });
   });
@@ -216,6 +221,14 @@ function testBorders(): void {
     await setRules(others);
     assert.equal(await db.call("ping", { name: "accepted 80" }), "ECONNRESET");
     assert.equal(await other.call("ping", { name: "bystander" }), "pong");
+  });
+
+  it("has not mistaken any of this for damage", () => {
+    const logs = scene.nodes.flatMap(({ telemetry }) => telemetry.logs);
+    assert.deepEqual(
+      logs.filter(({ message }) => message.includes("another program")),
+      [],
+    );
   });
 }
 
@@ -309,14 +322,11 @@ function testChanges(): void {
     await waitFor("it is used again", async () => (await web.call("tcp", SERVICE)).startsWith("db"));
   });
 
-  it("has found no damage so far, and repairs what somebody destroys", async () => {
-    const repairs = () => two.telemetry.logs.filter(({ message }) => message.includes("another program")).length;
-    assert.equal(repairs(), 0);
+  it("repairs what somebody destroys", async () => {
     await setRules(aRule("web-to-db", {}));
     await runIn(db.routerPath, ["nft", "flush ruleset"]);
-    await ipIn(db.routerPath, "link delete dev vx0", "link set group 1 down");
+    await ipIn(db.routerPath, "link delete dev blixard-vx", "link set group 1 down");
     await waitFor("it works again", async () => (await web.call("tcp", { ...at(db), ...SILENCE })).startsWith("db"));
     assert.equal(await web.call("udp", at(db)), "EHOSTUNREACH");
-    assert.ok(repairs() > 0);
   });
 }

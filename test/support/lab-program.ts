@@ -57,6 +57,25 @@ const actions = {
     return greeting;
   },
 
+  /** Sends data to each TCP client until it leaves. */
+  async pour({ address, port }: Target): Promise<void> {
+    const data = Buffer.alloc(2 ** 20);
+    const server = createServer((socket) => {
+      const next = (error?: Error | null): void => void (error ?? socket.write(data, next));
+      socket.on("error", () => undefined).write(data, next);
+    });
+    await once(server.listen(port, address), "listening");
+  },
+
+  /** Reads so much from `pour`. */
+  async drain({ address, port, bytes }: Target & { readonly bytes: number }): Promise<void> {
+    let left = bytes;
+    const callback = (length: number): boolean => (left -= length) > 0 || !socket.destroy();
+    const socket: Socket = connect({ host: address, port, onread: { buffer: Buffer.alloc(2 ** 20), callback } });
+    await once(socket, "close");
+    if (left > 0) throw new Error(`${left} bytes are missing`);
+  },
+
   /** Over an open connection, from either end. */
   async ping({ name, timeoutMs }: { readonly name: string; readonly timeoutMs?: number }): Answer {
     const stream = streams.get(name);

@@ -21,6 +21,7 @@ export const labTools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDi
 
 export interface LabNamespace extends AsyncDisposable {
   readonly path: string;
+  readonly pid: number;
   /** Runs an action of lab-program.ts in it. */
   call<Action extends keyof LabActions>(
     action: Action,
@@ -115,6 +116,7 @@ async function startProgram(tool: string, option: string): Promise<LabNamespace>
   await ipIn(path, "link set lo up");
   return {
     path,
+    pid: child.pid,
     call(action, request) {
       const id = waiting.size;
       child.stdin?.write(`${JSON.stringify({ id, action, request })}\n`);

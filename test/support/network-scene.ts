@@ -53,6 +53,7 @@ export interface NetworkScene extends AsyncDisposable {
   /** Resolves when every node that is not cut off has applied it. */
   change(change: SceneChange): Promise<void>;
   changeMember(id: string, values: Partial<NetworkMember>): Promise<void>;
+  setHealthy(node: SceneNode, isHealthy: boolean): Promise<void>;
   /** A running guest, which serves TCP and UDP at port 80. Its ID is its name. */
   addGuest(name: string, node: SceneNode, values: Partial<NetworkMember> & { address: string }): Promise<SceneGuest>;
   /** Gives the guest a new interface on its node, as a boot does. */
@@ -98,6 +99,7 @@ export function aService(id: string, values: Partial<NetworkService> & { address
 export async function createNetworkScene(
   nodeCount: number,
   options: Partial<NetworkPlaneOptions> = {},
+  startEdge?: (machinePath: string, node: { nodeId: string; runDir: string }) => NetworkPlaneOptions["edge"],
 ): Promise<NetworkScene> {
   await using all = new AsyncDisposableStack();
   const directory = await mkdtemp(join(tmpdir(), "blixard-networks-"));
@@ -123,8 +125,9 @@ export async function createNetworkScene(
     await mkdir(runDir);
     const telemetry = createMemoryTelemetry();
     async function startPlane(): Promise<NetworkPlane> {
+      const edge = startEdge?.(machine.path, { nodeId: id, runDir });
       const plane = createNetworkPlane({
-        ...{ nodeId: id, dataDir: runDir, runDir, edge: undefined, tools: labTools, isRoot: true, telemetry },
+        ...{ nodeId: id, dataDir: runDir, runDir, edge, tools: labTools, isRoot: true, telemetry },
         tunnel: { address: machine.address, vxlan: TUNNEL_PORT, wireGuard: TUNNEL_PORT + 1 },
         limits: { maxConnections: 1_024, maxConnectionRate: 5_000 },
         hostNamespacePath: machine.path,
@@ -206,6 +209,10 @@ export async function createNetworkScene(
   const kept = all.move();
   return {
     ...{ lab, nodes, change, changeMember, plug, move },
+    async setHealthy({ id }, isHealthy) {
+      state.peers.set(id, { ...(state.peers.get(id) ?? assert.fail()), isHealthy });
+      await Promise.all(nodes.filter(({ isCutOff }) => !isCutOff).map((node) => node.reconnect()));
+    },
     async addGuest(name, node, values) {
       const guest = { ...(await lab.addNamespace()), id: name, address: values.address, node, routerPath: "" };
       await guest.call("serve", { name, port: 80 });

@@ -10,6 +10,7 @@ import type { TraceContext } from "#base/trace-context.ts";
 import type { VmExit, VmSpec } from "#model/vm/vm.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { findCacheDir } from "#config/paths.ts";
+import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { endProcess } from "#process/kill-ladder.ts";
 import { readVmLog } from "#agent/log/read-log.ts";
 import { createQemuRuntime, type QemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
@@ -36,6 +37,7 @@ export interface QemuScene {
   startRuntime(
     qemuBinary?: string,
     accelerator?: "auto" | "tcg",
+    privateNetworks?: GuestInterfaces,
   ): Promise<{ readonly runtime: QemuRuntime; readonly capabilities: RuntimeCapabilities }>;
   guardianState(): Promise<GuardianState | undefined>;
   end(): Promise<void>;
@@ -51,7 +53,7 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
     root,
     vmsDir: join(root, "data", "vms"),
     telemetry,
-    async startRuntime(qemuBinary = "qemu-system-x86_64", accelerator = "auto") {
+    async startRuntime(qemuBinary = "qemu-system-x86_64", accelerator = "auto", privateNetworks) {
       const runtime = createQemuRuntime({
         dataDir: join(root, "data"),
         runDir: join(root, "run"),
@@ -62,6 +64,7 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
         accelerator,
         machine,
         user: undefined,
+        ...(privateNetworks && { privateNetworks }),
         isRoot,
         clock: createSystemClock(),
         telemetry,

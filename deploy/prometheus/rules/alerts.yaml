@@ -94,6 +94,28 @@ groups:
           run: blixard node list
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/peer-unreachable.md'
 
+      - alert: BlixardNetworkPathBroken
+        expr: |
+          blixard_network_path_state{blixard_network_path_state!="good"} == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Private networks do not work between {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} and {{ $labels.blixard_peer_node_id }} ({{ $labels.blixard_network_path_state }})'
+          description: 'Probes through the tunnel are lost, all of them or the large ones. VMs on these nodes cannot reach each other.'
+          run: blixard network list
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/network-path-broken.md'
+
+      - alert: BlixardNetworkOutOfSync
+        expr: |
+          blixard_network_synced_ratio == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} cannot bring network {{ $labels.blixard_network_name }} up to date'
+          description: 'New VMs, moves and rules have no effect on this node.'
+          run: 'blixard network check {{ $labels.blixard_network_name }} --project {{ $labels.blixard_project_name }}'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/network-out-of-sync.md'
+
       # Only if all others agree, because a node with a wrong clock sees every other clock differ.
       - alert: BlixardNodeClockWrong
         expr: |

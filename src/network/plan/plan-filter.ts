@@ -17,7 +17,7 @@ import type { Neighbor } from "./neighbors.ts";
 
 export const TABLE_NAME = "blixard";
 const TABLE = `ip ${TABLE_NAME}`;
-export const TUNNEL = "vx0";
+export const TUNNEL = "blixard-vx";
 /** Interface group of the guests' taps. */
 export const GUEST_GROUP = 1;
 /** The kernel of every node returns what other nodes send to this UDP port. */

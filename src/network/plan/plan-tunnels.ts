@@ -5,7 +5,8 @@ import type { Neighbor, Neighbors } from "./neighbors.ts";
 import type { NetworkView } from "./network-state.ts";
 import { TUNNEL } from "./plan-filter.ts";
 
-export const WIREGUARD = "wg0";
+/** Not "wg0": the kernel refuses a name that the host has, even for a device in another namespace. */
+export const WIREGUARD = "blixard-wg";
 /** VXLAN adds 50 bytes. */
 export const WIREGUARD_MTU_BYTES = GUEST_MTU_BYTES + 50;
 /** Inside WireGuard, no other program can have it. */
