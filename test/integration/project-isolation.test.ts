@@ -256,9 +256,9 @@ async function call(transport: Transport, method: DescMethod, request: Fields | 
   return texts.join("\n");
 }
 
-/** Times, and IDs that each cluster chooses at random. */
+/** Times, and what each cluster chooses at random: IDs, and the addresses that follow from them. */
 function withoutChance(answer: string): string {
-  return answer.replaceAll(/"(\w*[tT]ime|\w*[iI]d)":("[^"]*"|\d+)/g, "$1");
+  return answer.replaceAll(/"(\w*[tT]ime|\w*[iI]d|address)":("[^"]*"|\d+)/g, "$1");
 }
 
 /** The same request in the user's own project, in the other one, and in all. */
