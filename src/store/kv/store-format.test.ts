@@ -5,10 +5,13 @@ import { test } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { SnapshotPartSchema } from "#gen/store/blixard/store/v1/snapshot_pb.ts";
 import { createCacheScene } from "#test/support/cache-scene.ts";
+import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
 import { clusterCodec } from "../records/cluster-codec.ts";
 import { createClusterRepository } from "../repositories/cluster-repository.ts";
+import { createImageRepository } from "../repositories/image-repository.ts";
+import { createVmRepository } from "../repositories/vm-repository.ts";
 import { checkSnapshot } from "../snapshot-file.ts";
-import { clusterKey } from "./keys.ts";
+import { clusterKey, STORE_PREFIX } from "./keys.ts";
 import { STORE_FORMAT } from "./store-format.ts";
 
 const cluster = { id: "one", name: "lab", createTimeMs: 1 };
@@ -43,4 +46,13 @@ test("a snapshot of an older format is accepted, and one of a newer format is re
   };
   await check(0);
   await assert.rejects(check(STORE_FORMAT + 1), { code: "VERSION_UNSUPPORTED" });
+});
+
+test("the VMs and operation IDs of the default project have the keys of format 1", async () => {
+  await using scene = createCacheScene();
+  await createImageRepository(scene.store).create(anImage());
+  await createVmRepository(scene.store).create(aCreateVm({ name: "web", operationId: "first" }));
+  for (const key of ["vm-names/web", "images/demo", "operations/first"]) {
+    assert.ok(await scene.store.get(`${STORE_PREFIX}${key}`), key);
+  }
 });

@@ -10,6 +10,7 @@
  */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
+import { qualifiedName } from "#model/project.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { applyControlWrites } from "./control-batch.ts";
 import { kindPrefix, operationKey } from "../kv/keys.ts";
@@ -20,6 +21,8 @@ import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 import { absent, deleteKey, putRecord, unchanged } from "./transaction-parts.ts";
 
 export const OPERATION_RETENTION_MS = 7 * 24 * 3_600_000;
+/** In place of a project, for requests about the whole cluster. No project can have this name. */
+const CLUSTER = "_cluster";
 
 export interface Operation {
   readonly operationId: string;
@@ -102,8 +105,9 @@ export async function findAnswer<Answer extends object>(
   return codec.decode({ ...entry, value: earlier.answer });
 }
 
-function keyOf({ project, operationId }: Pick<Operation, "project" | "operationId">): string {
-  return operationKey(project === undefined ? operationId : `${project}/${operationId}`);
+/** The default project has the keys from before there were projects, so a retry works across that upgrade. */
+function keyOf({ project = CLUSTER, operationId }: Pick<Operation, "project" | "operationId">): string {
+  return operationKey(qualifiedName({ project, name: operationId }));
 }
 
 export interface OnceChange {
