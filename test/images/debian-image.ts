@@ -22,7 +22,7 @@ const PACKAGES = [
 
 /** Programs that start the system, react to the power button and read network settings. */
 const INIT_PACKAGES = {
-  systemd: ["systemd-sysv", "dbus", "netplan.io"],
+  systemd: ["systemd-sysv", "dbus", "netplan.io", "systemd-resolved"],
   openrc: ["sysvinit-core", "openrc", "acpi-support-base", "ifupdown"],
 };
 

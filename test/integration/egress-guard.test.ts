@@ -8,7 +8,7 @@ import { toBlixardError } from "#base/errors.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import { egressUserOf } from "#network/egress/egress-users.ts";
+import { egressUserOf } from "#network/egress-users.ts";
 import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { hasCapability } from "#test/support/capability.ts";

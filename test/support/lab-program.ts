@@ -1,7 +1,9 @@
 /** Runs in a namespace of network-lab.ts. Reads one request from each line of stdin, and answers on stdout. */
 import { createSocket } from "node:dgram";
+import { Resolver } from "node:dns/promises";
 import { once } from "node:events";
-import { connect, createServer, type Socket } from "node:net";
+import { createServer as createHttpServer } from "node:http";
+import { connect, createServer, isIPv4, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 
 export interface Target {
@@ -35,7 +37,59 @@ async function nextOf(socket: NodeJS.EventEmitter, event: string, timeoutMs = DE
   }
 }
 
+let httpStatus: number | undefined;
+
 const actions = {
+  /** An address for a name, or a name for an address. Otherwise, the code of the error. */
+  async lookUp({ name, server }: { readonly name: string; readonly server: string }): Answer {
+    const resolver = new Resolver({ timeout: 1_000, tries: 4 });
+    resolver.setServers([server]);
+    const found = isIPv4(name) ? resolver.reverse(name) : resolver.resolve4(name);
+    return found.then(String, (error: NodeJS.ErrnoException) => error.code ?? "failed");
+  },
+
+  /** The last four bytes of the answer, which are the address if it has one. */
+  async lookUpOverTcp({ name, server }: { readonly name: string; readonly server: string }): Answer {
+    const labels = [...name.split("."), ""].flatMap((label) => [label.length, ...Buffer.from(label)]);
+    const query = [0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 1, 0, 1];
+    const socket = connect(53, server).end(Buffer.from([0, query.length, ...query]));
+    return Buffer.concat(await Array.fromAsync<Buffer>(socket))
+      .subarray(-4)
+      .join(".");
+  },
+
+  /** A name server with one answer for all names, over UDP and TCP. */
+  async serveDns({ address, answer }: { readonly address: string; readonly answer: string }): Promise<void> {
+    const reply = (query: Buffer): number[] => [
+      ...[...query.subarray(0, 2), 0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0, ...query.subarray(12, query.indexOf(0, 12) + 5)],
+      ...[0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4, ...answer.split(".").map(Number)],
+    ];
+    const udp = createSocket("udp4", (query, from) => udp.send(Buffer.from(reply(query)), from.port, from.address));
+    const tcp = createServer((socket) => {
+      socket
+        .on("error", () => {})
+        .on("data", (data: Buffer) => {
+          const bytes = reply(data.subarray(2));
+          socket.write(Buffer.from([0, bytes.length, ...bytes]));
+        });
+    });
+    await Promise.all([once(udp.bind(53, address), "listening"), once(tcp.listen(53, address), "listening")]);
+  },
+
+  /** A second call changes the status. */
+  async serveHttp({ port, status }: { readonly port: number; readonly status: number }): Promise<void> {
+    const isFirst = httpStatus === undefined;
+    httpStatus = status;
+    const server = createHttpServer((_, response) => response.writeHead(httpStatus ?? 500).end());
+    if (isFirst) await once(server.listen(port), "listening");
+  },
+
+  /** Sends `count` datagrams to one port. */
+  async flood({ address, port, count }: Target & { readonly count: number }): Promise<void> {
+    await using socket = createSocket("udp4");
+    for (let index = 0; index < count; index++) await new Promise((sent) => socket.send("hello", port, address, sent));
+  },
+
   /** Greets TCP and UDP clients with `name` and their address. Over TCP, it then answers "ping" with "pong". */
   async serve({ name, port }: { readonly name: string; readonly port: number }): Promise<void> {
     const server = createServer((socket) => {

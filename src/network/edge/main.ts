@@ -1,5 +1,5 @@
 /**
- * Entry point of the programs of a network: `main.ts ROLE [UID]`, in the program's directory. Prints one line when it is
+ * Entry point of the programs of a network: `main.ts ROLE DIRECTORY [UID]`. Prints one line when it is
  * ready. It ends on SIGTERM, and when its journal is deleted.
  *
  * It starts as root, because other users may not be allowed to read its code, and changes its user when its ports are
@@ -63,7 +63,9 @@ process.on("uncaughtException", (error) => {
   process.exit(1);
 });
 
-const [roleName, user] = process.argv.slice(2);
+const [roleName, dir = ".", user] = process.argv.slice(2);
+// Its user cannot reach the directory by its path.
+process.chdir(dir);
 const uid = user === undefined ? undefined : Number(user);
 if (roleName === "responder") await run(createResponder(clock), uid);
 else if (roleName === "proxy") await run(createProxy(clock), uid);

@@ -9,7 +9,8 @@ import { COMPILER_GUARD } from "#process/node-flags.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { EgressGuard } from "../egress/egress-guard.ts";
 import { removeEgressLink, startEgressLink } from "../egress/egress-link.ts";
-import { egressUserOf } from "../egress/egress-users.ts";
+import { egressUserOf } from "../egress-users.ts";
+import { createNetworkTools } from "../host/network-tools.ts";
 import { type Journal, openJournal } from "../programs/journal.ts";
 import {
   type KeptProgram,
@@ -98,7 +99,8 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
   const { tools, clock, logger } = host;
   const programs = new Map<string, Program>();
   const unwanted = new Set<Program>();
-  const egressLink = { namespacePath, temporaryName: `out${shortDigest(networkDir)}`, tools };
+  const toolsIn = createNetworkTools(tools, networkDir);
+  const egressLink = { namespacePath, temporaryName: `out${shortDigest(networkDir)}`, toolsIn };
   const namespaceInode = statSync(namespacePath).ino;
 
   function want(spec: ProgramSpec): Program {
@@ -122,6 +124,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
       "--max-semi-space-size=2",
       ENTRY_PATH,
       spec.role,
+      dir,
     ];
     const inNetwork = (): string[] => [
       findTool("nsenter", tools),
@@ -134,12 +137,14 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
       case "responder":
         return start(inNetwork());
       case "proxy":
-        return listenOnHost(spec.listener, tools, (descriptor) => start(inNetwork(), { extra: [descriptor] }));
+        return listenOnHost(spec.listener, toolsIn(undefined), (descriptor) =>
+          start(inNetwork(), { extra: [descriptor] }),
+        );
       case "floating":
         return start(node(["dac_override", "net_admin", "net_raw"]));
       case "egress":
         await host.egressGuard?.close(readNetworkNamespace());
-        return startEgressLink({ ...egressLink, user, qemuBinary: host.qemuBinary }, start);
+        return startEgressLink({ ...egressLink, dir, user, tools, qemuBinary: host.qemuBinary }, start);
     }
   }
 

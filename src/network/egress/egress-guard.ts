@@ -4,7 +4,7 @@
  * Guests connect through QEMU's user network. QEMU is an ordinary process of this host and could reach all its services,
  * even on the loopback interface. So it runs in a dedicated group, whose forbidden connections nftables rejects:
  *
- *   guest → QEMU (group of `egressUsers`) → connect() → hook "output" → rejected or allowed
+ *   guest → QEMU (group of egress-users.ts) → connect() → hook "output" → rejected or allowed
  *
  * Replies to incoming connections are allowed, because published ports need them. The rules are the same for all nodes
  * of this host, so any node can install them. Other programs may remove them (many firewall configurations contain
@@ -19,7 +19,7 @@ import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-t
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import type { Logger } from "#telemetry/port.ts";
-import { egressUsers } from "./egress-users.ts";
+import { EGRESS_IDS } from "../egress-users.ts";
 
 export interface EgressGuard {
   /**
@@ -124,7 +124,6 @@ const METADATA_ADDRESSES_V6 = ["fe80::/10", "fd00:ec2::/32", "fd20:ce::254"];
  * @param nameServers resolvers of the host, which guests may use too
  */
 export function planEgressRules(nameServers: readonly string[], tunnelPorts: readonly number[]): string {
-  const users = egressUsers.map(({ first, last }) => (first === last ? `${first}` : `${first}-${last}`)).join(", ");
   const names = nameServers.length === 0 ? [] : [`ip daddr { ${nameServers.join(", ")} } th dport 53 accept`];
   const rules = [
     "ct direction reply accept",
@@ -142,7 +141,7 @@ table inet ${TABLE} {
   set tunnel_ports { type inet_service; ${ports} }
   chain output {
     type filter hook output priority mangle; policy accept;
-    meta skgid { ${users} } jump guests
+    meta skgid { ${EGRESS_IDS} } jump guests
   }
   chain guests {
     ${rules.join("\n    ")}

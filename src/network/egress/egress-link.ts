@@ -2,15 +2,19 @@
  * The way out of a network. A QEMU without a machine turns the packets of a tap interface into ordinary sockets of the
  * host, with its user network (libslirp). So the host needs no route, no forwarding and no address translation.
  *
- *   guest → router, masquerade → tap `out0` → QEMU (user of `egressUsers`) → egress guard → outside
+ *   guest → router, masquerade → tap `out0` → QEMU (user of egress-users.ts) → egress guard → outside
  */
+import { succeeds } from "#base/waiting.ts";
 import { dropRights, type UnprivilegedUser } from "#process/drop-rights.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import type { StartProcess } from "../programs/kept-program.ts";
-import { runTool, tryTool } from "../programs/run-tool.ts";
+import type { ToolsIn } from "../host/network-tools.ts";
 
 export interface EgressLinkOptions {
+  /** Identifies the process in `ps`. */
+  readonly dir: string;
   readonly namespacePath: string;
+  readonly toolsIn: ToolsIn;
   /** The tap's name for the moment that it is on the host. */
   readonly temporaryName: string;
   readonly user: UnprivilegedUser;
@@ -37,10 +41,11 @@ table ip egress {
 /** @throws BlixardError TOOL_MISSING, TOOL_FAILED */
 export async function startEgressLink(options: EgressLinkOptions, start: StartProcess): Promise<void> {
   const { namespacePath, temporaryName, user, tools } = options;
-  const inside = { tools, namespacePath };
+  const [host, inside] = [options.toolsIn(undefined), options.toolsIn(namespacePath)];
   const command = [
     ...dropRights({ user, hasNetwork: true, outlivesParent: true, tools }),
     findTool(options.qemuBinary, tools),
+    ...["-name", options.dir.replaceAll(",", ",,")],
     ...["-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"],
     ...["-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"],
     ...["-netdev", `tap,id=inside,ifname=${temporaryName},script=no,downscript=no`],
@@ -51,15 +56,15 @@ export async function startEgressLink(options: EgressLinkOptions, start: StartPr
   ];
   await removeEgressLink(options);
   try {
-    await runTool("ip", ["tuntap", "add", "dev", temporaryName, "mode", "tap", "user", `${user.uid}`], { tools });
+    await host.ip([`tuntap add dev ${temporaryName} mode tap user ${user.uid}`]);
     await start(command);
-    await runTool("ip", ["link", "set", "dev", temporaryName, "netns", namespacePath, "name", INTERFACE], { tools });
-    await runTool("nft", ["-f", "-"], { ...inside, input: MASQUERADE });
-    const input = `address add ${egressAddresses.own} dev ${INTERFACE}
-link set dev ${INTERFACE} up
-route replace default via ${egressAddresses.gateway}
-`;
-    await runTool("ip", ["-batch", "-"], { ...inside, input });
+    await host.ip([`link set dev ${temporaryName} netns ${namespacePath} name ${INTERFACE}`]);
+    await inside.nft([MASQUERADE]);
+    await inside.ip([
+      `address add ${egressAddresses.own} dev ${INTERFACE}`,
+      `link set dev ${INTERFACE} up`,
+      `route replace default via ${egressAddresses.gateway}`,
+    ]);
   } catch (error) {
     await removeEgressLink(options);
     throw error;
@@ -67,11 +72,9 @@ route replace default via ${egressAddresses.gateway}
 }
 
 /** The default route goes with the interface. Idempotent. */
-export async function removeEgressLink({
-  namespacePath,
-  temporaryName,
-  tools,
-}: Omit<EgressLinkOptions, "user" | "qemuBinary">): Promise<void> {
-  await tryTool("ip", ["link", "delete", "dev", temporaryName], { tools });
-  await tryTool("ip", ["link", "delete", "dev", INTERFACE], { tools, namespacePath });
+export async function removeEgressLink(
+  link: Pick<EgressLinkOptions, "namespacePath" | "temporaryName" | "toolsIn">,
+): Promise<void> {
+  await succeeds(link.toolsIn(undefined).ip([`link delete dev ${link.temporaryName}`]));
+  await succeeds(link.toolsIn(link.namespacePath).ip([`link delete dev ${INTERFACE}`]));
 }

@@ -8,10 +8,10 @@
  * generation. Every change begins a new generation, so the next packet of each connection is judged again. That ends
  * connections whose permission is gone, in the transaction that removes it.
  */
+import { EGRESS_IDS } from "../egress-users.ts";
 import { createHash } from "node:crypto";
 import { gatewayOf } from "#model/network/address-range.ts";
 import type { NetworkRule, NetworkService, PortRange, Selector } from "#model/network/network.ts";
-import { egressUsers } from "../egress/egress-users.ts";
 import type { NetworkView } from "./network-state.ts";
 import type { Neighbor } from "./neighbors.ts";
 
@@ -36,11 +36,6 @@ export interface ConnectionLimits {
 const CONNECTION_LISTS = 64;
 /** DHCP, DNS and pings of the gateway. */
 const PACKETS_TO_NODE = "200/second burst 400 packets";
-
-/** Root, and the users of the node's own programs in the network. */
-const TRUSTED_USERS = [0, ...egressUsers.map(({ first, last }) => (first === last ? first : `${first}-${last}`))].join(
-  ", ",
-);
 
 const FROM_GUEST = `iifgroup ${GUEST_GROUP}`;
 const FROM_TUNNEL = `iifname "${TUNNEL}"`;
@@ -213,7 +208,8 @@ function hookChains(gateway: string): Chains {
     ],
     output: [
       // The guests' hypervisors run in this namespace. They must not use it except through their taps.
-      `meta skuid != { ${TRUSTED_USERS} } drop`,
+      // The other users are those of the name server and the proxies.
+      `meta skuid != { 0, ${EGRESS_IDS} } drop`,
       `ip saddr ${gateway} ip daddr != @services accept`,
       "goto connection",
     ],

@@ -10,10 +10,11 @@ import { matchJson, omittable } from "#base/json.ts";
 import { pause, repeatUntilStopped } from "#base/waiting.ts";
 import { rangeContains, readRange } from "#model/network/address-range.ts";
 import type { NetworkPeer } from "#model/network/network.ts";
-import type { FindToolOptions } from "#process/find-tool.ts";
+import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
+import { runCommand, type RunOptions } from "#process/run.ts";
+import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { askProgram } from "../programs/control-socket.ts";
 import type { Role } from "../programs/role.ts";
-import { runTool, tryTool } from "../programs/run-tool.ts";
 import { planFloatingAddress } from "./plan-floating-address.ts";
 
 export type FloatingEntry = FloatingSettings | FloatingPeer;
@@ -57,20 +58,20 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
   // A renewal that ended after a release would add the address again.
   let lastChange = Promise.resolve();
 
+  const ownPeer = (): FloatingPeer | undefined => peers.values().find(({ id }) => id === settings.nodeId);
+
   function change(wanted: () => string | undefined): Promise<void> {
     const changed = (async () => {
       await lastChange;
       const [before, { address, tools }] = [held, settings];
       held = isRemoved ? undefined : wanted();
       if (before !== undefined && before !== held) {
-        await tryTool("ip", ["address", "delete", `${address}/32`, "dev", before], { tools });
+        await runCommand(commandOf(`ip address delete ${address}/32 dev ${before}`, tools));
       }
       if (held === undefined) return;
-      const lifetime = ["valid_lft", "preferred_lft"].flatMap((name) => [name, `${LIFETIME_SECONDS}`]);
+      const lifetime = `valid_lft ${LIFETIME_SECONDS} preferred_lft ${LIFETIME_SECONDS}`;
       // With this scope, the host does not choose it as the source of its own connections.
-      await runTool("ip", ["address", "replace", `${address}/32`, "dev", held, "scope", "link", ...lifetime], {
-        tools,
-      });
+      await runCommandOrThrow(commandOf(`ip address replace ${address}/32 dev ${held} scope link ${lifetime}`, tools));
     })();
     lastChange = changed.catch(() => {});
     return changed;
@@ -90,7 +91,7 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
   }
 
   async function runRound(): Promise<void> {
-    const { address, nodeId, tools } = settings;
+    const { address, tools } = settings;
     const lan = await findLan(address, tools);
     // The address may be left from the process that this one replaces.
     const isHolding = held !== undefined || (lan.hasAddress && (await proxyServes()));
@@ -104,7 +105,7 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
     lastOwner = owner;
     const observation = {
       isHolding,
-      isHealthy: peers.get(nodeId)?.isHealthy ?? false,
+      isHealthy: ownPeer()?.isHealthy ?? false,
       rival,
       earlierConflicts: conflicts,
     };
@@ -123,15 +124,15 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
       announcementsLeft = ANNOUNCEMENTS;
     }
     if (announcementsLeft-- <= 0) return;
-    await tryTool("arping", ["-U", "-c", "1", "-w", "1", "-I", lan.interfaceName, address], { tools });
+    await runCommand(commandOf(`arping -U -c 1 -w 1 -I ${lan.interfaceName} ${address}`, tools));
   }
 
   function intervalMs(): number {
     if (held !== undefined) return 0;
-    const { address, nodeId } = settings;
+    const { address } = settings;
     const orderOf = ({ id, isHealthy }: FloatingPeer): string =>
       `${isHealthy ? 0 : 1}${createHash("sha256").update(`${address} ${id}`).digest("hex")}`;
-    const own = peers.get(nodeId);
+    const own = ownPeer();
     const rank = own === undefined ? peers.size : [...peers.values()].map(orderOf).toSorted().indexOf(orderOf(own));
     return Math.min(MAXIMUM_INTERVAL_MS, (rank + 1) * INTERVAL_PER_RANK_MS);
   }
@@ -170,6 +171,19 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
   };
 }
 
+/** Names of interfaces have no spaces. */
+function commandOf(line: string, tools: FindToolOptions): RunOptions {
+  const [name = "", ...args] = line.split(" ");
+  const command = findTool(name, tools);
+  return {
+    command,
+    args,
+    environment: toolEnvironment(command, tools),
+    timeoutMs: 10_000,
+    maximumOutputBytes: 2 ** 24,
+  };
+}
+
 const interfacesSchema = z.array(
   z.object({
     ifname: z.string(),
@@ -182,7 +196,7 @@ const interfacesSchema = z.array(
 
 /** @throws BlixardError if this node cannot have the address */
 async function findLan(address: string, tools: FindToolOptions): Promise<Lan> {
-  const listed = matchJson(interfacesSchema, await runTool("ip", ["-json", "address", "show"], { tools })) ?? [];
+  const listed = matchJson(interfacesSchema, await runCommandOrThrow(commandOf("ip -json address show", tools))) ?? [];
   const interfaces = listed.filter(({ link_type }) => link_type === "ether");
   const same = interfaces.flatMap(({ addr_info }) => addr_info).filter(({ local }) => local === address);
   if (same.some(({ prefixlen, dynamic }) => prefixlen !== 32 || dynamic !== true)) {
@@ -208,8 +222,8 @@ async function findOwner(
   seconds: number,
   tools: FindToolOptions,
 ): Promise<string | undefined> {
-  const args = ["-D", "-c", `${seconds}`, "-w", `${seconds}`, "-I", lan.interfaceName, address];
-  const { code, stdout, stderr } = await tryTool("arping", args, { tools });
+  const line = `arping -D -c ${seconds} -w ${seconds} -I ${lan.interfaceName} ${address}`;
+  const { code, stdout, stderr } = await runCommand(commandOf(line, tools));
   const owner = /\[((?:[\da-f]{2}:){5}[\da-f]{2})\]/.exec(stdout.toLowerCase())?.[1];
   if (owner !== undefined || (code !== undefined && stdout.includes("Received 0"))) return owner;
   throw new BlixardError("TOOL_FAILED", `cannot ask who has ${address}: ${stderr.trim()}`, {

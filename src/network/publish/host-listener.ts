@@ -4,10 +4,10 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
+import { succeeds } from "#base/waiting.ts";
 import { descriptorOf } from "#process/child-listener.ts";
-import type { FindToolOptions } from "#process/find-tool.ts";
 import type { NetworkService } from "#model/network/network.ts";
-import { runTool, tryTool } from "../programs/run-tool.ts";
+import type { NetworkTools } from "../host/network-tools.ts";
 
 export interface HostListener {
   readonly protocol: "tcp" | "udp";
@@ -41,7 +41,7 @@ export function planListeners({ protocol, port, published, floatingAddress }: Ne
  */
 export async function listenOnHost(
   listener: HostListener,
-  tools: FindToolOptions,
+  tools: NetworkTools,
   start: (descriptor: number) => Promise<void>,
 ): Promise<void> {
   let started: Promise<void> | undefined;
@@ -50,16 +50,14 @@ export async function listenOnHost(
     await open().catch(async (error: unknown) => {
       if (!listener.isFloating || systemCodeOf(error) !== "EADDRNOTAVAIL") throw error;
       // Node.js cannot bind an address that the host lacks, but a socket keeps its address when the host loses it.
-      const address = [`${listener.address}/32`, "dev", "lo"];
-      await runTool("ip", ["address", "replace", ...address, "scope", "host", "valid_lft", "5", "preferred_lft", "5"], {
-        tools,
-      });
+      const address = `${listener.address}/32 dev lo`;
+      await tools.ip([`address replace ${address} scope host valid_lft 5 preferred_lft 5`]);
       try {
         await open();
         // It is awaited below.
         started?.catch(() => {});
       } finally {
-        await tryTool("ip", ["address", "delete", ...address], { tools });
+        await succeeds(tools.ip([`address delete ${address}`]));
       }
     });
   } catch (cause) {

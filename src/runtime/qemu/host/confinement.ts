@@ -8,7 +8,7 @@
  */
 import { readFileSync, statSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
-import { egressUserOf } from "#network/egress/egress-users.ts";
+import { egressUserOf } from "#network/egress-users.ts";
 import { dropRights, NOBODY, type UnprivilegedUser } from "#process/drop-rights.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { vmDigest } from "#process/vm-digest.ts";
@@ -46,7 +46,7 @@ export interface ConfinementOptions {
 // systemd's table of user ids (UIDS-GIDS) leaves 0x70000000 to 0x7ffdffff to nobody.
 const FIRST_UID = 0x70000000;
 const UID_BITS = 24;
-// The second range is that of `egressUsers`. The third is for groups of templates.
+// The second range is that of network/egress-users.ts. The third is for groups of templates.
 const FIRST_TEMPLATE_GID = FIRST_UID + 2 * 2 ** UID_BITS;
 // The control plane has priority, so that it answers while guests are busy.
 const NICENESS = 5;

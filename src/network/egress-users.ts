@@ -10,10 +10,8 @@ const LAST_UID = FIRST_UID + 2 ** UID_BITS - 1;
 // For user namespaces with only 65,536 IDs. It is unused in systemd's table. The user nobody may run other programs.
 const SHARED_UID = 65533;
 
-export const egressUsers = [
-  { first: SHARED_UID, last: SHARED_UID },
-  { first: FIRST_UID, last: LAST_UID },
-] as const;
+/** Elements of an nftables set. Users and groups have the same numbers. */
+export const EGRESS_IDS = `${SHARED_UID}, ${FIRST_UID}-${LAST_UID}`;
 
 /** @param owner the ID of a VM, or another text that identifies the program */
 export function egressUserOf(owner: string): UnprivilegedUser {

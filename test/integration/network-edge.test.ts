@@ -1,0 +1,200 @@
+/** Names, addresses, health checks and egress of private networks, with real programs. Namespaces stand in for guests. */
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { isAlive } from "#process/identity.ts";
+import { signalProcess } from "#process/kill-ladder.ts";
+import { hasCapability } from "#test/support/capability.ts";
+import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-scene.ts";
+import { ipIn, runIn } from "#test/support/network-lab.ts";
+import { aMember, aNetwork, aService, type SceneGuest, TUNNEL_PORT } from "#test/support/network-scene.ts";
+import { isRoot } from "#test/support/qemu-scene.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+const GATEWAY = "10.9.0.1";
+
+test("needs root", (context) => void hasCapability(context, "root", isRoot));
+
+describe("a private network", { skip: !isRoot }, () => {
+  let scene: EdgeScene;
+  let web: SceneGuest;
+  let db: SceneGuest;
+  const lookUp = (name: string, guest = web): Promise<string> => guest.call("lookUp", { name, server: GATEWAY });
+  const resolves = (name: string, wanted: string) =>
+    waitFor(`${name} is ${wanted}`, async () => (await lookUp(name)) === wanted);
+
+  before(async () => {
+    scene = await createEdgeScene(1);
+    await scene.change({
+      networks: { shop: aNetwork() },
+      services: { api: aService("api", { address: "10.9.255.1" }) },
+    });
+    web = await scene.addGuest("web", scene.node(1), { address: "10.9.0.2" });
+    db = await scene.addGuest("db", scene.node(1), { address: "10.9.0.3", labels: { app: "db" } });
+    await resolves("db", db.address);
+  });
+  after(() => scene[Symbol.asyncDispose]());
+
+  test("has names for VMs and services, short and full, and finds them by their address", async () => {
+    const names = ["db.shop.internal", "DB", "api", "api.shop.internal", "10.9.0.3", "nobody", "example.org"];
+    const answers = await Promise.all(names.map((name) => lookUp(name)));
+    assert.deepEqual(answers, [
+      "10.9.0.3",
+      "10.9.0.3",
+      "10.9.255.1",
+      "10.9.255.1",
+      "db.shop.internal",
+      "ENOTFOUND",
+      "ENOTFOUND",
+    ]);
+    assert.equal(await web.call("lookUpOverTcp", { name: "db", server: GATEWAY }), "10.9.0.3");
+  });
+
+  test("follows VMs that come and go", async () => {
+    await scene.change({ members: { late: aMember("late", { address: "10.9.0.9" }) } });
+    await resolves("late", "10.9.0.9");
+    await scene.change({ members: { late: undefined } });
+    await resolves("late", "ENOTFOUND");
+  });
+
+  test("gives a DHCP client its address, the gateway, the MTU and the search domain", async () => {
+    const guest = await scene.addGuest("new", scene.node(1), { address: "10.9.0.4" });
+    await ipIn(guest.path, "address flush dev eth0");
+    const script = join(scene.node(1).runDir, "script");
+    writeFileSync(script, '#!/bin/sh\n[ $1 != bound ] || echo "$ip/$mask $router $dns $mtu $search"\n', {
+      mode: 0o755,
+    });
+    // It asks for the address of another VM, as a clone does.
+    const client = ["busybox", "udhcpc", "-f", "-q", "-n", "-t", "30", "-T", "1", "-r", db.address, "-s", script];
+    assert.equal(await runIn(guest.path, client), `10.9.0.4/16 ${GATEWAY} ${GATEWAY} 1390 shop.internal\n`);
+  });
+
+  test("reads what guests send in a process without rights", () => {
+    const status = readFileSync(`/proc/${programsOf(scene.node(1), "responder")[0]?.pid}/status`, "utf8");
+    assert.match(status, /^Uid:(\t[1-9]\d+){4}$/m);
+    assert.match(status, /^CapPrm:\t0+$/m);
+    assert.match(status, /^NoNewPrivs:\t1$/m);
+  });
+
+  test("answers its other guests while one floods it with malformed packets, and counts them", async () => {
+    const floods = Promise.all([53, 67].map((port) => db.call("flood", { address: GATEWAY, port, count: 10_000 })));
+    for (let round = 0; round < 20; round++) assert.equal(await lookUp("db"), db.address);
+    await floods;
+    assert.ok((await scene.count(scene.node(1), "networkDnsQueries", "malformed")) > 0);
+    assert.ok((await scene.count(scene.node(1), "networkDnsQueries", "malformed")) < 10_000);
+    assert.ok((await scene.count(scene.node(1), "networkDhcpRequests", "malformed")) > 0);
+  });
+
+  test("keeps its names without a daemon, and restarts a dead server without the cluster", async () => {
+    const node = scene.node(1);
+    const [first = assert.fail()] = programsOf(node, "responder");
+    node.isCutOff = true;
+    await node.restart(async () => assert.equal(await lookUp("db"), db.address));
+    assert.deepEqual(programsOf(node, "responder"), [first]);
+    signalProcess(first, "SIGKILL");
+    await waitFor("its end", () => !isAlive(first));
+    await resolves("db", db.address);
+    assert.equal(await scene.count(node, "networkProgramRestarts", "responder"), 1);
+    await node.reconnect();
+  });
+
+  test("tells whether a port listens, whatever the rules say", async () => {
+    const closed = {
+      id: "closed",
+      networkId: "shop",
+      name: "closed",
+      from: [],
+      to: [],
+      ports: [{ protocol: "tcp", first: 1, last: 1 }],
+    } as const;
+    await scene.change({ rules: { closed } });
+    const probe = (port: number) => scene.node(1).plane.probePort("db", port, new AbortController().signal);
+    assert.deepEqual([await probe(80), await probe(81)], ["listening", "refused"]);
+    await scene.change({ rules: { closed: undefined } });
+  });
+
+  test("checks the VMs of a service, and an upgrade takes none of them out", async () => {
+    const node = scene.node(1);
+    const selector = [{ key: "app", value: "db", negated: false }] as const;
+    const check = { kind: "http", path: "/healthz" } as const;
+    const reports = (): string[] =>
+      scene.checks.map(
+        ({ vmId, results }) => `${vmId}: ${results.map((one) => (one.isPassing ? "passes" : one.message)).join()}`,
+      );
+    const reported = (text: string) => waitFor(text, () => reports().at(-1) === text);
+    await scene.change({
+      services: { sql: aService("sql", { address: "10.9.255.2", selector, targetPort: 90, check }) },
+    });
+    await reported("db: connection refused");
+    await db.call("serveHttp", { port: 90, status: 204 });
+    await reported("db: passes");
+
+    const count = scene.checks.length;
+    const [old = assert.fail()] = programsOf(node, "responder");
+    scene.codeVersion = "2";
+    await node.restart();
+    await waitFor(
+      "the new program",
+      async () =>
+        !isAlive(old) && scene.checks.length > count && (await scene.count(node, "networkCheckRuns", "passed")) > 0,
+    );
+    assert.deepEqual(new Set(reports().slice(count)), new Set(["db: passes"]));
+
+    await db.call("serveHttp", { port: 90, status: 503 });
+    await reported("db: status 503");
+    await node.plane.guests.remove("db");
+    await reported("db: ");
+  });
+
+  test("reaches other machines only while it has egress, and never its host, the metadata or a tunnel", async () => {
+    const node = scene.node(1);
+    const outside = await scene.lab.addMachine(100);
+    await ipIn(outside.path, "address add 169.254.169.254/32 dev lo");
+    await ipIn(node.machine.path, `route add default via ${outside.address}`);
+    await Promise.all([80, TUNNEL_PORT].map((port) => outside.call("serve", { name: "outside", port })));
+    await node.machine.call("serve", { name: "host", port: 80 });
+    const routes = await ipIn(node.machine.path, "route show", "link show");
+    const ask = (protocol: "tcp" | "udp", address: string, port = 80) =>
+      web.call(protocol, { address, port, timeoutMs: 1_000 });
+    const greeting = `outside sees ${node.machine.address}`;
+    assert.notEqual(await ask("tcp", outside.address), greeting);
+
+    await scene.change({ networks: { shop: aNetwork({ egress: true }) } });
+    await waitFor("egress", async () => (await ask("tcp", outside.address)) === greeting);
+    await node.restart(async () => {
+      await waitFor("UDP without a daemon", async () => (await ask("udp", outside.address)) === greeting);
+    });
+    const closed = [
+      ...[node.machine.address, "192.0.0.2", "169.254.169.254"].flatMap((address) => [
+        ask("tcp", address),
+        ask("udp", address),
+      ]),
+      ask("udp", outside.address, TUNNEL_PORT),
+    ];
+    for (const answer of await Promise.all(closed)) assert.doesNotMatch(answer, /sees/);
+    assert.equal(await ipIn(node.machine.path, "route show", "link show"), routes);
+
+    // The host's name server is now the machine outside.
+    const resolver = /^nameserver ([\d.]+)/m.exec(readFileSync("/etc/resolv.conf", "utf8"))?.[1] ?? "127.0.0.1";
+    const owner = resolver.startsWith("127.") ? node.machine : outside;
+    await ipIn(owner.path, `address replace ${resolver}/32 dev lo`);
+    await owner.call("serveDns", { address: resolver, answer: "198.51.100.7" });
+    await resolves("example.org", "198.51.100.7");
+    assert.equal(await web.call("lookUpOverTcp", { name: "example.org", server: GATEWAY }), "198.51.100.7");
+
+    const [first = assert.fail()] = programsOf(node, "egress");
+    signalProcess(first, "SIGKILL");
+    await waitFor("egress again", async () => !isAlive(first) && (await ask("tcp", outside.address)) === greeting);
+    await scene.change({ networks: { shop: aNetwork() } });
+    await resolves("example.org", "ENOTFOUND");
+    await waitFor("no egress", async () => programsOf(node, "egress").length === 0);
+    assert.notEqual(await ask("tcp", outside.address), greeting);
+  });
+
+  test("leaves no process when it is deleted", async () => {
+    const [responder = assert.fail()] = programsOf(scene.node(1), "responder");
+    await scene.change({ networks: { shop: undefined } });
+    await waitFor("its end", () => !isAlive(responder));
+  });
+});

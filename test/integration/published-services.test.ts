@@ -1,0 +1,173 @@
+/** Clients outside reach services of a private network, with real programs. Namespaces stand in for machines and guests. */
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { isAlive } from "#process/identity.ts";
+import { signalProcess } from "#process/kill-ladder.ts";
+import { hasCapability } from "#test/support/capability.ts";
+import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-scene.ts";
+import { ipIn, type LabNamespace, runIn } from "#test/support/network-lab.ts";
+import { aNetwork, aService, type SceneNode } from "#test/support/network-scene.ts";
+import { isRoot } from "#test/support/qemu-scene.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+const FLOATING = "192.0.2.50";
+const published = { hostAddress: "0.0.0.0", hostPort: 8080 };
+const web = aService("web", { address: "10.9.255.1", published });
+const echo = aService("echo", { address: "10.9.255.2", published, protocol: "udp" });
+
+test("needs root", (context) => void hasCapability(context, "root", isRoot));
+
+describe("a published service", { skip: !isRoot }, () => {
+  let scene: EdgeScene;
+  let client: LabNamespace;
+  /** The name of the VM that answers, or what went wrong. */
+  const ask = async (
+    address: string,
+    { protocol = "tcp" as "tcp" | "udp", from = client, port = 8080, timeoutMs = 10_000 } = {},
+  ) => (await from.call(protocol, { address, port, timeoutMs })).replace(/ sees .*/, "");
+  const answers = (address: string, options: Parameters<typeof ask>[1] = {}) =>
+    waitFor(`an answer at ${address}`, async () =>
+      (await ask(address, { ...options, timeoutMs: 1_000 })).startsWith("web-"),
+    );
+  const setLink = (node: SceneNode, state: string) =>
+    ipIn(scene.lab.switchPath, `link set machine${node.id.at(-1)} ${state}`);
+
+  before(async () => {
+    scene = await createEdgeScene(2);
+    client = await scene.lab.addMachine(100);
+    await scene.change({ networks: { shop: aNetwork() }, services: { web, echo } });
+    for (const number of [1, 2]) {
+      await scene.addGuest(`web-${number}`, scene.node(number), {
+        address: `10.9.0.1${number}`,
+        serviceIds: ["web", "echo"],
+      });
+    }
+    for (const { machine } of scene.nodes) await answers(machine.address);
+  });
+  after(() => scene[Symbol.asyncDispose]());
+
+  test("answers on every node, also to the host itself, with all its VMs, over TCP and UDP", async () => {
+    for (const { machine } of scene.nodes) {
+      for (const protocol of ["tcp", "udp"] as const) {
+        const seen = new Set<string>();
+        await waitFor("both VMs", async () =>
+          seen
+            .add(await ask(machine.address, { protocol, timeoutMs: 1_000 }))
+            .isSupersetOf(new Set(["web-1", "web-2"])),
+        );
+        await answers("127.0.0.1", { protocol, from: machine });
+      }
+    }
+  });
+
+  test("keeps its connections through a restart, an upgrade and a reload of the host's firewall", async () => {
+    const node = scene.node(1);
+    const { address, path } = node.machine;
+    await client.call("tcp", { address, port: 8080, name: "kept" });
+    await node.restart(async () => assert.match(await ask(address), /^web-/));
+    const old = programsOf(node, "proxy");
+    scene.codeVersion = "2";
+    await node.restart();
+    await waitFor("new proxies", () =>
+      programsOf(node, "proxy").every(({ pid }) => old.every((one) => one.pid !== pid)),
+    );
+    await runIn(path, [
+      "nft",
+      "flush ruleset; table ip docker { chain forward { type filter hook forward priority 0; policy drop; }; }",
+    ]);
+    await answers(address);
+    assert.equal(await client.call("ping", { name: "kept" }), "pong");
+  });
+
+  test("lets clients reach a protected VM only if a rule allows the outside", async () => {
+    const rule = { id: "in", networkId: "shop", name: "in", to: [], ports: [] };
+    await scene.change({ rules: { in: { ...rule, from: [{ key: "app", value: "db", negated: true }] } } });
+    for (const { machine } of scene.nodes)
+      assert.doesNotMatch(await ask(machine.address, { timeoutMs: 1_500 }), /^web-/);
+    await scene.change({ rules: { in: { ...rule, from: "outside" } } });
+    for (const { machine } of scene.nodes) assert.match(await ask(machine.address), /^web-/);
+    await scene.change({ rules: { in: undefined } });
+  });
+
+  test("loses no new connection when the node of one of its VMs is silent", async () => {
+    await setLink(scene.node(2), "nomaster");
+    for (let round = 0; round < 10; round++) assert.equal(await ask(scene.node(1).machine.address), "web-1");
+    await setLink(scene.node(2), "master lan");
+    assert.ok((await scene.count(scene.node(1), "networkPublishedConnections", "connected")) > 0);
+  });
+
+  test("reports a port that is taken, and gets it when it is free", async () => {
+    const node = scene.node(1);
+    const at = (id: string, address: string) =>
+      aService(id, { address, published: { hostAddress: "127.0.0.1", hostPort: 90 } });
+    const problems = async (): Promise<string> => (await node.plane.inspect("shop"))?.problems.join() ?? "";
+    await scene.change({ services: { first: at("first", "10.9.255.3") } });
+    await waitFor(
+      "the first service",
+      async () => (await ask("127.0.0.1", { from: node.machine, port: 90, timeoutMs: 500 })) !== "ECONNREFUSED",
+    );
+    await scene.changeMember("web-1", { serviceIds: ["web", "echo", "second"] });
+    await scene.change({ services: { second: at("second", "10.9.255.4") } });
+    await waitFor("the problem", async () =>
+      /service second does not run: cannot listen on 127.0.0.1:90\/tcp/.test(await problems()),
+    );
+    await scene.change({ services: { first: undefined } });
+    await answers("127.0.0.1", { from: node.machine, port: 90 });
+    await waitFor("no problem", async () => (await problems()) === "");
+    await scene.change({ services: { second: undefined } });
+  });
+
+  describe("with a floating address", () => {
+    const hasAddress = async ({ machine }: SceneNode) =>
+      (await ipIn(machine.path, "address show dev lan")).includes(`${FLOATING}/`);
+    const otherThan = (node: SceneNode): SceneNode => scene.nodes.find((other) => other !== node) ?? assert.fail();
+    const settlesOn = (node: SceneNode) =>
+      waitFor(`only ${node.id} has it`, async () => (await hasAddress(node)) && !(await hasAddress(otherThan(node))));
+    let holder: SceneNode;
+
+    test("is on one node, for TCP and UDP, and stays there without a daemon", async () => {
+      await scene.change({
+        services: { web: { ...web, floatingAddress: FLOATING }, echo: { ...echo, floatingAddress: "192.0.2.51" } },
+      });
+      await answers(FLOATING);
+      await answers("192.0.2.51", { protocol: "udp" });
+      await scene.change({ services: { echo: undefined } });
+      holder = await waitFor("one holder", async () => {
+        const [first, second] = await Promise.all(scene.nodes.map(hasAddress));
+        return first !== second && scene.node(first === true ? 1 : 2);
+      });
+      await holder.restart(async () => assert.match(await ask(FLOATING), /^web-/));
+      assert.deepEqual((await holder.plane.inspect("shop"))?.floatingServiceIds, ["web"]);
+      await answers(FLOATING, { from: holder.machine });
+    });
+
+    test("leaves a node that is drained", async () => {
+      await scene.setHealthy(holder, false);
+      await settlesOn(otherThan(holder));
+      await answers(FLOATING);
+      await scene.setHealthy(holder, true);
+      holder = otherThan(holder);
+    });
+
+    test("leaves a node that is frozen, and does not return to it", async () => {
+      const [frozen = assert.fail()] = programsOf(holder, "floating");
+      signalProcess(frozen, "SIGSTOP");
+      holder = otherThan(holder);
+      await settlesOn(holder);
+      signalProcess(frozen, "SIGCONT");
+      await settlesOn(holder);
+      await answers(FLOATING);
+    });
+
+    test("leaves a node that has lost its link, and is removed with its service", async () => {
+      await setLink(holder, "down");
+      holder = otherThan(holder);
+      await settlesOn(holder);
+      await answers(FLOATING);
+      const [program = assert.fail()] = programsOf(holder, "floating");
+      await scene.change({ services: { web } });
+      await waitFor("its end", () => !isAlive(program));
+      assert.equal(await hasAddress(holder), false);
+    });
+  });
+});

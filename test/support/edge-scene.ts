@@ -1,0 +1,50 @@
+/** A network scene whose nodes also run the programs of their networks. */
+import assert from "node:assert/strict";
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { CheckResult } from "#model/network/network.ts";
+import type { ProcessIdentity } from "#process/identity.ts";
+import { type LabEdge, startLabEdge } from "./lab-edge.ts";
+import { createNetworkScene, type NetworkScene, type SceneNode } from "./network-scene.ts";
+
+export interface EdgeScene extends NetworkScene {
+  /** Of daemons that start from now on. */
+  codeVersion: string;
+  /** All that nodes have reported, in order. */
+  readonly checks: readonly { readonly vmId: string; readonly results: readonly CheckResult[] }[];
+  node(number: number): SceneNode;
+  /** Sum of the series that have an attribute with this value. */
+  count(node: SceneNode, metric: Parameters<LabEdge["series"]>[0], value: string): Promise<number>;
+}
+
+export async function createEdgeScene(nodeCount: number): Promise<EdgeScene> {
+  const edges = new Map<string, LabEdge>();
+  const checks: EdgeScene["checks"][number][] = [];
+  const own = { codeVersion: "1", checks };
+  const scene = await createNetworkScene(nodeCount, {}, (machinePath, { nodeId, runDir }) => {
+    const edge = startLabEdge(machinePath, { nodeId, runDir, codeVersion: own.codeVersion });
+    edge.onChecks((vmId, results) => checks.push({ vmId, results }));
+    edges.set(nodeId, edge);
+    return edge;
+  });
+  return Object.assign(own, scene, {
+    node: (number: number) => scene.nodes[number - 1] ?? assert.fail(),
+    async count(node: SceneNode, metric: Parameters<LabEdge["series"]>[0], wanted: string) {
+      const series = (await edges.get(node.id)?.series(metric)) ?? [];
+      return series.reduce(
+        (sum, { attributes, value }) => sum + (Object.values(attributes).includes(wanted) ? value : 0),
+        0,
+      );
+    },
+  });
+}
+
+/** The processes of a node's programs with this role. */
+export function programsOf(
+  { runDir }: SceneNode,
+  role: "responder" | "egress" | "proxy" | "floating",
+): ProcessIdentity[] {
+  return globSync(join(runDir, "edge", "*", `${role}-*`, "record")).map(
+    (path) => (JSON.parse(readFileSync(path, "utf8")) as { identity: ProcessIdentity }).identity,
+  );
+}

@@ -1,0 +1,81 @@
+/** Runs the edge of a node (src/network/edge) in a process in the namespace of a lab's machine, as a daemon would. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import * as metrics from "#gen/telemetry/metrics.ts";
+import { createEdge, type Edge, type EdgeOptions } from "#network/edge/edge.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createMemoryTelemetry, type MemorySeries } from "./memory-telemetry.ts";
+import { labTools } from "./network-lab.ts";
+
+export interface LabEdge extends Edge {
+  series(metric: keyof typeof metrics): Promise<readonly MemorySeries[]>;
+}
+
+type Settings = Pick<EdgeOptions, "runDir" | "nodeId" | "codeVersion">;
+type Listener = Parameters<Edge["onChecks"]>[0];
+type Reply = { id: number; result?: unknown; error?: unknown } | { checks: Parameters<Listener> };
+
+export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
+  const command = [`--net=${machinePath}`, process.execPath, import.meta.filename, JSON.stringify(settings)];
+  const child = spawn("nsenter", command, {
+    stdio: ["ignore", "inherit", "inherit", "ipc"],
+    serialization: "advanced",
+  });
+  const calls: PromiseWithResolvers<never>[] = [];
+  const listeners = new Set<Listener>();
+  child.on("message", (reply: Reply) => {
+    if ("checks" in reply) for (const listener of listeners) listener(...reply.checks);
+    else if (reply.error === undefined) calls[reply.id]?.resolve(reply.result as never);
+    else calls[reply.id]?.reject(reply.error);
+  });
+  function call(method: string, ...args: readonly unknown[]): Promise<never> {
+    const reply = Promise.withResolvers<never>();
+    child.send({ id: calls.push(reply) - 1, method, args });
+    return reply.promise;
+  }
+  return {
+    update: (change) => void call("update", change),
+    attach: (namespace) => void call("attach", namespace),
+    setRunning: (vmId, isRunning) => void call("setRunning", vmId, isRunning),
+    detach: (networkId) => call("detach", networkId),
+    report: (networkId) => call("report", networkId),
+    probePort: (vmId, port) => call("probePort", vmId, port),
+    series: (metric) => call("series", metric),
+    onChecks(listener) {
+      listeners.add(listener);
+      return { [Symbol.dispose]: () => void listeners.delete(listener) };
+    },
+    async stop() {
+      if (!child.connected) return;
+      await call("stop");
+      child.kill("SIGKILL");
+      await once(child, "close");
+    },
+  };
+}
+
+if (import.meta.main) {
+  const telemetry = createMemoryTelemetry();
+  const edge = createEdge({
+    ...(JSON.parse(process.argv[2] ?? "") as Settings),
+    tools: labTools,
+    clock: createSystemClock(),
+    telemetry,
+  });
+  edge.onChecks((...checks) => process.send?.({ checks }));
+  const methods = {
+    ...edge,
+    probePort: (vmId: string, port: number) => edge.probePort(vmId, port, new AbortController().signal),
+    async series(metric: keyof typeof metrics) {
+      await telemetry.collect();
+      return telemetry.series({ ...metrics }[metric] as typeof metrics.networkDnsQueries);
+    },
+  } as unknown as Record<string, (...args: unknown[]) => unknown>;
+  process.on("message", ({ id, method, args }: { id: number; method: string; args: unknown[] }) => {
+    Promise.try(() => methods[method]?.(...args)).then(
+      (result) => process.send?.({ id, result }),
+      (error: unknown) => process.send?.({ id, error }),
+    );
+  });
+  process.once("disconnect", () => process.exit());
+}
