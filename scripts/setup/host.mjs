@@ -78,7 +78,6 @@ export function explainForeignHost(osRelease, architecture) {
     "  etcd 3.4 or newer           etcd, etcdctl",
     "  busybox, statically linked  busybox",
     "  Prometheus 2.42 or newer    prometheus, promtool",
-    "  passt                       passt",
     "  umoci                       umoci",
     "  Docker's registry 2.8       docker-registry",
     "  Python 3                    python3, with the package prometheus_client",

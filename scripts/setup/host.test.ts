@@ -25,7 +25,7 @@ test("on other systems, every tool that must be installed by hand is named", () 
   ] as const) {
     const text = explainForeignHost(osRelease, architecture) ?? "";
     assert.ok(text.includes(name), text);
-    for (const tool of ["qemu-system-x86_64", "etcd", "busybox", "prometheus", "passt", "python3", "kernel/vmlinux"]) {
+    for (const tool of ["qemu-system-x86_64", "etcd", "busybox", "prometheus", "python3", "kernel/vmlinux"]) {
       assert.ok(text.includes(tool), tool);
     }
   }

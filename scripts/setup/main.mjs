@@ -5,7 +5,7 @@
 //
 //   node_modules   the locked packages, with the pinned Node.js      (npm ci, no install scripts)
 //   qemu           the hypervisor                                    (apt-get install)
-//   tool cache     etcd, busybox, prometheus, passt, python, kernel  (apt-get download, unpacked, not installed)
+//   tool cache     etcd, busybox, prometheus, python, kernel  (apt-get download, unpacked, not installed)
 //   demo image     built from the tool cache                         (images/demo/build.ts)
 //   bundle         the program as it is shipped                      (scripts/build.ts)
 //

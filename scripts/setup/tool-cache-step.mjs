@@ -18,7 +18,6 @@ const ROOTS = [
   "iputils-arping",
   "nftables",
   "ovmf",
-  "passt",
   "prometheus",
   "python3-prometheus-client",
   "umoci",
@@ -55,18 +54,7 @@ const WANTED_GUEST_DEPENDENCIES = [/^lib(c6|crypt1|gmp10|tomcrypt1|tommath1)$/, 
 /** Raise it when the way of unpacking changes; a change of the package list does so by itself. */
 const LAYOUT_VERSION = 2;
 
-const TOOLS = [
-  "etcd",
-  "etcdctl",
-  "busybox",
-  "prometheus",
-  "promtool",
-  "passt",
-  "nft",
-  "python3",
-  "umoci",
-  "docker-registry",
-];
+const TOOLS = ["etcd", "etcdctl", "busybox", "prometheus", "promtool", "nft", "python3", "umoci", "docker-registry"];
 const FILES = ["kernel/vmlinux", "kernel/version", "kernel/modules", "guest"];
 
 /**

@@ -63,7 +63,6 @@ test("the setup survives a kill and a second run, fills the cache, and does not 
     "bin/etcdctl",
     "bin/prometheus",
     "bin/promtool",
-    "bin/passt",
     "bin/python3",
     "bin/umoci",
     "bin/docker-registry",
