@@ -2,14 +2,16 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
+import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
 import { BlixardError } from "#base/errors.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { addImages, type ApplyScene, createApplyScene, vmTable } from "#test/support/apply-scene.ts";
 import { aKernel } from "#test/support/image-files.ts";
+import { startProjects } from "#test/support/project-scene.ts";
 
 const DATA = 'disks = [{ name = "data", size = "1GiB", persistent = true }]';
 
@@ -129,6 +131,23 @@ describe("apply", () => {
     const text = Array.from({ length: 1500 }, (_, n) => vmTable(`vm${n}`, `labels = { a = "${n}", b = "" }`)).join("");
     assert.match((await scene.diff(text)).output, /^1500 to create/m);
   });
+});
+
+test("the operator of a project can apply its export, but nothing beyond their rights", async (t) => {
+  const { api, owner, logIn, addImage } = await startProjects(t);
+  for (const project of ["shop", "blog"]) await owner.run(`project create ${project} --max-vms 5`);
+  await addImage("shop", "app");
+  const ada = await logIn("ada", "--role operator --project shop");
+  const file = join(api.directory, "shop.toml");
+  const exported = await ada.run("export");
+  await writeFile(file, exported + vmTable("web"));
+  await ada.run(`apply -f ${file}`);
+  const beyond = vmTable("open", "publish = [80]") + vmTable("spy", 'project = "blog"');
+  await writeFile(file, exported.replace("max_vms = 5", "max_vms = 50") + vmTable("fine") + beyond);
+  const errors = await ada.fail(`apply -f ${file}`);
+  assert.match(errors, /3 problems.*may not update a project.*vm open: publish: .*may not use ports.*no project blog/s);
+  assert.doesNotMatch(await ada.run("vm list"), /fine/);
+  assert.match(await ada.run("explain vm web"), /user ada \(shop\.toml\)/);
 });
 
 describe("networks in a file", () => {

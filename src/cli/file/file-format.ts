@@ -134,7 +134,7 @@ function networkValuesOf(network: VmNetwork): TableValues {
   }
 }
 
-export const vmFormat: TableFormat = {
+const vmFormat: TableFormat = {
   kind: "vm",
   description: "A VM, or several equal ones. The keys are the options of `vm create`.",
   keys: [
