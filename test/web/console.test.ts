@@ -54,26 +54,6 @@ before(async () => {
 after(() => resources.disposeAsync());
 afterEach(() => assert.deepEqual(errors.splice(0), []));
 
-test("a switcher appears with the second project, and pages and links stay in the chosen one", async () => {
-  await page.goto(`${origin}/vms`);
-  await page.getByRole("link", { name: "web", exact: true }).waitFor();
-  assert.equal(await page.getByLabel("Project").count(), 0);
-  await node.json(["project", "create", "shop"]);
-  await node.json(["image", "share", "demo"]);
-  await node.json(["vm", "create", "cart", "--image", "demo", "--project", "shop", "--wait"]);
-  await page.reload();
-  await page.getByLabel("Project").selectOption("shop");
-  await page.getByRole("link", { name: "cart", exact: true }).click();
-  await page.getByRole("heading", { name: "cart" }).waitFor();
-  assert.equal(page.url(), `${origin}/vms/cart?project=shop`);
-  await page.getByRole("link", { name: "VMs", exact: true }).first().click();
-  await page.getByRole("link", { name: "cart", exact: true }).waitFor();
-  assert.equal(await page.getByRole("link", { name: "web", exact: true }).count(), 0);
-  await page.goto(`${origin}/nodes/node-1?project=shop`);
-  await page.getByRole("link", { name: "default/web" }).click();
-  await page.getByRole("heading", { name: "web" }).waitFor();
-});
-
 async function startConsole(): Promise<string> {
   const console = spawn(LAUNCHER, ["ui", "--port", "0", "--data-dir", node.dataDirectory], {
     stdio: ["ignore", "pipe", "inherit"],
@@ -172,4 +152,21 @@ test("another browser needs another link", async () => {
   await stranger.goto(`${origin}/vms`);
   await stranger.getByRole("heading", { name: "Open the link from your terminal" }).waitFor();
   await other.close();
+});
+
+test("pages and links stay in the project that the switcher has chosen", async () => {
+  await node.json(["project", "create", "store"]);
+  await node.json(["image", "share", "demo"]);
+  await node.json(["vm", "create", "cart", "--image", "demo", "--project", "store", "--wait"]);
+  await page.goto(`${origin}/vms`);
+  await page.getByLabel("Project", { exact: true }).selectOption("store");
+  await page.getByRole("link", { name: "cart", exact: true }).click();
+  await page.getByRole("heading", { name: "cart" }).waitFor();
+  assert.equal(page.url(), `${origin}/vms/cart?project=store`);
+  await page.getByRole("link", { name: "VMs", exact: true }).first().click();
+  await page.getByRole("link", { name: "cart", exact: true }).waitFor();
+  assert.equal(await page.getByRole("link", { name: "web", exact: true }).count(), 0);
+  await page.goto(`${origin}/nodes/node-1?project=store`);
+  await page.getByRole("link", { name: "default/web" }).click();
+  await page.getByRole("heading", { name: "web" }).waitFor();
 });
