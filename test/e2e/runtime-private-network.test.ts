@@ -92,7 +92,7 @@ test("a guest keeps its address and its connections through a move, a restart of
   await ping();
 
   const clone = await create(one, template, "10.9.0.13");
-  assert.match(await runInGuest(one.runtime, clone.machine, "nc -w 1 db 8080"), /db-1 sees 10\.9\.0\.13/);
+  assert.match(await runInGuest(one.runtime, clone.machine, "nc db 8080 </dev/null"), /db-1 sees 10\.9\.0\.13/);
   for (const { telemetry } of [one.qemu, two.qemu]) {
     assert.deepEqual(
       telemetry.logs.filter(({ level }) => level === "warn" || level === "error"),
