@@ -61,7 +61,7 @@ function observeNetwork(observer: Observer, { view, open, problem, reading }: Ke
     const tapName = tapNameOf(id);
     const tap = reading.links.get(tapName);
     if (tap === undefined) continue;
-    const vm = { "blixard.vm.id": id, "blixard.vm.name": name };
+    const vm = { "blixard.vm.id": id, "blixard.vm.name": name, "blixard.project.name": view.network.project };
     // What the tap sends, the guest receives.
     observer.observe(vmNetworkIo, tap.sentBytes, { ...vm, "network.io.direction": "receive" });
     observer.observe(vmNetworkIo, tap.receivedBytes, { ...vm, "network.io.direction": "transmit" });

@@ -188,6 +188,7 @@ export const vmNetworkIo = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
     "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
   },
   seriesLimit: 50000,
@@ -204,6 +205,7 @@ export const vmNetworkDrops = {
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.network.drop_reason": { type: "string", requirement: "required", values: attributes["blixard.network.drop_reason"].values },
   },
   seriesLimit: 50000,

@@ -38,6 +38,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
       - { ref: network.io.direction, requirement_level: required }
 
   - id: metric.blixard.vm.network.drops
@@ -52,6 +53,7 @@ groups:
     attributes:
       - { ref: blixard.vm.id, requirement_level: required }
       - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.network.drop_reason, requirement_level: required }
 
   - id: metric.blixard.network.rule.hits
