@@ -1,7 +1,7 @@
 /**
- * `npm run demo`: three nodes form a cluster, one of them dies, and its VM starts on another. It runs the same commands
- * as a user (`bin/blixard`), with configurations in a temporary directory. Each node has its own loopback address. The
- * demo ends everything that it started: on Ctrl-C, or after the tour with `--once`.
+ * `npm run demo`: three nodes form a cluster and run a small service. One of them dies, the service keeps answering, and
+ * its VM starts on another node. It runs the same commands as a user (`bin/blixard`), with configurations in a temporary
+ * directory. The demo ends everything that it started: on Ctrl-C, or after the tour with `--once`.
  */
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -9,7 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { DemoNode } from "./demo/demo-node.ts";
-import { findNodeAddresses } from "./demo/loopback.ts";
+import { createDemoMachines, type DemoMachines } from "./demo/machines.ts";
+import { visit, visitDuring } from "./demo/visitor.ts";
 
 /** These timeouts only end a demo that hangs. Slow machines need much longer than fast ones. */
 const PATIENCE = "15m";
@@ -50,15 +51,16 @@ process.exitCode = await demo();
 async function demo(): Promise<number> {
   const directory = await mkdtemp(join(tmpdir(), "blixard-demo-"));
   const nodes: DemoNode[] = [];
+  await using resources = new AsyncDisposableStack();
   try {
-    const addresses = await findNodeAddresses();
+    const machines = resources.use(await createDemoMachines());
     nodes.push(
-      ...addresses.map(
-        (address, index) => new DemoNode({ name: `node-${index + 1}`, directory, address, signal: stopping.signal }),
+      ...machines.machines.map(
+        (machine, index) => new DemoNode({ name: `node-${index + 1}`, directory, machine, signal: stopping.signal }),
       ),
     );
     console.log(`Three nodes on this machine, with their data in ${directory}\n`);
-    await tour(nodes);
+    await tour(nodes, machines);
     if (!endsAfterTour) {
       console.log("\nCtrl-C ends all of it.");
       await once(stopping.signal, "abort");
@@ -76,31 +78,33 @@ async function demo(): Promise<number> {
   }
 }
 
-async function tour(nodes: readonly DemoNode[]): Promise<void> {
+async function tour(nodes: readonly DemoNode[], machines: DemoMachines): Promise<void> {
   const [first, ...others] = nodes;
   if (first === undefined) throw new TypeError("the demo has nodes");
   await formCluster(first, others);
   await step("blixard image import demo             (Debian kernel, busybox)", () =>
     first.blixard("image", "import", "demo"),
   );
-  const names = nodes.map((_, index) => `hello-${index + 1}`);
-  await step(`blixard vm create ${names.join(", ")}`, () => Promise.all(names.map((name) => createVm(first, name))));
-  await step("waiting until their guests say that they are ready", () =>
-    until(async () => (await listVms(first)).every(isRunning) || undefined),
-  );
+  const { freeAddress } = machines;
+  await createVms(first, freeAddress);
   await show(first, "vm", "list");
+  const serviceUrl = freeAddress && (await openService(first, `${await machines.urlOf(freeAddress, 80)}/?db`));
 
-  const lost = await pickNodeToLose(first, others);
-  const failover = await loseNode(first, lost);
-  await show(first, "vm", "list");
-  await show(first, "vm", "trace", failover.vm, "--operation", "move");
+  const { witness, lost } = await pickNodeToLose(nodes);
+  const lose = () => loseNode(witness, lost);
+  const [failover, visits] = serviceUrl === undefined ? [await lose()] : await visitDuring(serviceUrl, lose);
+  await show(witness, "vm", "list");
+  await show(witness, "vm", "trace", failover.vm, "--operation", "move");
   title("how long it took");
   console.log(failover.times.map(([seconds, what]) => `  ${seconds.toFixed(1).padStart(5)} s  ${what}`).join("\n"));
-  await showMetrics(first);
+  if (visits !== undefined) console.log(`\n  ${visits.failed} of ${visits.total} requests failed in this time`);
+  const metricsUrl = `${await machines.urlOf(witness.machine.host, witness.machine.metricsPort)}/metrics`;
+  await showMetrics(metricsUrl);
   title("where to look");
-  console.log(`  CLI      bin/blixard vm list --data-dir ${first.dataDirectory}`);
-  console.log(`  API      ${first.apiUrl}   (token: ${join(first.dataDirectory, "api-token")})`);
-  console.log(`  metrics  ${first.metricsUrl}`);
+  if (serviceUrl !== undefined) console.log(`  service  ${serviceUrl}`);
+  console.log(`  CLI      bin/blixard vm list --data-dir ${witness.dataDirectory}`);
+  console.log(`  console  bin/blixard ui --data-dir ${witness.dataDirectory}`);
+  console.log(`  metrics  ${metricsUrl}`);
 }
 
 async function formCluster(first: DemoNode, others: readonly DemoNode[]): Promise<void> {
@@ -121,21 +125,58 @@ async function formCluster(first: DemoNode, others: readonly DemoNode[]): Promis
   );
 }
 
-function createVm(node: DemoNode, name: string): Promise<string> {
-  const spec = ["--image", "demo", "--memory", "128MiB", "--boot-timeout", PATIENCE, "--publish", "0:80"];
-  return node.blixard("vm", "create", name, ...spec);
+/** @param address of the service. Undefined: the nodes cannot have private networks */
+async function createVms(node: DemoNode, address: string | undefined): Promise<void> {
+  const network = address === undefined ? "" : " --network shop";
+  const commands = [
+    `vm create db --image demo${network} --label app=db`,
+    `vm create web --image demo${network} --label app=web --count 2`,
+  ];
+  if (address === undefined) console.log("  Without root, the VMs have no private network and no service.");
+  else {
+    commands.unshift("network create shop");
+    commands.push(
+      "network allow shop --from app=web --to app=db --port 80",
+      `service create web --network shop --select app=web --port 80 --check tcp --address ${address}`,
+    );
+  }
+  for (const command of commands) {
+    const more = command.startsWith("vm") ? ["--memory", "128MiB", "--boot-timeout", PATIENCE] : [];
+    await step(`blixard ${command}`, () => node.blixard(...command.split(" "), ...more));
+  }
+  await step("waiting until their guests say that they are ready", () =>
+    until(async () => (await listVms(node)).every(isRunning) || undefined),
+  );
+}
+
+async function openService(node: DemoNode, url: string): Promise<string> {
+  const answers = new Set<string>();
+  await step("waiting until both web VMs have answered at the service's address", () =>
+    until(async () => {
+      const names = await visit(url);
+      if (names.length > 0) answers.add(names.join(" answers, and has asked "));
+      return answers.size === 2 || undefined;
+    }),
+  );
+  title(`curl '${url}'`);
+  console.log([...answers].toSorted().join("\n"));
+  await show(node, "explain", "connection", "web-1", "db:80");
+  return url;
 }
 
 function isRunning({ status }: Vm): boolean {
   return status?.state === "VM_STATE_RUNNING";
 }
 
-/** Any node with a VM, except the first one, which the user is shown. */
-async function pickNodeToLose(first: DemoNode, others: readonly DemoNode[]): Promise<DemoNode> {
-  const vms = await listVms(first);
-  const lost = others.findLast(({ name }) => vms.some(({ status }) => status?.nodeId === name));
-  if (lost === undefined) throw new Error(`all VMs run on ${first.name}`);
-  return lost;
+/** The service has only one db, so the node of a web VM dies. */
+async function pickNodeToLose(nodes: readonly DemoNode[]): Promise<{ witness: DemoNode; lost: DemoNode }> {
+  const vms = nodes[0] === undefined ? [] : await listVms(nodes[0]);
+  const has = (node: DemoNode, prefix: string): boolean =>
+    vms.some(({ name, status }) => name.startsWith(prefix) && status?.nodeId === node.name);
+  const witness = nodes.find((node) => has(node, "db"));
+  const lost = nodes.findLast((node) => node !== witness && has(node, "web"));
+  if (witness === undefined || lost === undefined) throw new Error("all VMs run on one node");
+  return { witness, lost };
 }
 
 interface Failover {
@@ -177,9 +218,9 @@ async function listVms(node: DemoNode): Promise<readonly Vm[]> {
   return vms;
 }
 
-async function showMetrics(node: DemoNode): Promise<void> {
-  title(`curl ${node.metricsUrl}`);
-  const lines = (await (await fetch(node.metricsUrl, { signal: stopping.signal })).text()).split("\n");
+async function showMetrics(url: string): Promise<void> {
+  title(`curl ${url}`);
+  const lines = (await (await fetch(url, { signal: stopping.signal })).text()).split("\n");
   const shown = shownMetrics.flatMap((start) => lines.find((line) => line.startsWith(start)) ?? []);
   console.log(shown.slice(0, METRIC_LINES).join("\n"));
 }

@@ -2,11 +2,13 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFile, rm, writeFile } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
+import { type IncomingMessage, request } from "node:http";
 import { join, resolve } from "node:path";
+import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { currentUserId, resolveRunDirectory } from "../../src/config/paths.ts";
-import type { NodeAddress } from "./loopback.ts";
+import type { DemoMachine } from "./machines.ts";
 import { killNode } from "./process-tree.ts";
 
 const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
@@ -19,13 +21,15 @@ const environment = Object.fromEntries(
 export interface DemoNodeOptions {
   readonly name: string;
   readonly directory: string;
-  readonly address: NodeAddress;
+  readonly machine: DemoMachine;
   readonly signal: AbortSignal;
 }
 
 export class DemoNode {
   readonly name: string;
   readonly dataDirectory: string;
+  readonly machine: DemoMachine;
+  readonly #runDirectory: string;
   readonly #configFile: string;
   readonly #options: DemoNodeOptions;
   #daemon: ChildProcess | undefined;
@@ -34,29 +38,24 @@ export class DemoNode {
   constructor(options: DemoNodeOptions) {
     this.name = options.name;
     this.dataDirectory = join(options.directory, options.name);
+    this.machine = options.machine;
+    this.#runDirectory = resolveRunDirectory(this.dataDirectory, environment, currentUserId());
     this.#configFile = join(options.directory, `${options.name}.toml`);
     this.#options = options;
   }
 
-  get apiUrl(): string {
-    return `http://${this.#options.address.host}:${this.#options.address.apiPort}`;
-  }
-
-  get metricsUrl(): string {
-    return `http://${this.#options.address.host}:${this.#options.address.metricsPort}/metrics`;
-  }
-
   /** Returns when the node is ready. */
   async start(...args: string[]): Promise<void> {
-    const { address, name, signal } = this.#options;
+    const { machine, name, signal } = this.#options;
     await writeFile(
       this.#configFile,
-      `[node]\nid = "${name}"\nbind = "${address.host}:${address.apiPort}"\ndata_dir = "${this.dataDirectory}"\n\n` +
-        `[observability.metrics.http_server]\nbind = "${address.host}:${address.metricsPort}"\n`,
+      `[node]\nid = "${name}"\nbind = "${machine.host}:${machine.apiPort}"\ndata_dir = "${this.dataDirectory}"\n\n` +
+        `[observability.metrics.http_server]\nbind = "${machine.host}:${machine.metricsPort}"\n`,
     );
     signal.throwIfAborted();
     // In a separate process group, so that Ctrl-C reaches only this script, which then stops everything in order.
-    const daemon = spawn(LAUNCHER, ["node", "run", "--config", this.#configFile, ...args], {
+    const [program = "", ...words] = [...machine.prefix, LAUNCHER, "node", "run", "--config", this.#configFile];
+    const daemon = spawn(program, [...words, ...args], {
       detached: true,
       env: environment,
       stdio: ["ignore", "pipe", "pipe"],
@@ -83,27 +82,24 @@ export class DemoNode {
 
   /** Calls the API as a script does, for example `VmService/ListVms`. Unlike a command, this needs no process. */
   async call<T>(method: string): Promise<T> {
-    const token = (await readFile(join(this.dataDirectory, "api-token"), "utf8")).trim();
-    const response = await fetch(`${this.apiUrl}/blixard.v1.${method}`, {
-      method: "POST",
-      headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
-      body: "{}",
-      signal: this.#options.signal,
-    });
-    if (!response.ok) throw new Error(`${method}: ${await response.text()}`);
-    return (await response.json()) as T;
+    const socketPath = join(this.#runDirectory, "api.sock");
+    const options = { socketPath, path: `/blixard.v1.${method}`, method: "POST", signal: this.#options.signal };
+    const call = request({ ...options, headers: { "content-type": "application/json" } }).end("{}");
+    const [response] = (await once(call, "response")) as [IncomingMessage];
+    const body = await text(response);
+    if (response.statusCode !== 200) throw new Error(`${method}: ${body}`);
+    return JSON.parse(body) as T;
   }
 
   /** Ends the node like a power failure. Its data remains. */
   async kill(): Promise<number> {
     const pid = this.#daemon?.pid;
-    return pid === undefined ? 0 : killNode(pid, this.dataDirectory);
+    return pid === undefined ? 0 : killNode(pid, [this.dataDirectory, this.#runDirectory]);
   }
 
   async remove(): Promise<void> {
     await this.kill();
-    const runDirectory = resolveRunDirectory(this.dataDirectory, environment, currentUserId());
-    await rm(runDirectory, { recursive: true, force: true });
+    await rm(this.#runDirectory, { recursive: true, force: true });
     await rm(this.dataDirectory, { recursive: true, force: true, maxRetries: 5 });
   }
 }

@@ -8,12 +8,11 @@ interface Process {
   readonly commandLine: string;
 }
 
-/** Kills the daemon, its etcd member, the guardian and its guests. @returns the number of processes */
-export async function killNode(daemonPid: number, dataDirectory: string): Promise<number> {
+/** Kills the daemon, and all that runs with the node's directories. @returns the number of processes */
+export async function killNode(daemonPid: number, directories: readonly string[]): Promise<number> {
   const processes = await listProcesses();
-  // The guardian outlives the daemon, so it may have another parent.
-  const guardianArgument = `--state-dir=${dataDirectory}/`;
-  const tree = processes.filter(({ pid, commandLine }) => pid === daemonPid || commandLine.includes(guardianArgument));
+  // The guardian and the programs of networks outlive the daemon, so they may have another parent.
+  const tree = processes.filter(({ pid, commandLine }) => pid === daemonPid || directories.some((directory) => commandLine.includes(`${directory}/`)));
   // The loop also visits children that it adds.
   for (const { pid } of tree) {
     tree.push(...processes.filter((each) => each.parentPid === pid && !tree.includes(each)));

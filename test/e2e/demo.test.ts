@@ -44,16 +44,21 @@ async function leavesNothing(output: string): Promise<void> {
   }
 }
 
-test("the demo loses a node, shows how its VM restarts on another one, and ends by itself", async () => {
+test("the demo loses a node, keeps its service, shows how the VM restarts on another node, and ends by itself", async () => {
   const { exitCode, output } = await runDemo(["--once"]);
   assert.equal(exitCode, 0, output);
   const [before = "", after = ""] = output.split("kill -9");
-  const lost = /that (node-[23]) runs/.exec(after)?.[1] ?? "";
-  assert.match(before, new RegExp(`^hello-\\d +running +${lost} `, "m"));
-  assert.equal(after.match(/^hello-\d +running +node-\d /gm)?.length, 3, output);
-  assert.doesNotMatch(after, new RegExp(`^hello-\\d +running +${lost} `, "m"));
+  const lost = /that (node-\d) runs/.exec(after)?.[1] ?? "";
+  assert.match(before, new RegExp(`^web-\\d +running +${lost} `, "m"));
+  assert.equal(after.match(/^(web-\d|db) +running +node-\d /gm)?.length, 3, output);
+  assert.doesNotMatch(after, new RegExp(`^web-\\d +running +${lost} `, "m"));
   for (const span of ["vm.place", "vm.start", "qemu.spawn", "guest.kernel", "guest.ready"]) {
     assert.ok(after.includes(span), span);
+  }
+  if (process.getuid?.() === 0) {
+    assert.match(before, /^web-1 answers, and has asked db\nweb-2 answers, and has asked db$[^]*^web-1 can reach db:80$/m);
+    const [, failed, total] = /(\d+) of (\d+) requests failed/.exec(after) ?? [];
+    assert.ok(Number(failed) < Number(total), output);
   }
   assert.equal(after.match(/^blixard_\w+(\{.*\})? \S+$/gm)?.length, 8, output);
   await leavesNothing(output);

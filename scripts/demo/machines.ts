@@ -1,0 +1,61 @@
+// Where the nodes of the demo run. With root, each has a network namespace, and they share a LAN that the real machine
+// does not see. Without root, each has a loopback address, and there are no private networks.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { join } from "node:path";
+import { createMachineNetwork } from "#test/cluster/support/machine-network.ts";
+import { findNodeAddresses, type NodeAddress } from "./loopback.ts";
+
+export interface DemoMachine extends NodeAddress {
+  /** Of commands that run on it. */
+  readonly prefix: readonly string[];
+}
+
+export interface DemoMachines extends AsyncDisposable {
+  readonly machines: readonly DemoMachine[];
+  /** A free address of the LAN. Undefined: there is no LAN. */
+  readonly freeAddress: string | undefined;
+  /** The URL at which this machine reaches a port of the demo. */
+  urlOf(host: string, port: number): Promise<string>;
+}
+
+const NODE_COUNT = 3;
+const CLIENT = NODE_COUNT + 1;
+
+export async function createDemoMachines(): Promise<DemoMachines> {
+  const lan = process.getuid?.() === 0 ? await createMachineNetwork(CLIENT).catch(() => undefined) : undefined;
+  if (lan === undefined) {
+    return {
+      machines: (await findNodeAddresses()).map((address) => ({ ...address, prefix: [] })),
+      freeAddress: undefined,
+      urlOf: async (host, port) => `http://${host}:${port}`,
+      [Symbol.asyncDispose]: async () => undefined,
+    };
+  }
+  const [program = "", ...words] = [...lan.prefix(CLIENT), process.execPath, join(import.meta.dirname, "relay.ts")];
+  const relay = spawn(program, words, { detached: true, stdio: ["ignore", "ignore", "inherit", "ipc"] });
+  return {
+    machines: Array.from({ length: NODE_COUNT }, (_, index) => ({
+      host: lan.address(index + 1),
+      apiPort: 7001,
+      metricsPort: 9090,
+      prefix: lan.prefix(index + 1),
+    })),
+    freeAddress: lan.address(1).replace(/\d+$/, "100"),
+    async urlOf(host, port) {
+      const server = createServer().listen(0, "127.0.0.1");
+      await once(server, "listening");
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      relay.send({ host, port }, server);
+      await once(relay, "message");
+      server.close();
+      return url;
+    },
+    async [Symbol.asyncDispose]() {
+      relay.kill("SIGKILL");
+      await lan[Symbol.asyncDispose]();
+    },
+  };
+}
