@@ -3,6 +3,7 @@ import type { GeneratedFiles } from "../generate/output.ts";
 import { consensusDashboard } from "./consensus.ts";
 import { buildDashboard } from "./dashboard.ts";
 import { fleetDashboard } from "./fleet.ts";
+import { networksDashboard } from "./networks.ts";
 import { nodeDashboard } from "./node.ts";
 import { peersDashboard } from "./peers.ts";
 import { rpcDashboard } from "./rpc.ts";
@@ -19,6 +20,7 @@ export function generateDashboards(): GeneratedFiles {
     consensusDashboard(),
     rpcDashboard(),
     peersDashboard(),
+    networksDashboard(),
     telemetryDashboard(),
   ];
   return new Map(

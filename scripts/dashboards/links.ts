@@ -9,6 +9,7 @@ export const uids = {
   consensus: "blixard-consensus",
   rpc: "blixard-rpc",
   peers: "blixard-peers",
+  networks: "blixard-networks",
   telemetry: "blixard-telemetry",
 } as const;
 

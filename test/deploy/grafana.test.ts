@@ -233,6 +233,8 @@ describe("with a real node and a real guest", () => {
     "blixard-telemetry: Measurements and ends of series",
     "blixard-telemetry: Refused or aborted",
   ];
+  /** This node has no private network either. */
+  const isEmptyHere = (name: string): boolean => emptyHere.includes(name) || name.startsWith("blixard-networks: ");
 
   /** Long enough that two servers with all rules do not keep a processor busy. */
   const intervalSeconds = 5;
@@ -336,11 +338,11 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
         await waitFor("every panel to have data", async () => {
           for (const query of open)
             if (!(await isEmpty(server, query)) && query.panel !== undefined) waiting.delete(query.panel.name);
-          open = open.filter(({ panel }) => waiting.has(panel?.name ?? "") && !emptyHere.includes(panel?.name ?? ""));
+          open = open.filter(({ panel }) => waiting.has(panel?.name ?? "") && !isEmptyHere(panel?.name ?? ""));
           return open.length === 0;
         });
       } catch (error) {
-        const unexpected = [...waiting.keys()].filter((name) => !emptyHere.includes(name));
+        const unexpected = [...waiting.keys()].filter((name) => !isEmptyHere(name));
         throw new Error(`panels without data: ${unexpected.join("; ")}`, { cause: error });
       }
       for (const { name, description = "" } of waiting.values()) assert.match(description, /\n\nEmpty until /, name);

@@ -30,6 +30,7 @@ const nodeLoss = { why: "needs a node that is lost with its VMs; test/simulation
 const diskFault = { why: "needs a host's disk that is full; test/e2e/guest-states.test.ts has one" };
 const programEnd = { why: "needs the program of a container image; test/e2e/container-image.test.ts" };
 const inNetwork = { why: "needs a private network; test/integration/network-edge.test.ts" };
+const onServers = { why: "needs a private network; test/integration/networks.test.ts" };
 const place = { why: "only in a container, or where the firmware says it; src/telemetry/resource", varies: true };
 const mistake = { why: "only when a program measures what is no number; src/telemetry/metrics has the tests" };
 
@@ -73,6 +74,9 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "attribute blixard.network.check.result": inNetwork,
   "attribute blixard.network.published.address": inNetwork,
   "attribute blixard.network.published.result": inNetwork,
+  "metric blixard.service.member.count": onServers,
+  "metric blixard.network.address.utilization": onServers,
+  "attribute blixard.service.member.state": onServers,
   "span node.lost": nodeLoss,
   "span vm.migrate": migration,
   "span vm.receive": migration,

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { describe, test, type TestContext } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
+import { observeCluster } from "#daemon/server/observe-cluster.ts";
+import { networkAddressUtilization, serviceMemberCount } from "#gen/telemetry/metrics.ts";
 import { addressScope, networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
@@ -231,6 +233,17 @@ describe("rules and services", () => {
     await succeed("vm restart web-1");
     assert.match(await succeed("service get web"), /gets none: it is about to stop/);
   });
+});
+
+test("servers report how many VMs each service has, and how full each network is", async (context) => {
+  const { api, succeed } = await prepareShop(context);
+  await succeed("vm create web-2 --image demo --network shop --label app=web");
+  await succeed("service create web --network shop --select app=web --port 80");
+  using _ = observeCluster(api);
+  await api.telemetry.collect();
+  const series = api.telemetry.series(serviceMemberCount);
+  assert.deepEqual(series.map(({ attributes, value }) => [attributes["blixard.service.member.state"], value]).toSorted(), [["idle", 1], ["serving", 1]]);
+  assert.equal(api.telemetry.series(networkAddressUtilization)[0]?.value, 4 / 65_023);
 });
 
 describe("explain connection", () => {

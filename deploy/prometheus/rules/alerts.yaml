@@ -205,6 +205,40 @@ groups:
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-unresponsive.md'
 
       # Every server reports it.
+      - alert: BlixardServiceDown
+        expr: |
+          max by (job, blixard_project_name, blixard_service_name) (blixard_service_member_count{blixard_service_member_state="serving"}) == 0
+          and max by (job, blixard_project_name, blixard_service_name) (blixard_service_member_count{blixard_service_member_state="idle"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No VM of service {{ $labels.blixard_service_name }} takes connections'
+          description: 'All VMs that it selects are down or fail its check.'
+          run: 'blixard service get {{ $labels.blixard_service_name }} --project {{ $labels.blixard_project_name }}'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/service-down.md'
+
+      - alert: BlixardFloatingAddressLost
+        expr: |
+          sum by (job, blixard_project_name, blixard_network_name, blixard_service_name) (blixard_network_floating_address_held) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No node has the floating address of service {{ $labels.blixard_service_name }}'
+          description: 'Clients that use this address get no answer.'
+          run: 'blixard network check {{ $labels.blixard_network_name }} --project {{ $labels.blixard_project_name }}'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/floating-address-lost.md'
+
+      - alert: BlixardNetworkProgramDown
+        expr: |
+          blixard_network_program_up == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The {{ $labels.blixard_network_program }} of network {{ $labels.blixard_network_name }} does not run on {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }}'
+          description: 'Names, egress or a published service do not work on this node.'
+          run: 'blixard network check {{ $labels.blixard_network_name }} --project {{ $labels.blixard_project_name }}'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/network-program-down.md'
+
       - alert: BlixardProjectQuotaNearlyFull
         expr: |
           max by (job, blixard_project_name, blixard_project_resource) (blixard_project_quota_utilization_ratio) >= 0.9

@@ -1,6 +1,7 @@
 /** Metrics about the cluster from the watch cache. */
 import {
   imageCount,
+  networkAddressUtilization,
   projectDiskLimit,
   projectDiskUsage,
   projectMemoryLimit,
@@ -10,8 +11,14 @@ import {
   projectVcpuUsage,
   projectVmLimit,
   projectVmUsage,
+  serviceMemberCount,
 } from "#gen/telemetry/metrics.ts";
+import { addressScope, networkKind, networkOf, vmsIn } from "#kinds/network.ts";
 import { projectKind, quotasOf } from "#kinds/project.ts";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { addressCountOf } from "#model/network/plan-address.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import { healthOf, serves } from "#model/network/service-members.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { Observer, Telemetry } from "#telemetry/port.ts";
@@ -34,12 +41,13 @@ export function observeCluster({
 }): Disposable {
   return telemetry.metrics.observeGroup({
     name: "cluster",
-    metrics: [imageCount, projectQuotaUtilization, ...resources.flatMap(({ usage, limit }) => [usage, limit])],
+    metrics: [imageCount, projectQuotaUtilization, networkAddressUtilization, serviceMemberCount, ...resources.flatMap(({ usage, limit }) => [usage, limit])],
     intervalMs: INTERVAL_MS,
     timeoutMs: INTERVAL_MS,
     collect: async (observer) => {
       observer.observe(imageCount, cache.snapshot().images.size, {});
       observeProjects(observer, cache.snapshot());
+      observeNetworks(observer, cache.snapshot());
     },
   });
 }
@@ -57,6 +65,24 @@ function observeProjects(observer: Observer, view: StoreView): void {
         ...attributes,
         "blixard.project.resource": name,
       });
+    }
+  }
+}
+
+function observeNetworks(observer: Observer, view: StoreView): void {
+  const services = Map.groupBy(view.objects(serviceKind).map(serviceOf), ({ networkId }) => networkId);
+  for (const network of view.objects(networkKind)) {
+    const { id, name, project, range } = networkOf(network);
+    const attributes = { "blixard.project.name": project, "blixard.network.name": name };
+    observer.observe(networkAddressUtilization, view.claims(addressScope(id)).size / addressCountOf(range), attributes);
+    if (!services.has(id)) continue;
+    const members = Array.from(vmsIn(view, network), (vm) => ({ ...healthOf(vm), labels: vm.intent.spec.labels }));
+    for (const service of services.get(id) ?? []) {
+      const selected = members.filter(({ labels }) => selects(service.selector, labels));
+      const serving = selected.filter((member) => serves(service, member)).length;
+      const own = { ...attributes, "blixard.service.name": service.name };
+      observer.observe(serviceMemberCount, serving, { ...own, "blixard.service.member.state": "serving" });
+      observer.observe(serviceMemberCount, selected.length - serving, { ...own, "blixard.service.member.state": "idle" });
     }
   }
 }
