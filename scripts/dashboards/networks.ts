@@ -8,7 +8,7 @@ import {
   networkPublishedConnections,
   networkRuleHits,
   networkSynced,
-  serviceMemberCount,
+  networkServiceMemberCount,
   vmNetworkDrops,
   vmNetworkIo,
 } from "../../src/gen/telemetry/metrics.ts";
@@ -26,7 +26,8 @@ export function networksDashboard(): DashboardSpec {
   return {
     uid: uids.networks,
     title: "Blixard / Networks",
-    description: "Private networks and their services. For one connection, run `blixard explain connection VM HOST:PORT`.",
+    description:
+      "Private networks and their services. For one connection, run `blixard explain connection VM HOST:PORT`.",
     variables: [projectVariable()],
     rows: [services(), traffic(), nodes()],
   };
@@ -46,7 +47,7 @@ function services(): Row {
       lines(
         { title: "VMs of each service", description: "`blixard service get NAME` says why a VM is idle.", min: 0 },
         members,
-        max(members, select(serviceMemberCount)),
+        max(members, select(networkServiceMemberCount)),
       ),
       lines(
         {
@@ -81,17 +82,32 @@ function traffic(): Row {
         topk(10, sum(bytes, rate(vmNetworkIo))),
       ),
       lines(
-        { title: "Dropped packets", description: "`blixard network flows NAME --refused` shows who sent them.", unit: "pps", width },
+        {
+          title: "Dropped packets",
+          description: "`blixard network flows NAME --refused` shows who sent them.",
+          unit: "pps",
+          width,
+        },
         drops,
         topk(10, sum(drops, rate(vmNetworkDrops))),
       ),
       lines(
-        { title: "Connections that each rule allows", description: "A rule that stays at 0 may not be needed.", unit: "ops", width },
+        {
+          title: "Connections that each rule allows",
+          description: "A rule that stays at 0 may not be needed.",
+          unit: "ops",
+          width,
+        },
         rules,
         sum(rules, rate(networkRuleHits)),
       ),
       lines(
-        { title: "DNS queries", description: "`unknown`: a guest asks for a name that does not exist.", unit: "ops", width },
+        {
+          title: "DNS queries",
+          description: "`unknown`: a guest asks for a name that does not exist.",
+          unit: "ops",
+          width,
+        },
         queries,
         sum(queries, rate(networkDnsQueries)),
       ),
@@ -122,7 +138,13 @@ function nodes(): Row {
         failing(select(networkProgramUp)),
       ),
       lines(
-        { title: "Addresses in use", description: "A full network takes no more VMs.", unit: "percentunit", width: 6, min: 0 },
+        {
+          title: "Addresses in use",
+          description: "A full network takes no more VMs.",
+          unit: "percentunit",
+          width: 6,
+          min: 0,
+        },
         NETWORK,
         max(NETWORK, select(networkAddressUtilization)),
       ),

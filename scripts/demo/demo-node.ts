@@ -54,7 +54,7 @@ export class DemoNode {
     );
     signal.throwIfAborted();
     // In a separate process group, so that Ctrl-C reaches only this script, which then stops everything in order.
-    const [program = "", ...words] = [...machine.prefix, LAUNCHER, "node", "run", "--config", this.#configFile];
+    const [program, ...words] = [...machine.prefix, LAUNCHER, "node", "run", "--config", this.#configFile];
     const daemon = spawn(program, [...words, ...args], {
       detached: true,
       env: environment,

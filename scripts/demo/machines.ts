@@ -34,7 +34,7 @@ export async function createDemoMachines(): Promise<DemoMachines> {
       [Symbol.asyncDispose]: async () => undefined,
     };
   }
-  const [program = "", ...words] = [...lan.prefix(CLIENT), process.execPath, join(import.meta.dirname, "relay.ts")];
+  const [program, ...words] = [...lan.prefix(CLIENT), process.execPath, join(import.meta.dirname, "relay.ts")];
   const relay = spawn(program, words, { detached: true, stdio: ["ignore", "ignore", "inherit", "ipc"] });
   return {
     machines: Array.from({ length: NODE_COUNT }, (_, index) => ({

@@ -12,7 +12,10 @@ interface Process {
 export async function killNode(daemonPid: number, directories: readonly string[]): Promise<number> {
   const processes = await listProcesses();
   // The guardian and the programs of networks outlive the daemon, so they may have another parent.
-  const tree = processes.filter(({ pid, commandLine }) => pid === daemonPid || directories.some((directory) => commandLine.includes(`${directory}/`)));
+  const tree = processes.filter(
+    ({ pid, commandLine }) =>
+      pid === daemonPid || directories.some((directory) => commandLine.includes(`${directory}/`)),
+  );
   // The loop also visits children that it adds.
   for (const { pid } of tree) {
     tree.push(...processes.filter((each) => each.parentPid === pid && !tree.includes(each)));

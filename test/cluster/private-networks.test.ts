@@ -24,7 +24,11 @@ const stream = (host: string, port: number): string =>
   `{ ${count}; } | nc ${host} ${port} | { n=0; while read -r i && [ $i = $((n += 1)) ]; do echo "${host} echoed $i"; done; echo "${host} BROKE"; }`;
 const programs = {
   db: ["nc -ll -p 7000 -e cat"],
-  web: [stream("db", 7000), stream("data", 5000), `nc -ll -p 7001 -e sh -c 'read -r line; echo "heard $line" >/dev/console'`],
+  web: [
+    stream("db", 7000),
+    stream("data", 5000),
+    `nc -ll -p 7001 -e sh -c 'read -r line; echo "heard $line" >/dev/console'`,
+  ],
   worker: ["while :; do nc -w 2 web 7001 </proc/sys/kernel/random/boot_id; sleep 1; done"],
   spy: [
     "while :; do for n in 2 3 4 5 6; do ip address | grep -q 10.9.0.$n/ || ! ping -c 1 -W 1 10.9.0.$n >/dev/null 2>&1 || echo CROSSED; done; echo tried all; sleep 5; done",
@@ -53,14 +57,12 @@ test("connections survive moves, networks stay sealed, and only the newest guest
       else await step(`the worker's node ${failure}`, () => failOver(scene, failure));
     }
 
-    await step("each daemon is killed, and traffic goes on without it", () => restartDaemons(scene));
+    await step("each daemon is killed", () => restartDaemons(scene));
     await step("the programs of the networks are killed", () => killNetworkPrograms(cluster));
     await step("the quorum is lost", () => loseQuorum(scene));
 
     await scene.blixard("network revoke shop --from app=web --to app=db --port 7000");
-    await waitFor("the refused streams to be counted", async () =>
-      /^web +db +7000\/tcp +refused/m.test(await scene.blixard("network flows shop --refused")),
-    );
+    await waitFor("both streams to end", async () => (await scene.logOf("web")).match(/BROKE/g)?.length === 2);
   }));
 
 type Scene = Awaited<ReturnType<typeof prepare>>;
@@ -74,7 +76,9 @@ async function prepare(cluster: TestCluster) {
     return stdout;
   }
   const vm = (name: string): Promise<Vm> =>
-    waitFor(`a server to list ${name}`, async () => (await witness.vms().catch(() => [])).find((each) => each.name === name));
+    waitFor(`a server to list ${name}`, async () =>
+      (await witness.vms().catch(() => [])).find((each) => each.name === name),
+    );
   const machineOf = async (name: string) => cluster.machineOf((await vm(name)).status?.nodeId ?? "");
   const logOf = (name: string): Promise<string> =>
     waitFor(`the log of ${name}`, async () => {
@@ -94,8 +98,14 @@ async function prepare(cluster: TestCluster) {
     assert.doesNotMatch(web, /BROKE/, web.slice(-2_000));
     assert.doesNotMatch(spy, /CROSSED/);
     const guests = heardIn(web).filter((bootId, index, all) => bootId !== all[index - 1]);
-    assert.equal(new Set(guests).size, guests.length, `an earlier guest of the worker was heard again: ${guests.join()}`);
-    return [/db echoed/g, /data echoed/g, /heard \w/g, /tried all/g].map((line) => (web + spy).match(line)?.length ?? 0);
+    assert.equal(
+      new Set(guests).size,
+      guests.length,
+      `an earlier guest of the worker was heard again: ${guests.join()}`,
+    );
+    return [/db echoed/g, /data echoed/g, /heard \w/g, /tried all/g].map(
+      (line) => (web + spy).match(line)?.length ?? 0,
+    );
   }
 
   await importDemoImage(witness.node);
@@ -115,13 +125,16 @@ async function prepare(cluster: TestCluster) {
     blixard,
     vm,
     machineOf,
+    logOf,
     lastHeard: async () => heardIn(await logOf("web")).at(-1),
     /** Commands go to this machine from now on. */
     watchFrom: (machine: ClusterMachine) => void (witness = machine),
     addresses: async () => Object.fromEntries((await witness.vms()).map(({ name, address }) => [name, address])),
     async waitForTraffic(): Promise<void> {
       const before = await readProgress();
-      await waitFor("all guests to go on", async () => (await readProgress()).every((lines, index) => lines > (before[index] ?? 0)));
+      await waitFor("all guests to go on", async () =>
+        (await readProgress()).every((lines, index) => lines > (before[index] ?? 0)),
+      );
     },
   };
 }
@@ -133,7 +146,10 @@ function heardIn(log: string): readonly string[] {
 /** The kernel and `explain connection` give the same answers. */
 async function assertRules({ run, blixard }: Scene): Promise<void> {
   assert.match(await blixard("explain connection web data:5000"), /^web can reach data:5000\n/);
-  const attempt = await blixard("vm exec worker -- sh -c", "ping -c 1 db.shop.internal && echo hello | nc -w 2 db 7000; echo status $?");
+  const attempt = await blixard(
+    "vm exec worker -- sh -c",
+    "ping -c 1 db.shop.internal && echo hello | nc -w 2 db 7000; echo status $?",
+  );
   assert.match(attempt, /1 packets received[^]*status 1\n/);
   assert.match((await run("explain connection worker db:7000")).stdout, /^worker cannot reach db:7000: no rule allows/);
   assert.match(await blixard("network flows shop"), /^worker +db +7000\/tcp +refused[^]*^web +db +7000\/tcp +allowed/m);
@@ -179,10 +195,10 @@ async function restartDaemons(scene: Scene): Promise<void> {
 
 /** The worker asks for the name of web before each connection, so it goes on only when they are back. */
 async function killNetworkPrograms({ machines }: TestCluster): Promise<void> {
-  for (const { node } of machines) {
-    const pids = await pidsMentioning(`${await node.runDirectory()}/networks`);
-    for (const pid of pids) process.kill(pid, "SIGKILL");
-  }
+  const directories = await Promise.all(machines.map(async ({ node }) => `${await node.runDirectory()}/edge`));
+  const pids = await pidsMentioning(...directories);
+  assert.ok(pids.length > 0);
+  for (const pid of pids) process.kill(pid, "SIGKILL");
 }
 
 async function loseQuorum(scene: Scene): Promise<void> {

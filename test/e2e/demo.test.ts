@@ -56,7 +56,10 @@ test("the demo loses a node, keeps its service, shows how the VM restarts on ano
     assert.ok(after.includes(span), span);
   }
   if (process.getuid?.() === 0) {
-    assert.match(before, /^web-1 answers, and has asked db\nweb-2 answers, and has asked db$[^]*^web-1 can reach db:80$/m);
+    assert.match(
+      before,
+      /^web-1 answers, and has asked db\nweb-2 answers, and has asked db$[^]*^web-1 can reach db:80$/m,
+    );
     const [, failed, total] = /(\d+) of (\d+) requests failed/.exec(after) ?? [];
     assert.ok(Number(failed) < Number(total), output);
   }

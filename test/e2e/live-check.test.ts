@@ -74,7 +74,7 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "attribute blixard.network.check.result": inNetwork,
   "attribute blixard.network.published.address": inNetwork,
   "attribute blixard.network.published.result": inNetwork,
-  "metric blixard.service.member.count": onServers,
+  "metric blixard.network.service.member.count": onServers,
   "metric blixard.network.address.utilization": onServers,
   "attribute blixard.service.member.state": onServers,
   "span node.lost": nodeLoss,

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { describe, test, type TestContext } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
 import { observeCluster } from "#daemon/server/observe-cluster.ts";
-import { networkAddressUtilization, serviceMemberCount } from "#gen/telemetry/metrics.ts";
+import { networkAddressUtilization, networkServiceMemberCount } from "#gen/telemetry/metrics.ts";
 import { addressScope, networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import type { NodeRegistration } from "#model/cluster/node.ts";
@@ -241,8 +241,9 @@ test("servers report how many VMs each service has, and how full each network is
   await succeed("service create web --network shop --select app=web --port 80");
   using _ = observeCluster(api);
   await api.telemetry.collect();
-  const series = api.telemetry.series(serviceMemberCount);
-  assert.deepEqual(series.map(({ attributes, value }) => [attributes["blixard.service.member.state"], value]).toSorted(), [["idle", 1], ["serving", 1]]);
+  const series = api.telemetry.series(networkServiceMemberCount);
+  const counts = series.map(({ attributes, value }) => [attributes["blixard.service.member.state"], value]);
+  assert.deepEqual(Object.fromEntries(counts), { serving: 1, idle: 1 });
   assert.equal(api.telemetry.series(networkAddressUtilization)[0]?.value, 4 / 65_023);
 });
 

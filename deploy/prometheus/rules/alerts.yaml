@@ -207,8 +207,8 @@ groups:
       # Every server reports it.
       - alert: BlixardServiceDown
         expr: |
-          max by (job, blixard_project_name, blixard_service_name) (blixard_service_member_count{blixard_service_member_state="serving"}) == 0
-          and max by (job, blixard_project_name, blixard_service_name) (blixard_service_member_count{blixard_service_member_state="idle"}) > 0
+          max by (job, blixard_project_name, blixard_service_name) (blixard_network_service_member_count{blixard_service_member_state="serving"}) == 0
+          and max by (job, blixard_project_name, blixard_service_name) (blixard_network_service_member_count{blixard_service_member_state="idle"}) > 0
         for: 2m
         labels: { severity: critical }
         annotations:

@@ -7,15 +7,15 @@ tests:
   - name: "a service whose VMs are all idle fires once for all servers, and one without VMs does not"
     interval: 15s
     input_series:
-      - series: 'blixard_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="web",blixard_service_member_state="serving"}'
+      - series: 'blixard_network_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="web",blixard_service_member_state="serving"}'
         values: 1x3 0x19 1x20
-      - series: 'blixard_service_member_count{job="c/blixard",instance="n2",blixard_project_name="default",blixard_service_name="web",blixard_service_member_state="serving"}'
+      - series: 'blixard_network_service_member_count{job="c/blixard",instance="n2",blixard_project_name="default",blixard_service_name="web",blixard_service_member_state="serving"}'
         values: 1x3 0x19 1x20
-      - series: 'blixard_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="web",blixard_service_member_state="idle"}'
+      - series: 'blixard_network_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="web",blixard_service_member_state="idle"}'
         values: 1x3 2x19 1x20
-      - series: 'blixard_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="new",blixard_service_member_state="serving"}'
+      - series: 'blixard_network_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="new",blixard_service_member_state="serving"}'
         values: 0x44
-      - series: 'blixard_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="new",blixard_service_member_state="idle"}'
+      - series: 'blixard_network_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="new",blixard_service_member_state="idle"}'
         values: 0x44
     promql_expr_test:
       - expr: ALERTS{alertname="BlixardServiceDown",alertstate="firing"}

@@ -11,7 +11,7 @@ import {
   projectVcpuUsage,
   projectVmLimit,
   projectVmUsage,
-  serviceMemberCount,
+  networkServiceMemberCount,
 } from "#gen/telemetry/metrics.ts";
 import { addressScope, networkKind, networkOf, vmsIn } from "#kinds/network.ts";
 import { projectKind, quotasOf } from "#kinds/project.ts";
@@ -41,7 +41,13 @@ export function observeCluster({
 }): Disposable {
   return telemetry.metrics.observeGroup({
     name: "cluster",
-    metrics: [imageCount, projectQuotaUtilization, networkAddressUtilization, serviceMemberCount, ...resources.flatMap(({ usage, limit }) => [usage, limit])],
+    metrics: [
+      imageCount,
+      projectQuotaUtilization,
+      networkAddressUtilization,
+      networkServiceMemberCount,
+      ...resources.flatMap(({ usage, limit }) => [usage, limit]),
+    ],
     intervalMs: INTERVAL_MS,
     timeoutMs: INTERVAL_MS,
     collect: async (observer) => {
@@ -81,8 +87,11 @@ function observeNetworks(observer: Observer, view: StoreView): void {
       const selected = members.filter(({ labels }) => selects(service.selector, labels));
       const serving = selected.filter((member) => serves(service, member)).length;
       const own = { ...attributes, "blixard.service.name": service.name };
-      observer.observe(serviceMemberCount, serving, { ...own, "blixard.service.member.state": "serving" });
-      observer.observe(serviceMemberCount, selected.length - serving, { ...own, "blixard.service.member.state": "idle" });
+      observer.observe(networkServiceMemberCount, serving, { ...own, "blixard.service.member.state": "serving" });
+      observer.observe(networkServiceMemberCount, selected.length - serving, {
+        ...own,
+        "blixard.service.member.state": "idle",
+      });
     }
   }
 }

@@ -28,6 +28,7 @@ export const attributes = {
   "blixard.network.check.result": { type: "string", brief: "Result of one run of a health check.", values: ["passed","failed"] },
   "blixard.network.published.address": { type: "string", brief: "Address and port at which the node accepts clients of a service." },
   "blixard.network.published.result": { type: "string", brief: "What became of a client of a published service.", values: ["connected","retried","no_member","unreachable","limited"] },
+  "blixard.service.member.state": { type: "string", brief: "Whether a VM that the service selects gets new connections.", values: ["serving","idle"] },
   "blixard.node.id": { type: "string", brief: "ID of the node." },
   "blixard.node.state": { type: "string", brief: "State of the node.", values: ["starting","ready","stopping"] },
   "blixard.node.resource": { type: "string", brief: "Resource of the node.", values: ["cpu","memory","disk","io"] },

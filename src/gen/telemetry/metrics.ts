@@ -370,6 +370,36 @@ export const networkFloatingAddressHeld = {
   },
 } as const;
 
+/** VMs that the service selects. Every server reports it. */
+export const networkServiceMemberCount = {
+  name: "blixard.network.service.member.count",
+  prometheusName: "blixard_network_service_member_count",
+  instrument: "updowncounter",
+  unit: "{vm}",
+  valueType: "int",
+  brief: "VMs that the service selects. Every server reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+    "blixard.service.name": { type: "string", requirement: "required" },
+    "blixard.service.member.state": { type: "string", requirement: "required", values: attributes["blixard.service.member.state"].values },
+  },
+} as const;
+
+/** Share of the network's addresses that VMs and services have. Every server reports it. */
+export const networkAddressUtilization = {
+  name: "blixard.network.address.utilization",
+  prometheusName: "blixard_network_address_utilization_ratio",
+  instrument: "gauge",
+  unit: "1",
+  valueType: "double",
+  brief: "Share of the network's addresses that VMs and services have. Every server reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.network.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** Virtual CPUs available to VMs in total. */
 export const nodeCpuLimit = {
   name: "blixard.node.cpu.limit",

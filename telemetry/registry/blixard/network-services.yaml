@@ -12,9 +12,9 @@ groups:
             - { id: serving, value: serving, brief: It gets them., stability: development }
             - { id: idle, value: idle, brief: "It is not ready, or fails the check.", stability: development }
 
-  - id: metric.blixard.service.member.count
+  - id: metric.blixard.network.service.member.count
     type: metric
-    metric_name: blixard.service.member.count
+    metric_name: blixard.network.service.member.count
     stability: development
     brief: VMs that the service selects. Every server reports it.
     instrument: updowncounter
