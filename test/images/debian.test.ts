@@ -6,6 +6,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { createNetworkLab } from "#test/support/network-lab.ts";
 import { makeSshKey } from "#test/support/ssh-guest.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -31,10 +32,15 @@ interface Guest {
 }
 
 /** Creates the VM `web`, and waits until its user can log in. */
-async function createVm(node: TestNode, image: string, options: readonly string[] = []): Promise<Guest> {
+async function createVm(
+  node: TestNode,
+  image: string,
+  options: readonly string[] = [],
+  network = "user",
+): Promise<Guest> {
   const keyPath = makeSshKey(node.directory, "ada@laptop").path;
   const patience = ["--boot-timeout", "20m", "--timeout", "20m", "--wait"];
-  const settings = ["--memory", "1GiB", "--network", "user", "--ssh-key", `${keyPath}.pub`, ...patience];
+  const settings = ["--memory", "1GiB", "--network", network, "--ssh-key", `${keyPath}.pub`, ...patience];
   const command = ["vm", "create", "web", "--image", image, ...settings, ...options];
   const { vm } = await node.json<{ vm: { status: { readiness: string } } }>(command).catch(async (cause: unknown) => {
     const { stdout } = await node.cli(["vm", "logs", "web", "--tail", "50"]);
@@ -170,4 +176,16 @@ test("VMs of a template of a running Debian have their own names and keys", asyn
   assert.equal(identities.size, 4, "two machine IDs and two host keys");
   const trace = await node.cli(["vm", "trace", "job-1"]);
   assert.match(trace.stdout, /continues from a saved state, instead of a boot of/);
+});
+
+test("Debian in a private network has its address and the MTU, and finds VMs by their short names", async () => {
+  await using lab = await createNetworkLab();
+  await using node = await TestNode.start({ prefix: ["nsenter", `--net=${(await lab.addMachine(1)).path}`] });
+  await importSystem(node, await buildDebianImage("bookworm"));
+  await node.json(["network", "create", "shop"]);
+  const guest = await createVm(node, "debian", [], "shop");
+  // Its own name is also in /etc/hosts, so it asks for a service.
+  await node.json(["service", "create", "db", "--network", "shop", "--select", "app=db", "--port", "5432"]);
+  const questions = "cat /sys/class/net/e*/mtu; for name in db db.shop.internal; do getent hosts $name; done";
+  assert.match(await guest.run(questions), /^1390\n([\d.]+) +db\.shop\.internal\n\1 +db\.shop\.internal\n$/);
 });

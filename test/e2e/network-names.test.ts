@@ -1,0 +1,45 @@
+/** Real guests in a private network get their settings, and find each other by name. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { hasCapability } from "#test/support/capability.ts";
+import { writeContainerImage } from "#test/support/container-image.ts";
+import { importDemoImage } from "#test/support/demo-image.ts";
+import { createNetworkLab } from "#test/support/network-lab.ts";
+import { isRoot } from "#test/support/qemu-scene.ts";
+import { TestNode } from "#test/support/test-node.ts";
+
+/** Prints the guest's MTU, its address, the address of its own name, and whether `db` answers by both of its names. */
+const QUESTIONS = String.raw`
+cat /sys/class/net/eth0/mtu
+ip -4 -o address show dev eth0 | grep -o 'inet [0-9.]*' | cut -c6-
+hostname -i
+for name in db db.shop.internal; do nc $name 80 -e true && echo found; done
+`;
+
+test("the demo guest, a container image and a clone have their own address, the MTU and short names", async (context) => {
+  if (!hasCapability(context, "root", isRoot)) return;
+  await using lab = await createNetworkLab();
+  const machine = await lab.addMachine(1);
+  await using node = await TestNode.start({ prefix: ["nsenter", `--net=${machine.path}`] });
+  await importDemoImage(node);
+  await writeContainerImage(node.directory, ["-c", "while :; do sleep 100; done"]);
+  await node.json(["image", "import", "app", `oci:${join(node.directory, "layers")}:app`]);
+  await node.json(["network", "create", "shop"]);
+  const create = (name: string, ...options: string[]) => node.json(["vm", "create", name, ...options, "--wait"]);
+  await Promise.all([
+    create("db", "--image", "demo", "--network", "shop"),
+    create("app", "--image", "app", "--network", "shop"),
+  ]);
+  await node.json(["template", "create", "ready", "--image", "app", "--network", "shop"]);
+  await create("clone", "--template", "ready");
+
+  const addresses = new Set<string | undefined>();
+  for (const name of ["db", "app", "clone"]) {
+    const { stdout, stderr } = await node.cli(["vm", "exec", name, "--", "sh", "-c", QUESTIONS]);
+    const [mtu, address, ...rest] = stdout.trim().split("\n");
+    assert.deepEqual([mtu, ...rest], ["1390", address, "found", "found"], `${name}: ${stderr}`);
+    addresses.add(address);
+  }
+  assert.equal(addresses.size, 3);
+});
