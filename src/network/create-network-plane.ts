@@ -90,7 +90,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       if (stopping.signal.aborted) return;
       try {
         const { neighbors } = state;
-        if (neighbors !== recorded) await writePeersRecord(directory, state.peers.values());
+        if (neighbors !== recorded) await writePeersRecord(directory, neighbors);
         recorded = neighbors;
         await tunnels.check();
         hasFailed = false;

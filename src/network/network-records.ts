@@ -6,9 +6,10 @@ import { readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
-import type { NetworkMember, NetworkPeer, PrivateNetwork } from "#model/network/network.ts";
+import type { NetworkMember, PrivateNetwork } from "#model/network/network.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import type { NetworkChange } from "./network-plane.ts";
+import type { Neighbors } from "./plan/neighbors.ts";
 
 const [text, optionalText] = [z.string(), z.optional(z.string())];
 const networkSchema = z.object({
@@ -46,8 +47,8 @@ export async function removeNetworkRecord(directory: string, id: string): Promis
   await rm(pathOfNetwork(directory, id, NETWORK), { force: true });
 }
 
-export async function writePeersRecord(directory: string, peers: Iterable<NetworkPeer>): Promise<void> {
-  await replaceVolatileFile(join(directory, PEERS), JSON.stringify([...peers]));
+export async function writePeersRecord(directory: string, neighbors: Neighbors): Promise<void> {
+  await replaceVolatileFile(join(directory, PEERS), JSON.stringify([...neighbors.values()]));
 }
 
 /** The networks with their local members, and the nodes. Never rejects. */

@@ -105,6 +105,16 @@ describe("the network of a node", { skip: !isRoot, timeout: 300_000 }, () => {
     assert.equal(await web.call("tcp", DB), "db sees 10.9.0.11");
   });
 
+  it("goes without a warning when its last VM has left the node, which then hears of no other nodes", async () => {
+    const logCount = two.telemetry.logs.length;
+    const nothing = { networks: new Map(), members: new Map(), rules: new Map(), services: new Map() };
+    two.plane.update({ ...nothing, peers: new Map(), isComplete: true });
+    await waitFor("node-2 is clean", async () => (await traces(two)).join("") === "");
+    assert.deepEqual(two.telemetry.logs.slice(logCount), []);
+    await two.reconnect();
+    await scene.plug(db);
+  });
+
   it("leaves nothing behind when it is deleted, or when a node without guests stops", async () => {
     const holders = [await holderOf(one), await holderOf(two)];
     await one.plane.guests.remove(web.id);

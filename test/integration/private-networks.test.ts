@@ -19,6 +19,7 @@ import {
   TUNNEL_PORT,
 } from "#test/support/network-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { TAP_ADDRESS } from "#network/guest-interface.ts";
 import { planNeighbors } from "#network/plan/neighbors.ts";
 
 const isRoot = process.getuid?.() === 0;
@@ -86,6 +87,7 @@ describe("a private network", { skip: !isRoot, timeout: 600_000 }, () => {
   after(() => scene[Symbol.asyncDispose]());
 
   describe("its borders and rules", testBorders);
+  describe("connections that begin or end during a move", testLifeOfConnections);
   describe("its services, moves and faults", testChanges);
 });
 
@@ -230,6 +232,103 @@ function testBorders(): void {
       [],
     );
   });
+}
+
+type End = "client" | "server";
+
+/** Where a connection stands when the move begins. */
+interface Stage {
+  readonly name: string;
+  /** The ends that have closed, in order. */
+  readonly closes: readonly End[];
+  /** The end that misses packets, as a halted guest does, and which ones. */
+  readonly loses?: readonly [End, string];
+  /** It misses the last of `closes`. */
+  readonly isUnheard?: true;
+}
+
+const FIN = "tcp flags & fin == fin";
+const stages: readonly Stage[] = [
+  { name: "the SYN is lost", closes: [], loses: ["server", ""] },
+  { name: "the answer to the SYN is lost", closes: [], loses: ["client", ""] },
+  { name: "the handshake is not complete", closes: [], loses: ["server", "tcp flags == ack"] },
+  ...(["client", "server"] as const).flatMap((first): Stage[] => {
+    const second = first === "client" ? "server" : "client";
+    return [
+      { name: `the ${first} has closed`, closes: [first] },
+      { name: `the FIN of the ${first} is lost`, closes: [first], loses: [second, FIN], isUnheard: true },
+      // Routers take the second FIN for that of the other end.
+      { name: `the ${first} sent its FIN twice`, closes: [first], loses: [second, `${FIN} numgen inc mod 999 0`] },
+      { name: `the FIN of the ${second} is lost last`, closes: [first, second], loses: [first, FIN], isUnheard: true },
+      { name: `the last ACK to the ${second} is lost`, closes: [first, second], loses: [second, "tcp flags == ack"] },
+    ];
+  }),
+];
+
+function testLifeOfConnections(): void {
+  const PORT = 85;
+  const service = { address: "10.9.255.3", port: 8080 };
+  let nextPort = 20_000;
+  // A namespace is not halted while it moves, so it would give up asking for its neighbors.
+  const neighbors = (verb: string): string[] =>
+    [db, service].map(({ address }) => `neighbor ${verb} ${address} lladdr ${TAP_ADDRESS} dev eth0`);
+
+  before(async () => {
+    await db.call("accept", { port: PORT });
+    await scene.change({ services: { slow: aService("slow", { address: service.address, targetPort: PORT }) } });
+    await scene.changeMember("db", { serviceIds: ["slow"] });
+    await ipIn(web.path, ...neighbors("replace"));
+    // It would also forget a handshake whose answer it cannot send.
+    await runIn(db.path, ["sh", "-c", "echo 2 > /proc/sys/net/ipv4/tcp_syncookies"]);
+  });
+  after(() => Promise.all([ipIn(web.path, ...neighbors("delete")), scene.move(web, one)]));
+
+  async function moveAtEveryStage(guest: SceneGuest, to: SceneNode): Promise<void> {
+    await setRules(aRule("web-to-db", { ports: [tcp(PORT)] }), aRule("nobody", { from: selector("none"), to: [] }));
+    const guests = { client: web, server: db };
+    const otherEnd = { client: db, server: web };
+    const all = [at(db, PORT), service].flatMap((target) =>
+      stages.map((stage) => ({ stage, target, name: nextPort++ })),
+    );
+    for (const [end, field] of Object.entries({ client: "dport", server: "sport" })) {
+      const drops = all.flatMap(({ stage: { loses }, name }) =>
+        loses?.[0] === end ? `tcp ${field} ${name} ${loses[1]} drop;` : [],
+      );
+      const table = `table ip loss { chain input { type filter hook input priority 0; ${drops.join(" ")} }; }`;
+      await runIn(guests[end as End].path, ["nft", "-f", "-"], table);
+    }
+    await Promise.all(
+      all.map(async ({ stage: { closes, isUnheard }, target, name }) => {
+        await web.call("dial", { ...target, name });
+        for (const end of closes) {
+          await guests[end].call("close", { name });
+          if (!isUnheard || end !== closes.at(-1)) assert.equal(await otherEnd[end].call("closed", { name }), "closed");
+        }
+      }),
+    );
+    await scene.move(guest, to);
+    // The other end may work for a while before it closes.
+    const entries = await runIn(web.routerPath, ["conntrack", "--dump", "--output", "save"]);
+    const isAboutToExpire = ({ name }: { name: number }) => new RegExp(`-t 1?\\d .* --sport ${name} `).test(entries);
+    assert.deepEqual(all.filter(isAboutToExpire), []);
+
+    for (const { path } of [web, db]) await runIn(path, ["nft", "delete table ip loss"]);
+    await Promise.all(
+      all.flatMap(({ stage, target, name }) =>
+        (["client", "server"] as const).map(async (end) => {
+          void guests[end].call("close", { name });
+          assert.equal(await otherEnd[end].call("closed", { name }), "closed", `${stage.name}, to ${target.address}`);
+        }),
+      ),
+    );
+    const open = ["ss", "-Htn", `( sport = ${PORT} or dport = ${PORT} or dst ${service.address} )`];
+    for (const { path } of [web, db])
+      await waitFor("all sockets are closed", async () => (await runIn(path, open)) === "");
+  }
+
+  it("end in order when the server moves", () => moveAtEveryStage(db, three));
+  it("end in order when the client moves to the server's node", () => moveAtEveryStage(web, three));
+  it("end in order when the server leaves the client's node", () => moveAtEveryStage(db, two));
 }
 
 function testChanges(): void {

@@ -28,6 +28,19 @@ function keep(name: string, socket: Socket): void {
   socket.on("error", (error: NodeJS.ErrnoException) => (stream.failure = error.code ?? "failed"));
 }
 
+/** TCP doubles its pause with each lost packet. */
+const CLOSE_TIMEOUT_MS = 60_000;
+const halfOpenStreams = new Map<number, PromiseWithResolvers<ReturnType<typeof watch>>>();
+const halfOpen = (name = 0) => halfOpenStreams.getOrInsertComputed(name, () => Promise.withResolvers());
+
+function watch(socket: Socket): { readonly socket: Socket; readonly closed: Answer } {
+  const closed = once(socket.resume(), "end").then(
+    () => "closed",
+    (error: NodeJS.ErrnoException) => error.code ?? "failed",
+  );
+  return { socket, closed };
+}
+
 async function nextOf(socket: NodeJS.EventEmitter, event: string, timeoutMs = DEFAULT_TIMEOUT_MS): Answer {
   try {
     return String((await once(socket, event, { signal: AbortSignal.timeout(timeoutMs) }))[0]);
@@ -109,6 +122,30 @@ const actions = {
     if (name === undefined) socket.destroy();
     else socket.on("data", (data) => void (String(data) === "ping" && socket.write("pong")));
     return greeting;
+  },
+
+  /** Accepts connections for `close` and `closed`. Their name is the port of their client. */
+  async accept({ port }: { readonly port: number }): Promise<void> {
+    const server = createServer({ allowHalfOpen: true }, (socket) =>
+      halfOpen(socket.remotePort).resolve(watch(socket)),
+    );
+    await once(server.listen(port, "0.0.0.0"), "listening");
+  },
+
+  /** The other end of `accept`. It does not wait for an answer. */
+  async dial({ address, port, name }: Target & { readonly name: number }): Promise<void> {
+    halfOpen(name).resolve(watch(connect({ host: address, port, localPort: name, allowHalfOpen: true })));
+  },
+
+  /** Closes this end's direction. */
+  async close({ name }: { readonly name: number }): Promise<void> {
+    (await halfOpen(name).promise).socket.end();
+  },
+
+  /** "closed" when the other end has closed its direction. */
+  async closed({ name }: { readonly name: number }): Answer {
+    const closed = halfOpen(name).promise.then((stream) => stream.closed);
+    return Promise.race([closed, once(AbortSignal.timeout(CLOSE_TIMEOUT_MS), "abort").then(() => "silent")]);
   },
 
   /** Sends data to each TCP client until it leaves. */

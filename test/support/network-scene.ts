@@ -16,6 +16,7 @@ import type {
 import { createNetworkPlane, type NetworkPlaneOptions } from "#network/create-network-plane.ts";
 import { tapNameOf } from "#network/guest-interface.ts";
 import type { NetworkChange, NetworkPlane } from "#network/network-plane.ts";
+import { dropRoute, setRoute } from "#network/plan/plan-members.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createNetworkLab, ipIn, type LabNamespace, labTools, type NetworkLab, plugGuest } from "./network-lab.ts";
@@ -197,7 +198,8 @@ export async function createNetworkScene(
     }
     // It arrives down, so the guest is silent until it is connected. A real tap would stay behind for a moment.
     const name = tapNameOf(id);
-    await ipIn(guest.routerPath, `link set dev ${name} netns ${routerPath}`, `tuntap add dev ${name} mode tap`);
+    const leave = [setRoute(dropRoute(guest.address)), `link set dev ${name} netns ${routerPath}`];
+    await ipIn(guest.routerPath, ...leave, `tuntap add dev ${name} mode tap`);
     await Promise.all([
       to.plane.guests.connect(id, connections),
       changeMember(id, { nodeId: to.id, nextNodeId: undefined }),

@@ -30,7 +30,6 @@ export interface NetworkState {
   /** Undefined: the network is gone. */
   view(networkId: string): NetworkView | undefined;
   member(vmId: string): NetworkMember | undefined;
-  readonly peers: ReadonlyMap<string, NetworkPeer>;
   readonly neighbors: Neighbors;
 }
 
@@ -55,7 +54,8 @@ export function createNetworkState(nodeId: string): NetworkState {
     const before = neighbors;
     if (applyChanges(peers, change.peers, isComplete).length > 0) {
       const next = planNeighbors(peers.values());
-      if (!isDeepStrictEqual(next, before)) neighbors = next;
+      // A node gets no peers once it needs no network, but its tunnels need them until the last network is removed.
+      if (next.size > 0 && !isDeepStrictEqual(next, before)) neighbors = next;
     }
     if (isComplete || neighbors !== before) for (const id of networks.keys()) touched.set(id, "all");
     return touched;
@@ -69,7 +69,6 @@ export function createNetworkState(nodeId: string): NetworkState {
       return { nodeId, network, members: members.of(id), rules: rules.of(id), services: services.of(id), neighbors };
     },
     member: members.get,
-    peers,
     get neighbors() {
       return neighbors;
     },

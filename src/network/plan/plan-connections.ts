@@ -32,14 +32,27 @@ export type HandOver = z.output<typeof handOverSchema>;
 
 /** Twice what a VM may open. Further connections go on if their next packet comes from the client. */
 export const MAXIMUM_CONNECTIONS = 65_536;
+/** A busy VM has many thousands, and waits for them while it is halted. */
+const MAXIMUM_ENDED = 1_024;
+const ENDED = / --state (?:TIME_WAIT|CLOSE)\b/;
+/** The other end may have to send several times before the guest runs again. */
+const MINIMUM_TIMEOUT_SECONDS = 60;
 
 export function parseHandOver(text: string): HandOver | undefined {
   return matchJson(handOverSchema, text);
 }
 
-/** Reads the output of `conntrack --dump --output save`. Leaves out what has ended, and other protocols. */
+/**
+ * Reads the output of `conntrack --dump --output save`. Leaves out other protocols. Of the connections that have ended, it
+ * keeps the latest: the guest may have missed their last packet, or the kernel may be wrong about them.
+ */
 export function parseConnections(output: string): readonly Connection[] {
-  return output.split("\n").flatMap((line) => {
+  const { open = [], ended = [] } = Object.groupBy(output.split("\n"), (line) => (ENDED.test(line) ? "ended" : "open"));
+  const latest = ended
+    .map((line) => ({ line, timeoutSeconds: Number(/ -t (\d+)/.exec(line)?.[1]) }))
+    .toSorted((one, other) => other.timeoutSeconds - one.timeoutSeconds)
+    .slice(0, MAXIMUM_ENDED);
+  return [...open, ...latest.map(({ line }) => line)].flatMap((line) => {
     const values = new Map(line.matchAll(/ (-[a-z-]+) (\S+)/g).map(([, name, value]) => [name, value]));
     const endOf = (address: string | undefined, port: string) => ({ address, port: Number(values.get(port)) });
     const { data } = connectionSchema.safeParse({
@@ -52,7 +65,7 @@ export function parseConnections(output: string): readonly Connection[] {
       flags: values.get("-u"),
       state: values.get("--state"),
     });
-    return data === undefined || data.state === "TIME_WAIT" || data.state === "CLOSE" ? [] : [data];
+    return data ?? [];
   });
 }
 
@@ -93,7 +106,7 @@ function addCommand({ protocol, client, service, peer, server, timeoutSeconds, f
   const textOf = ({ address, port }: Connection["client"]): string => `${address}:${port}`;
   return [
     `-A -p ${protocol} -s ${client.address} -d ${service.address} --sport ${client.port} --dport ${service.port}`,
-    `-t ${Math.max(1, timeoutSeconds)} -u ${flags}`,
+    `-t ${Math.max(MINIMUM_TIMEOUT_SECONDS, timeoutSeconds)} -u ${flags}`,
     ...(state === undefined ? [] : [`--state ${state}`]),
     ...(textOf(server) === textOf(service) ? [] : [`-g ${textOf(server)}`]),
     ...(textOf(peer) === textOf(client) ? [] : [`-n ${textOf(peer)}`]),

@@ -56,11 +56,13 @@ export function planMember(member: NetworkMember, context: MemberContext): Membe
   return { member, route: planRoute(member, isLocal, context), elements, isLocal };
 }
 
-function planRoute({ id, address, nodeId }: NetworkMember, isLocal: boolean, { view, taps }: MemberContext): string {
+function planRoute(member: NetworkMember, isLocal: boolean, { view, taps }: MemberContext): string {
+  const { id, address, nodeId, nextNodeId } = member;
   const tap = isLocal ? taps.get(tapNameOf(id)) : undefined;
   const isOwn = nodeId === view.nodeId;
   if (tap === "arrived" || (tap === "connected" && isOwn)) return `${address} dev ${tapNameOf(id)}`;
-  if (isOwn) return tap === "waiting" ? dropRoute(address) : `unreachable ${address}`;
+  // A guest that has left may be gone before its node hears where. An error would end the connections that are opening.
+  if (isOwn) return tap === "waiting" || nextNodeId !== undefined ? dropRoute(address) : `unreachable ${address}`;
   const home = view.neighbors.get(nodeId ?? "");
   return home === undefined ? `unreachable ${address}` : `${address} via ${home.innerAddress} dev ${TUNNEL} onlink`;
 }

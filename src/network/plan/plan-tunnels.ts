@@ -62,7 +62,11 @@ export const routerSettings: Readonly<Record<string, number>> = {
   "ipv4/icmp_errors_use_inbound_ifaddr": 1,
   // An entry that was copied from another node does not know the connection's windows.
   "netfilter/nf_conntrack_tcp_be_liberal": 1,
-  "netfilter/nf_conntrack_tcp_timeout_time_wait": 10,
+  // Without its entry, a connection cannot even close. The kernel takes a repeated FIN for that of the other end, so one
+  // that seems to have ended may be half open. A halted guest leaves the last FIN unanswered, and TCP waits up to 120 s.
+  "netfilter/nf_conntrack_tcp_timeout_close_wait": 3_600,
+  "netfilter/nf_conntrack_tcp_timeout_last_ack": 150,
+  "netfilter/nf_conntrack_tcp_timeout_time_wait": 120,
   "ipv4/ip_forward": 1,
 };
 

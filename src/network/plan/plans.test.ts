@@ -53,6 +53,14 @@ describe("the plans of a private network", () => {
     assert.deepEqual(planMemberChanges(changes), { nft: [], ip: [] });
   });
 
+  it("refuse packets for a VM without a guest, unless it is moving", () => {
+    const context = { view: stateOfShop().view("shop") ?? assert.fail(), selectors: new Map(), taps: new Map() };
+    const routes = [undefined, "two"].map(
+      (nextNodeId) => planMember(aMember("web", { address: "10.9.0.2", nodeId: "one", nextNodeId }), context).route,
+    );
+    assert.deepEqual(routes, ["unreachable 10.9.0.2", "blackhole 10.9.0.2"]);
+  });
+
   it("let nodes choose different VMs of a large service, and use blocked ones only if there are no others", () => {
     const members = Array.from({ length: 300 }, (_, index) =>
       aMember(`${index}`, { address: `${index}`, nodeId: "two" }),
@@ -65,6 +73,15 @@ describe("the plans of a private network", () => {
     assert.ok(choices[1]?.has("299") === true && choices[0]?.has("299") === false);
     const own = aMember("own", { address: "own", nodeId: "one" });
     assert.deepEqual(planTargets([...members, own], new Set(["two"]), 7), ["own"]);
+  });
+
+  it("move all open connections of a busy VM, and only the latest that have ended", () => {
+    const line = (state: string, seconds: number): string =>
+      `-A -t ${seconds} -u ASSURED -s 10.9.0.2 -d 10.9.0.3 -r 10.9.0.3 -q 10.9.0.2 -p tcp --sport 5 --dport 80 --reply-port-src 80 --reply-port-dst 5 --state ${state}`;
+    const old = Array.from({ length: 2_000 }, () => line("TIME_WAIT", 50));
+    const moved = parseConnections([...old, line("TIME_WAIT", 119), line("CLOSE_WAIT", 3)].join("\n"));
+    assert.equal(moved.length, 1_025);
+    assert.deepEqual([moved[0]?.state, moved[1]?.timeoutSeconds], ["CLOSE_WAIT", 119]);
   });
 
   it("accept connections from another node only if no field can become a command", () => {
