@@ -8,6 +8,7 @@ const valid: ImageHeaderInput = { name: "demo", files: [kernel], operationId: "o
 
 test("a header with a kernel or a disk is accepted, and missing fields get their defaults", () => {
   assert.deepEqual(parseImageHeader(valid), {
+    project: "default",
     name: "demo",
     files: [{ role: "kernel", sizeBytes: 1000, sums: [], firmware: undefined }],
     commandLine: "",

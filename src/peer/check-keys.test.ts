@@ -30,12 +30,15 @@ function askServers(current: string, ...others: string[]) {
 
 test("another server checks the keys if the current one cannot", async () => {
   for (const current of ["down", "silent", "older"]) {
-    assert.deepEqual(await askServers(current, "working"), { roles: [undefined, "admin"], accessRevision: 7n });
+    assert.deepEqual(await askServers(current, "working"), {
+      roles: [undefined, { role: "admin" }],
+      accessRevision: 7n,
+    });
   }
 });
 
 test("with only servers of the previous release, certificates are accepted as in that release", async () => {
-  assert.deepEqual(await askServers("down", "older"), { roles: ["node", "viewer"], accessRevision: 0n });
+  assert.deepEqual(await askServers("down", "older"), { roles: ["node", { role: "viewer" }], accessRevision: 0n });
 });
 
 test("no key is accepted if no server answers", async () => {

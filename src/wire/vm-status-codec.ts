@@ -138,7 +138,7 @@ function vmStatusFromMessage(message: VmStatusMessage): VmStatus {
     nextRestartTimeMs: optionalTimeFromMessage(message.nextRestartTime),
     errorCode: message.errorCode === "" ? undefined : message.errorCode,
     snapshots: message.snapshots,
-    checks: message.checks.length === 0 ? undefined : message.checks.map(checkFromMessage),
+    ...(message.checks.length === 0 ? {} : { checks: message.checks.map(checkFromMessage) }),
     removed: false,
     ...(message.machine && { machine: machineFromMessage(message.machine) }),
     ...(message.warnings.length === 0 ? {} : { warnings: message.warnings }),

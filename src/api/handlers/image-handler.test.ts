@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create } from "@bufbuild/protobuf";
-import type { HandlerContext } from "@connectrpc/connect";
+import { createContextValues, type HandlerContext } from "@connectrpc/connect";
 import { ImageFileRole, ImportImageRequestSchema } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { createStoreTables } from "#store/cache/store-tables.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
 import { createImageHandler, type ImageHandlerOptions } from "./image-handler.ts";
 
@@ -36,15 +37,15 @@ test("an image keeps its content if its caller leaves at the moment when it is r
   const handler = createImageHandler({
     images: images as ImageHandlerOptions["images"],
     manifests: manifests as ImageHandlerOptions["manifests"],
-    cache: { waitForRevision: () => Promise.resolve() } as unknown as ImageHandlerOptions["cache"],
+    cache: { snapshot: () => createStoreTables(() => 0).view, waitForRevision: () => Promise.resolve() },
     listCatalog: () => Promise.resolve([]),
     clock: createSystemClock(),
     newOperationId: () => "op",
   });
   async function* requests() {
-    const value = { name: "demo", files: [{ role: ImageFileRole.KERNEL, sizeBytes: 1n }] };
+    const value = { project: "default", name: "demo", files: [{ role: ImageFileRole.KERNEL, sizeBytes: 1n }] };
     yield create(ImportImageRequestSchema, { message: { case: "header", value } });
   }
-  await handler.importImage(requests(), { signal: caller.signal } as HandlerContext);
+  await handler.importImage(requests(), { signal: caller.signal, values: createContextValues() } as HandlerContext);
   assert.equal(isDiscarded, false);
 });
