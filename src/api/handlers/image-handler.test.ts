@@ -43,8 +43,8 @@ test("an image keeps its content if its caller leaves at the moment when it is r
     newOperationId: () => "op",
   });
   async function* requests() {
-    const value = { project: "default", name: "demo", files: [{ role: ImageFileRole.KERNEL, sizeBytes: 1n }] };
-    yield create(ImportImageRequestSchema, { message: { case: "header", value } });
+    const value = { name: "demo", files: [{ role: ImageFileRole.KERNEL, sizeBytes: 1n }] };
+    yield create(ImportImageRequestSchema, { project: "default", message: { case: "header", value } });
   }
   await handler.importImage(requests(), { signal: caller.signal, values: createContextValues() } as HandlerContext);
   assert.equal(isDiscarded, false);
