@@ -100,7 +100,7 @@ function planRange({ range }: NetworkSpec, project: string, nodes: readonly Node
   throw invalid("spec.range", `${range} contains ${inside}, which a node has`, "Use another range, or leave it out.");
 }
 
-export function addressesOf({ hostAddresses, tunnel }: Node): readonly string[] {
+function addressesOf({ hostAddresses, tunnel }: Node): readonly string[] {
   return tunnel === undefined ? hostAddresses : [tunnel.address, ...hostAddresses];
 }
 

@@ -60,7 +60,7 @@ export function objectInUse(object: ObjectName, users: ReadonlyMap<string, Objec
 }
 
 /** @param project of the object that wants the value */
-export function valueTaken(claim: Claim, holder: ObjectName, project: string): BlixardError {
+export function valueTaken(claim: Pick<Claim, "description">, holder: ObjectName, project: string): BlixardError {
   const by = holder.project === project ? ` by ${nounOf(holder.kind)} ${holder.name}` : "";
   return new BlixardError("VALUE_TAKEN", `${claim.description} is already used${by}`, { hint: "Choose another one." });
 }

@@ -8,9 +8,8 @@ import { selects } from "#model/network/plan-connection.ts";
 import { whyNotServing } from "#model/network/service-members.ts";
 import { choiceField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
 import { fixedPortsOf, portsCollide } from "#model/vm/vm-network.ts";
-import { type Claim, defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
+import { type Claim, defineKind, type Kind, type KindView, nameOf, type ObjectOf } from "./kind.ts";
 import {
-  addressesOf,
   claimOfAddress,
   findNetwork,
   networkField,
@@ -75,6 +74,7 @@ export const serviceKind: Kind<Service> = defineKind({
     const { metadata, spec, assigned } = service;
     const network = findNetwork(view, metadata.project, spec.network);
     requireFreePort(service, view);
+    requireFreeFloatingPort(service, view);
     requireFreeAddress(spec, networkOf(network).range, view);
     if (assigned !== undefined) return assigned;
     requireRoomFor("services", objectsIn(view, serviceKind, network.metadata).length, spec.network);
@@ -178,11 +178,29 @@ function requireFreePort(object: ObjectOf<Service>, view: KindView): void {
   }
 }
 
+/** A port that is published at all addresses is also taken at every floating one. */
+function requireFreeFloatingPort(object: ObjectOf<Service>, view: KindView): void {
+  const own = serviceOf(object);
+  const covers = ({ published, protocol }: NetworkService, other: NetworkService): boolean =>
+    published?.hostAddress === "0.0.0.0" &&
+    other.floatingAddress !== undefined &&
+    published.hostPort === (other.published?.hostPort ?? other.port) &&
+    protocol === other.protocol;
+  if ((own.published ?? own.floatingAddress) === undefined) return;
+  for (const each of view.objects(serviceKind)) {
+    const other = serviceOf(each);
+    if (other.id === own.id || !(covers(own, other) || covers(other, own))) continue;
+    const description = `the port ${own.published?.hostPort ?? own.port}/${own.protocol}`;
+    throw valueTaken({ description }, nameOf(serviceKind, each), object.metadata.project);
+  }
+}
+
 function requireFreeAddress({ address }: ServiceSpec, range: string, view: KindView): void {
   if (address === "") return;
   const hint = "Use an address of the nodes' LAN that no machine has, and that its DHCP server does not give out.";
   if (isInRange(range, address)) throw invalid("spec.address", `${address} is inside the private network`, hint);
-  if (view.nodes().some((node) => !node.removed && addressesOf(node).includes(address))) {
+  // `hostAddresses` includes the floating addresses that a node had when it started. The nodes check the rest themselves.
+  if (view.nodes().some(({ removed, tunnel }) => !removed && tunnel?.address === address)) {
     throw invalid("spec.address", `a node has the address ${address}`, hint);
   }
 }

@@ -217,6 +217,14 @@ describe("rules and services", () => {
     await succeed(create("web", 8080));
     assert.match(await fail(create("second", 8080)), /port 8080\/tcp is already used by service web/);
     assert.match(await fail(create("second", 9090)), /port 9090\/tcp is already used by VM old/);
+
+    const other = (name: string, options: string) =>
+      `service create ${name} --network shop --select app=web ${options}`;
+    await succeed(other("first", "--port 80 --address 192.0.2.50"));
+    await succeed(other("second", "--port 80 --address 192.0.2.51"));
+    await succeed(other("everywhere", "--port 80 --publish 0.0.0.0:81"));
+    assert.match(await fail(other("third", "--port 80 --publish 0.0.0.0:80")), /80\/tcp is already used by service/);
+    assert.match(await fail(other("third", "--port 81 --address 192.0.2.52")), /used by service everywhere/);
   });
 
   test("a VM gets connections while it is ready and passes the check, and none once it is asked to stop", async (context) => {

@@ -136,6 +136,7 @@ describe("a published service", { skip: !isRoot }, () => {
         const [first, second] = await Promise.all(scene.nodes.map(hasAddress));
         return first !== second && scene.node(first === true ? 1 : 2);
       });
+      assert.match(await ipIn(holder.machine.path, "address show dev lan"), /inet 192\.0\.2\.[12]\/24[^]*\.50\/32/);
       await holder.restart(async () => assert.match(await ask(FLOATING), /^web-/));
       assert.deepEqual((await holder.plane.inspect("shop"))?.floatingServiceIds, ["web"]);
       await answers(FLOATING, { from: holder.machine });

@@ -43,6 +43,16 @@ describe("the address by which others reach the metrics page", () => {
       assert.equal(planAdvertisedAddress(undefined, { host, port: 9090 }, machine), "10.0.0.4:9090");
     }
   });
+  test("is not a floating address that the machine has at the moment, unless it has no other", () => {
+    const floating = { address: "10.0.0.50", netmask: "255.255.255.255", family: "IPv4", internal: false } as const;
+    const chosen = [machine.addresses["eth0"] ?? [], []].map((others) =>
+      planAdvertisedAddress(undefined, everywhere, {
+        ...machine,
+        addresses: { ...machine.addresses, eth0: [floating, ...others] },
+      }),
+    );
+    assert.deepEqual(chosen, ["10.0.0.4:9090", "10.0.0.50:9090"]);
+  });
   test("is the first address without a default route: IPv4, then IPv6, then the host name", () => {
     const { eth0 = [], ...others } = machine.addresses;
     assert.equal(

@@ -20,7 +20,7 @@ export interface MachineAddresses {
   readonly defaultInterface: string | undefined;
   /** By interface. */
   readonly addresses: Readonly<
-    Record<string, readonly Pick<NetworkInterfaceInfo, "address" | "family" | "internal">[]>
+    Record<string, readonly (Pick<NetworkInterfaceInfo, "address" | "family" | "internal"> & { netmask?: string })[]>
   >;
 }
 
@@ -43,11 +43,14 @@ export function advertisedHostOf(
   return isWildcardHost(listeningHost) ? ownAddress(machine) : listeningHost;
 }
 
+const NO_SUBNET = "255.255.255.255";
+
 function ownAddress({ hostName, defaultInterface, addresses }: MachineAddresses): string {
   const ofDefault = defaultInterface === undefined ? [] : (addresses[defaultInterface] ?? []);
-  const candidates = [...ofDefault, ...Object.values(addresses).flat()].filter(
-    ({ internal, address }) => !internal && !address.toLowerCase().startsWith("fe80:"),
-  );
+  const candidates = [ofDefault, ...Object.values(addresses)]
+    // An address without a subnet may float between machines, like that of a service.
+    .flatMap((own) => own.toSorted((left, right) => +(left.netmask === NO_SUBNET) - +(right.netmask === NO_SUBNET)))
+    .filter(({ internal, address }) => !internal && !address.toLowerCase().startsWith("fe80:"));
   const chosen = candidates.find(({ family }) => family === "IPv4") ?? candidates[0];
   return chosen?.address ?? hostName;
 }

@@ -70,8 +70,8 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
       }
       if (held === undefined) return;
       const lifetime = `valid_lft ${LIFETIME_SECONDS} preferred_lft ${LIFETIME_SECONDS}`;
-      // With this scope, the host does not choose it as the source of its own connections.
-      await runCommandOrThrow(commandOf(`ip address replace ${address}/32 dev ${held} scope link ${lifetime}`, tools));
+      // With a smaller scope, the kernel would list it first, and programs would take it for the host's own address.
+      await runCommandOrThrow(commandOf(`ip address replace ${address}/32 dev ${held} ${lifetime}`, tools));
     })();
     lastChange = changed.catch(() => {});
     return changed;
