@@ -72,8 +72,9 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
     },
     async connect(vmId, connections) {
       const handOver = connections === undefined ? undefined : parseHandOver(connections);
-      await require(vmId).network.inTurn((router) => connectTap(router, require(vmId).member, handOver));
-      edge?.setRunning(vmId, true);
+      const connecting = require(vmId).network.inTurn((router) => connectTap(router, require(vmId).member, handOver));
+      // After a failure, the network tries again by itself, and the guest needs its health checks then.
+      await connecting.finally(() => edge?.setRunning(vmId, true));
     },
     async saveConnections(vmId) {
       const { network, member } = require(vmId);

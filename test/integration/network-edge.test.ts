@@ -184,6 +184,11 @@ describe("a private network", { skip: !isRoot }, () => {
     assert.equal(await web.call("lookUpOverTcp", { name: "example.org", server: GATEWAY }), "198.51.100.7");
 
     const [first = assert.fail()] = programsOf(node, "egress");
+    await db.call("scatter", { address: outside.address, port: 2_000, count: 3_000 });
+    const flows = await runIn(db.routerPath, ["conntrack", "--dump", "--src", db.address, "--dst", outside.address]);
+    assert.ok(flows.split("\n").length < 2_000, "a guest's flood of flows is limited");
+    await waitFor("the other guest's egress", async () => (await ask("udp", outside.address)) === greeting);
+
     signalProcess(first, "SIGKILL");
     await waitFor("egress again", async () => !isAlive(first) && (await ask("tcp", outside.address)) === greeting);
     await scene.change({ networks: { shop: aNetwork() } });

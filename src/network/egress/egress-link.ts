@@ -30,6 +30,8 @@ export const egressAddresses = {
   nameServer: "192.0.0.3",
 };
 const INTERFACE = "out0";
+/** Linux has 28,232 ports for outgoing connections, and the host needs some itself. */
+const MAXIMUM_SOCKETS = 16_384;
 
 const MASQUERADE = `table ip egress {}
 delete table ip egress
@@ -43,6 +45,7 @@ export async function startEgressLink(options: EgressLinkOptions, start: StartPr
   const { namespacePath, temporaryName, user, tools } = options;
   const [host, inside] = [options.toolsIn(undefined), options.toolsIn(namespacePath)];
   const command = [
+    ...[findTool("prlimit", tools), `--nofile=${MAXIMUM_SOCKETS}`, "--"],
     ...dropRights({ user, hasNetwork: true, outlivesParent: true, tools }),
     findTool(options.qemuBinary, tools),
     ...["-name", options.dir.replaceAll(",", ",,")],

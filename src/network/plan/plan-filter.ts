@@ -34,6 +34,10 @@ export interface ConnectionLimits {
 
 /** The kernel walks a list of a VM's connections for each new one, so they are spread over several lists. */
 const CONNECTION_LISTS = 64;
+/** Each connection to the outside is a socket of the host, in one program for all guests of the network. */
+const MAXIMUM_EGRESS_CONNECTIONS = 2_048;
+/** That program keeps the socket of a UDP flow for 4 minutes, unless it is DNS. The kernel forgets the flow sooner. */
+const EGRESS_UDP_FLOWS = "5/second burst 1000 packets";
 /** DHCP, DNS and pings of the gateway. */
 const PACKETS_TO_NODE = "200/second burst 400 packets";
 
@@ -55,6 +59,8 @@ const trafficSets = {
   refused: `type ipv4_addr; ${BY_GUEST}; timeout 1h; counter`,
   connection_rates: `type ifname; ${BY_GUEST}; timeout 1m`,
   request_rates: `type ifname; ${BY_GUEST}; timeout 1m`,
+  egress_rates: `type ifname; ${BY_GUEST}; timeout 5m`,
+  open_egress: "type ifname; flags dynamic; size 65535",
   open_connections: "type ifname . mark; flags dynamic; size 65535",
   /** A VM that has just arrived, and the node that it has left. That node passes on what others still send to it. */
   relays: "type ipv4_addr . ether_addr; flags timeout",
@@ -97,7 +103,8 @@ export interface FilterOptions {
 }
 
 const hooks: Readonly<Record<string, string>> = {
-  sources: "type filter hook prerouting priority raw; policy accept",
+  // Before fragments are put together. Afterwards, a forged one would be part of another guest's packet.
+  sources: "type filter hook prerouting priority -450; policy accept",
   limits: "type filter hook prerouting priority mangle; policy accept",
   guests_to_services: "type nat hook prerouting priority dstnat; policy accept",
   node_to_services: "type nat hook output priority -100; policy accept",
@@ -164,10 +171,9 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
   const each = Math.ceil(limits.maxConnections / CONNECTION_LISTS);
   return {
     sources: [`${FROM_GUEST} goto from_guest`, `${FROM_TUNNEL} goto from_tunnel`],
-    from_guest: [
-      "ip saddr 0.0.0.0 udp dport 67 accept",
-      "fib saddr . iif oif missing update @spoofed { iifname } drop",
-    ],
+    from_guest: ["ip saddr 0.0.0.0 udp dport 67 accept", "fib saddr . iif oif missing goto forged"],
+    // Two rules, because an update that fails ends its rule.
+    forged: ["update @spoofed { iifname }", "drop"],
     from_tunnel: [
       "ip saddr . ether saddr != @homes ip daddr . ether saddr != @relays drop",
       `ip daddr ${innerAddress} ip saddr != ${range} udp dport ${PROBE_PORT} ${turnAround}`,
@@ -178,6 +184,11 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
       `update @connection_rates { iifname limit rate over ${rate} } goto over_limit`,
       `meta mark set numgen inc mod ${CONNECTION_LISTS} add @open_connections { iifname . meta mark ct count over ${each} } goto over_limit`,
       "meta mark set 0",
+      `ip daddr != { ${range}, 255.255.255.255 } goto new_egress`,
+    ],
+    new_egress: [
+      `add @open_egress { iifname ct count over ${MAXIMUM_EGRESS_CONNECTIONS} } goto over_limit`,
+      `udp dport != 53 update @egress_rates { iifname limit rate over ${EGRESS_UDP_FLOWS} } goto over_limit`,
     ],
     over_limit: ["update @limited { iifname }", "drop"],
   };
