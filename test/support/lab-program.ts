@@ -29,7 +29,7 @@ function keep(name: string, socket: Socket): void {
 }
 
 /** TCP doubles its pause with each lost packet. */
-const CLOSE_TIMEOUT_MS = 60_000;
+const CLOSE_TIMEOUT_MS = 150_000;
 const halfOpenStreams = new Map<number, PromiseWithResolvers<ReturnType<typeof watch>>>();
 const halfOpen = (name = 0) => halfOpenStreams.getOrInsertComputed(name, () => Promise.withResolvers());
 
