@@ -112,7 +112,7 @@ export const configSchema = {
     }),
     reserved: section("Resources that are never given to guests.", {
       vcpus: withDefault(integer({ minimum: 0, maximum: 65_536 }), 0, "Number of CPUs."),
-      memory: withDefault(size({ minimumBytes: 0 }), 512 * MEBIBYTE, "Memory for the node itself and the system."),
+      memory: withDefault(size({ minimumBytes: 0 }), 512 * MEBIBYTE, "Memory for the node, the system and QEMU."),
       disk: withDefault(size({ minimumBytes: 0 }), 1024 * MEBIBYTE, "Disk space to keep free."),
     }),
   }),

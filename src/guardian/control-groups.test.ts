@@ -44,6 +44,14 @@ test("a guardian with a group of its own keeps its guests below it, and wins aga
   assert.equal(own("cpu.max"), "max 100000");
 });
 
+test("a change of one guest's limits does not bring back the memory reserve of its start", async (context) => {
+  const { groups, read } = await open(context, { ...top, ...unit, "unit/memory.max": String(2 ** 30) });
+  const older = await groups.create(GUEST, LIMITS);
+  await groups.create({ vmId: "newer", instanceId: "run" }, { ...LIMITS, reservedMemoryBytes: 2 ** 20 });
+  await older?.setLimits({ ...LIMITS, cpuLimit: 1 });
+  assert.equal(read("unit/blixard-guests/memory.max"), String(2 ** 30 - 2 ** 20));
+});
+
 test("a guardian that shares its group uses the top of the hierarchy, and moves no process of the host", async (context) => {
   const { root, read } = await open(context, { ...top, ...unit, "unit/cgroup.procs": "7\n42" });
   assert.equal(read("blixard-guests/cgroup.subtree_control"), "+cpu +memory");

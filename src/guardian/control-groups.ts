@@ -2,7 +2,7 @@
  * A control group (cgroup v2) for each guest. Source: the kernel's admin-guide/cgroup-v2.
  *
  *   BASE/blixard-node     the processes that were in BASE: a group with children may have none itself
- *   BASE/blixard-guests   all guests. It has a low weight, and leaves the node its reserved memory
+ *   BASE/blixard-guests   all guests. It has a low weight, and leaves the node some memory
  *     └─ VM.INSTANCE      one guest
  *
  * BASE is the guardian's own group if it is alone in it, as in a systemd unit with `Delegate=`. Otherwise, it is the top
@@ -27,6 +27,7 @@ export interface ControlGroups {
 export interface ControlGroup {
   /** Does nothing if the process has ended. */
   add(pid: number): Promise<void>;
+  /** Its memory limit stays. */
   setLimits(limits: GroupLimits): Promise<void>;
   /** Whether the kernel has killed one of its processes for memory. Never rejects. */
   readMemoryKill(): Promise<MemoryKill | undefined>;
@@ -104,17 +105,19 @@ function groupsIn(guests: string, support: GroupSupport, hostMemoryBytes: number
   const pathOf = ({ vmId, instanceId }: GuestName): string => join(guests, `${vmId}.${instanceId}`);
   const remove = (guest: GuestName): Promise<void> => rmdir(pathOf(guest)).catch(() => undefined);
 
-  async function setLimits(group: string, limits: GroupLimits): Promise<void> {
-    if (support.controllers.includes("cpu")) {
-      const quotaUs = limits.cpuLimit === undefined ? "max" : Math.round(limits.cpuLimit * CPU_PERIOD_US);
-      await writeFile(join(group, "cpu.weight"), String(limits.cpuWeight));
-      await writeFile(join(group, "cpu.max"), `${quotaUs} ${CPU_PERIOD_US}`);
-    }
-    if (support.controllers.includes("memory")) {
-      const allBytes = hostMemoryBytes - limits.reservedMemoryBytes;
-      await writeFile(join(group, "memory.max"), String(limits.memoryBytes));
-      await writeFile(join(guests, "memory.max"), allBytes > 0 ? String(allBytes) : "max");
-    }
+  async function limitCpu(group: string, limits: GroupLimits): Promise<void> {
+    if (!support.controllers.includes("cpu")) return;
+    const quotaUs = limits.cpuLimit === undefined ? "max" : Math.round(limits.cpuLimit * CPU_PERIOD_US);
+    await writeFile(join(group, "cpu.weight"), String(limits.cpuWeight));
+    await writeFile(join(group, "cpu.max"), `${quotaUs} ${CPU_PERIOD_US}`);
+  }
+
+  /** Only for a new guest. A running one has the reserve of its start, and a lower limit would kill guests at once. */
+  async function limitMemory(group: string, limits: GroupLimits): Promise<void> {
+    if (!support.controllers.includes("memory")) return;
+    const allBytes = hostMemoryBytes - limits.reservedMemoryBytes;
+    await writeFile(join(group, "memory.max"), String(limits.memoryBytes));
+    await writeFile(join(guests, "memory.max"), allBytes > 0 ? String(allBytes) : "max");
   }
 
   return {
@@ -124,14 +127,15 @@ function groupsIn(guests: string, support: GroupSupport, hostMemoryBytes: number
       const group = pathOf(guest);
       try {
         await mkdir(group, { recursive: true });
-        await setLimits(group, limits);
+        await limitCpu(group, limits);
+        await limitMemory(group, limits);
       } catch (cause) {
         await remove(guest);
         throw new BlixardError("RESOURCES_EXHAUSTED", `cannot create control group ${group}`, { cause });
       }
       return {
         add: (pid) => addProcess(group, pid),
-        setLimits: (next) => setLimits(group, next),
+        setLimits: (next) => limitCpu(group, next),
         readMemoryKill: async () => parseMemoryKill(await read(group, "memory.events").catch(() => "")),
       };
     },

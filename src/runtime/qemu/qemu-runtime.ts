@@ -61,7 +61,7 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly egressToHost?: boolean;
   /** UDP ports that guests with egress may not reach on any machine. */
   readonly tunnelPorts?: readonly number[];
-  /** Memory that guests must leave to the node and the system. Default 0. */
+  /** Memory that no VM gets: it is for the node, the system and the hypervisors. Default 0. */
   readonly reservedMemoryBytes?: number;
   /** Default: guests cannot be in private networks. */
   readonly privateNetworks?: GuestInterfaces;

@@ -35,7 +35,7 @@ export interface LaunchHost {
   readonly egressGuard: EgressGuard | undefined;
   /** Probes the host when the first guest needs it. */
   readonly diskAccess: () => Promise<DiskAccess>;
-  /** Memory that guests must leave to the node and the system. */
+  /** Memory that no VM gets: it is for the node, the system and the hypervisors. */
   readonly reservedMemoryBytes: number;
   /** Undefined: the node has none. */
   readonly privateNetworks: GuestInterfaces | undefined;

@@ -18,6 +18,11 @@ const overheadBytes = {
 /** Page tables of the host and of KVM, KVM's reverse maps, and the bitmaps of a migration. */
 const OVERHEAD_PER_GUEST_BYTE = 1 / 64;
 const WEIGHT_PER_VCPU = 100;
+/**
+ * The VMs of a full node have all memory but the reserve, so their hypervisors live on the reserve. If the node kept all
+ * of it, a guest would be killed as soon as all of them have used their memory, however large the reserve is.
+ */
+const RESERVE_KEPT_FROM_GUESTS = 1 / 2;
 
 export function planGroupLimits(
   plan: Pick<QemuPlan, "memoryBytes" | "vcpus" | "disks" | "accelerator" | "diskAccess">,
@@ -30,7 +35,8 @@ export function planGroupLimits(
     overheadBytes.perDisk * plan.disks.length +
     (plan.accelerator === "tcg" ? overheadBytes.emulator : 0);
   return {
-    ...given,
+    cpuLimit: given.cpuLimit,
+    reservedMemoryBytes: Math.floor(given.reservedMemoryBytes * RESERVE_KEPT_FROM_GUESTS),
     // Otherwise, the guest would be killed for writing to its disks.
     memoryBytes: plan.diskAccess?.isInMemory === true ? Number.MAX_SAFE_INTEGER : memoryBytes,
     cpuWeight: WEIGHT_PER_VCPU * plan.vcpus,
