@@ -100,6 +100,19 @@ test("a VM that may start elsewhere is stopped for a drain only after the last a
   assert.notEqual(db().status.nodeId, home.id);
 });
 
+test("a VM whose move is cancelled runs on where it is, until the drain is repeated", async (t) => {
+  const { cluster, db, home, request, wait, drain } = await aCluster(t, 3, {});
+  const { startTimeMs } = db().status;
+  await request((admission) => admission.drainNode({ node: home.id }));
+  const cancelled = ask(cluster, ({ migrations }) => migrations.cancel({ vm: "db" }));
+  await cluster.pass(60_000);
+  await cancelled;
+  assert.deepEqual([db().status.nodeId, db().status.startTimeMs], [home.id, startTimeMs]);
+  assert.match((await wait(home.id)).obstacles[0]?.message ?? "", /db still runs on .* cancelled on request/);
+  assert.equal((await drain(home.id)).safe, true);
+  assert.deepEqual(db().placement?.exits, [], "its guest has not ended");
+});
+
 test("a drain ends at once if the guest can continue on no other node", async (t) => {
   const hypervisors = ["7.2.22", "10.0.13"].map((hypervisorVersion) => ({ hypervisorVersion }));
   const { home, drain } = await aCluster(t, 2, { disks }, hypervisors);

@@ -5,12 +5,13 @@
  * elsewhere are stopped: the node deletes the VM and reports that, then the scheduler places it on another node. VMs that
  * must stay, or that fit on no other node, are not touched. Neither are paused and suspended VMs: they would lose the
  * memory that their user wants to keep. A suspended VM counts as such until its guest runs again, or its user restarts it.
+ * A VM whose move a user has cancelled stays until the drain is requested again.
  */
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { SUSPENDED, type Vm, type VmIntent, type VmMigration } from "#model/vm/vm.ts";
-import { currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
+import { CANCELLED, currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
 import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -120,6 +121,10 @@ function lastFailure(view: StoreView, nodeId: string, vmId: string): VmMigration
   return hasFailed && migration.timeMs >= drainTimeOf(view, nodeId) ? migration : undefined;
 }
 
+function wasCancelled(view: StoreView, nodeId: string, vmId: string): boolean {
+  return lastFailure(view, nodeId, vmId)?.failure === CANCELLED;
+}
+
 function countFailures(last: VmMigration | undefined): number {
   return last === undefined ? 0 : (last.earlierFailures ?? 0) + 1;
 }
@@ -182,7 +187,8 @@ export function explainDrain(view: StoreView, nodeId: string, maximumVmsPerNode:
       const isHeld = spec.onNodeLoss === "hold";
       // Another node has room, but the guest may be unable to continue there.
       const refusal = isHeld && refusals?.length === 0 ? refusalOfMigration(view, vm, maximumVmsPerNode) : undefined;
-      const mustStay = isHeld && (refusal !== undefined || !mayMigrate(view, nodeId, vm));
+      const mustStay =
+        wasCancelled(view, nodeId, id) || (isHeld && (refusal !== undefined || !mayMigrate(view, nodeId, vm)));
       return {
         id,
         name,
@@ -214,6 +220,7 @@ function mayLeave(view: StoreView, nodeId: string, { id, spec, desiredState }: V
     vm !== undefined &&
     currentMigration(vm.placement) === undefined &&
     !keepsMemory(vm) &&
+    !wasCancelled(view, nodeId, id) &&
     (spec.onNodeLoss === "restart" || mayMigrate(view, nodeId, vm)) &&
     desiredState !== "deleted" &&
     assignment !== undefined &&

@@ -20,8 +20,9 @@ export type MigrationEnd =
 
 /** Reason of the state `paused`: the guest is complete on the other node, and the store has not decided yet. */
 export const GUEST_SENT = "guest_sent";
-/** Reason of the state `running` after a migration was called off. */
+/** Reason of the state `running` on the node that the guest has moved to. */
 export const GUEST_ARRIVED = "guest_arrived";
+/** Reason of the state `running` after a migration was called off. */
 export const MIGRATION_FAILED = "migration_failed";
 
 /** Failure of a migration that a user has cancelled. */
