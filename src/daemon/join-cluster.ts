@@ -1,8 +1,8 @@
 /**
  * `blixard node join`: prepares the data directory of a stopped node, so that its next start is in another cluster.
  *
- * A node that a package has installed has already founded a cluster of its own. It may leave that cluster while it is
- * the only node and has no VMs. The node first joins in a subfolder, so nothing changes if the token is refused. After
+ * A node that a package has installed has already founded a cluster of its own. It may leave that cluster if it has
+ * always been the only node and has no VMs. The node first joins in a subfolder, so nothing changes if the token is refused. After
  * a crash, the same command continues with the certificate in that subfolder.
  */
 import { existsSync } from "node:fs";
@@ -13,8 +13,8 @@ import type { Config } from "#config/config.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { bindWhereClusterReaches } from "./addresses/reachable-bind.ts";
-import { joinAgain, joinByInvitation } from "./cluster/join-by-invitation.ts";
-import { learnServer, readServers } from "./files/cluster-place.ts";
+import { joinAgain, joinByInvitation, requireOwnCluster } from "./cluster/join-by-invitation.ts";
+import { hasHadOtherNodes, learnServer, readServers } from "./files/cluster-place.ts";
 import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
 
 export interface JoinOptions {
@@ -35,8 +35,8 @@ export interface JoinedNode {
 /**
  * A node that already belongs to the token's cluster learns the server's address, and gets a new certificate if it
  * needs one.
- * @throws BlixardError DATA_DIRECTORY_LOCKED if the node runs; DATA_DIRECTORY_UNUSABLE if it has VMs; like
- * `joinByInvitation`
+ * @throws BlixardError DATA_DIRECTORY_LOCKED if the node runs; DATA_DIRECTORY_UNUSABLE if it has VMs, or is the only
+ * server of other nodes; like `joinByInvitation`
  */
 export async function joinWhileStopped({ invitation, version, ...options }: JoinOptions): Promise<JoinedNode> {
   const config = options.choosesBind ? await bindWhereClusterReaches(options.config, invitation) : options.config;
@@ -47,10 +47,12 @@ export async function joinWhileStopped({ invitation, version, ...options }: Join
   try {
     if ((await readServers(dataDir)).length > 0) {
       const identity = await ensureNodeIdentity(dataDir, id);
+      await requireOwnCluster(config, invitation, identity.clusterId);
       await joinAgain(config, { ...identity, invitation, version }, clock);
       await learnServer(dataDir, invitation);
       return { nodeId: identity.nodeId, keptAt: undefined };
     }
+    refuseOnlyServer(dataDir);
     await refuseVms(dataDir);
     const newDir = join(dataDir, "joining");
     await ensureDataDirectory(newDir);
@@ -62,6 +64,14 @@ export async function joinWhileStopped({ invitation, version, ...options }: Join
   } finally {
     await lock.release();
   }
+}
+
+function refuseOnlyServer(dataDir: string): void {
+  if (!hasHadOtherNodes(dataDir)) return;
+  const message = `the node in ${dataDir} is the only server of a cluster that other nodes have joined`;
+  throw new BlixardError("DATA_DIRECTORY_UNUSABLE", message, {
+    hint: "They would lose their cluster. To join another one anyway, set node.data_dir to an empty directory.",
+  });
 }
 
 async function refuseVms(dataDir: string): Promise<void> {

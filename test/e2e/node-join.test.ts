@@ -40,7 +40,11 @@ test("a node that has run alone joins a cluster, but only while it is stopped an
 
   await second.endDaemon();
   await using other = await startNode("node-3");
-  assert.match((await joinWith(second, await other.invite())).stderr, /another cluster/);
+  const foreign = await other.invite();
+  assert.match((await joinWith(second, foreign)).stderr, /another cluster/);
+  await first.endDaemon();
+  assert.match((await joinWith(first, foreign)).stderr, /only server of a cluster that other nodes have joined/);
+  await first.startDaemon();
   await second.startDaemon();
   assert.match((await second.cli(["node", "list"])).stdout, /node-1/, "a node of a real cluster stays in it");
 });

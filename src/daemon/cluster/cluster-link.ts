@@ -64,7 +64,7 @@ export interface ClusterLink {
   onServerChanged(listener: () => Promise<void>): void;
   /** `host:port` of the other servers. */
   otherServers(): readonly string[];
-  /** A server reads them from its store. */
+  /** A server reads them from its store, as soon as the cluster has another node. They are saved even if there are none. */
   setOtherServers(addresses: readonly string[]): void;
   /** An agent learns of servers and of changed access from each confirmed heartbeat. */
   follow(grant: LeaseGrant): void;
@@ -88,6 +88,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   const trustDirectory = join(dataDir, "trust");
   const ownAddress = await planApiAddress(config, undefined);
   let others = await readServers(dataDir);
+  let isSaved = others.length > 0;
   let saving = Promise.resolve();
   let server: OwnServer | undefined;
   let onServerChanged = (): Promise<void> => Promise.resolve();
@@ -124,7 +125,8 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   }
 
   function setOtherServers(addresses: readonly string[]): void {
-    if (new Set(addresses).symmetricDifference(new Set(others)).size === 0) return;
+    if (isSaved && new Set(addresses).symmetricDifference(new Set(others)).size === 0) return;
+    isSaved = true;
     others = addresses;
     servers.update(listServers());
     saving = save(saving);

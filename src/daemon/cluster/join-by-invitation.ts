@@ -12,6 +12,7 @@ import { atMost } from "#base/waiting.ts";
 import { isRefused, joinCluster } from "#peer/join-cluster.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import { parseInvitation, formatServerAddress } from "#trust/invitation.ts";
+import { recogniseCluster } from "#trust/recognise-cluster.ts";
 import {
   ensureRequestedKey,
   readIntactTrustMaterial,
@@ -85,6 +86,13 @@ export async function joinAgain(config: Config, request: Required<JoinRequest>, 
     if ((await atMost(clock, ANSWER_TIMEOUT_MS, refused)) !== true) return;
   }
   await joinByInvitation(config, request, clock);
+}
+
+/** Does not use the token up. @throws BlixardError TOKEN_INVALID, CERTIFICATE_INVALID, NODE_UNREACHABLE */
+export async function requireOwnCluster({ node }: Config, invitation: string, clusterId: string): Promise<void> {
+  const { address, authorityFingerprint } = parseInvitation(invitation);
+  const cluster = await recogniseCluster(address, authorityFingerprint);
+  if (cluster.clusterId !== clusterId) throw forAnotherCluster(node.dataDir);
 }
 
 /** False if the node was off for months, or has lost its certificate. @throws BlixardError DATA_DIRECTORY_UNUSABLE */

@@ -8,6 +8,7 @@
  * The first node of a cluster is a server. A node that joins is an agent until the cluster gives it a consensus member,
  * and again after the cluster has removed the member.
  */
+import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Config } from "#config/config.ts";
@@ -52,7 +53,12 @@ export async function learnServer(dataDir: string, invitation: string): Promise<
   await writeServers(dataDir, [address, ...servers]);
 }
 
-/** Empty if the cluster has never had another node. @throws BlixardError DATA_DIRECTORY_CORRUPT */
+/** Whether the node's cluster has ever had another node. That may be an agent, which `readServers` does not list. */
+export function hasHadOtherNodes(dataDir: string): boolean {
+  return existsSync(fileIn(dataDir));
+}
+
+/** Empty if the cluster has no other server. @throws BlixardError DATA_DIRECTORY_CORRUPT */
 export async function readServers(dataDir: string): Promise<readonly string[]> {
   let text: string;
   try {

@@ -131,6 +131,8 @@ async function followServers(cache: WatchCache, nodeId: string, link: ClusterLin
   for await (const { everything, nodeIds } of cache.subscribe(signal)) {
     if (!everything && nodeIds.size === 0) continue;
     const view = cache.snapshot();
+    const isAlone = view.registrations.size <= 1 && link.otherServers().length === 0;
+    if (isAlone) continue;
     const ownAddress = view.registrations.get(nodeId)?.value.apiAddress;
     link.setOtherServers(view.serverAddresses().filter((address) => address !== ownAddress));
   }
