@@ -34,7 +34,7 @@ const replies = {
     status: text,
     "error-desc": text,
     "cpu-throttle-percentage": count,
-    ram: z.optional(z.object({ "dirty-sync-count": count })),
+    ram: z.optional(z.object({ "dirty-sync-count": count, remaining: count })),
   }),
   "query-named-block-nodes": z.array(z.object({ "node-name": z.string(), image: z.optional(imageInfo) })),
   "query-status": z.object({ status: z.string() }),

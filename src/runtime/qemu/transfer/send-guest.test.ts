@@ -9,7 +9,7 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { sendGuest } from "./send-guest.ts";
 
-async function send({ enoughPercent = 0, haltsFirst = false }) {
+async function send({ enoughPercent = 0, haltsFirst = false, gibibytesPerPass = 0 }) {
   const commands: string[] = [];
   const pausesMs: unknown[] = [];
   let [status, passes, percent, isThrottling] = ["active", 0, 0, false];
@@ -21,8 +21,10 @@ async function send({ enoughPercent = 0, haltsFirst = false }) {
     if (command === "migrate-continue") status = "completed";
     if (command !== "query-migrate") return {};
     if (isThrottling && ++passes % 2 === 0) percent = Math.min(99, percent + 20);
-    if (status === "active" && (percent >= enoughPercent || commands.includes("stop"))) status = "pre-switchover";
-    return { status, "cpu-throttle-percentage": percent, ram: { "dirty-sync-count": passes } };
+    const remaining = Math.max(0, 64 - passes * gibibytesPerPass) * 1024 ** 3;
+    const isEnough = percent >= enoughPercent || remaining === 0 || commands.includes("stop");
+    if (status === "active" && isEnough) status = "pre-switchover";
+    return { status, "cpu-throttle-percentage": percent, ram: { "dirty-sync-count": passes, remaining } };
   };
   const directory = await mkdtemp(join(tmpdir(), "blixard-send-"));
   const clock: Clock = { ...createManualClock(), delay: async () => undefined };
@@ -46,6 +48,10 @@ describe("a guest that changes its memory faster than it is sent", () => {
     const { outcome, commands, longestPauseMs } = await send({ enoughPercent: 100 });
     assert.match(outcome, /faster than the network carries it, although it was slowed down by 99 %/);
     assert.deepEqual([commands, longestPauseMs], [["migrate", "migrate_cancel"], 500]);
+  });
+
+  it("is not given up while the rest of its memory shrinks, however long that takes", async () => {
+    assert.equal((await send({ enoughPercent: 100, gibibytesPerPass: 0.5 })).outcome, "sent");
   });
 
   it("is halted first by a QEMU that would lose its writes", async () => {

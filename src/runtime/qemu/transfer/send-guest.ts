@@ -188,11 +188,11 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
       isLeaving = true;
       await execute("migrate-continue", { state: "pre-switchover" });
     }
-    const next = followConvergence(
-      convergence,
-      state.ram?.["dirty-sync-count"] ?? 0,
-      state["cpu-throttle-percentage"] ?? 0,
-    );
+    const next = followConvergence(convergence, {
+      passes: state.ram?.["dirty-sync-count"] ?? 0,
+      throttlePercent: state["cpu-throttle-percentage"] ?? 0,
+      remainingBytes: state.ram?.remaining ?? 0,
+    });
     if (haltTimeMs === undefined && next !== convergence) {
       convergence = next;
       if (next.failure !== undefined) {
