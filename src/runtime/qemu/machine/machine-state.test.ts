@@ -48,6 +48,15 @@ describe("a guest", () => {
     }
   });
 
+  test("is said to have a clock that is behind after a pause or a suspension, unless its agent corrects it", () => {
+    const warns = (state: ReturnType<typeof machineWith>, input: MachineInput): boolean =>
+      /"warned".*clock.*is behind/.test(JSON.stringify(stepMachine(state, input, 100).effects));
+    const [alone, resumed] = [{ expectsAgent: false }, { kind: "resumed" } as const];
+    assert.deepEqual([warns(machineWith(alone), resumed), warns(machineWith(alone, "state"), begun)], [true, true]);
+    assert.deepEqual([warns(machineWith({}), resumed), warns(machineWith({}, "state"), reported)], [false, false]);
+    assert.equal(warns(machineWith(alone), begun), false, "it has only booted");
+  });
+
   test("that an earlier daemon saw ready is not waited for", () => {
     const adopted = { kind: "adopted", known, activity: "running" } as const;
     assert.deepEqual(follow(machineWith({}), adopted), ["report greet_agent correct_clock"]);
