@@ -64,6 +64,8 @@ export interface LaunchRequest {
   readonly hasDisks: boolean;
   /** As in `VmSettings`. An older root disk is replaced, if it does not fit the spec. */
   readonly rootResetTimeMs?: number | undefined;
+  /** The guest only boots to be saved as a template. */
+  readonly isForTemplate?: boolean | undefined;
   /** The machine waits for this guest, which another host sends. It runs only after `arrive`. */
   readonly arriving?: GuestState | undefined;
 }

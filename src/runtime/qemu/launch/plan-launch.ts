@@ -96,7 +96,7 @@ function planMachine(
     disks,
     diskAccess,
     network: network.network,
-    devices: planDevices({ spec, instanceId: request.instanceId, machineType: hardware.machineType, hasVhost, saved }),
+    devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     hasContainerSettings: containerSettings(spec) !== undefined,

@@ -44,3 +44,7 @@ test("a clone, and a boot from restored disks, get another generation ID; a clon
   }
   assert.equal(clone.balloon, false);
 });
+
+test("a guest that is prepared for warm starts has no balloon, so its image may have an older agent", () => {
+  assert.deepEqual(planDevices({ ...boot, isForTemplate: true }), { ...booted, balloon: false });
+});

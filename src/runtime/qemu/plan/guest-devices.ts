@@ -6,6 +6,8 @@ import type { VmSpec } from "#model/vm/vm.ts";
 export interface DeviceInput {
   readonly spec: Pick<VmSpec, "vcpus" | "network" | "watchdog">;
   readonly instanceId: string;
+  /** See `LaunchRequest`. */
+  readonly isForTemplate?: boolean | undefined;
   readonly machineType: "q35" | "microvm";
   /** Guests may use the kernel's vhost-net. */
   readonly hasVhost: boolean;
@@ -28,7 +30,8 @@ export const BALLOON_PATH = "/machine/peripheral/balloon";
 /** Each queue costs the host a thread and descriptors. */
 const MAXIMUM_NETWORK_QUEUES = 8;
 
-export function planDevices({ spec, instanceId, machineType, hasVhost, saved }: DeviceInput): GuestDevices {
+export function planDevices(input: DeviceInput): GuestDevices {
+  const { spec, instanceId, machineType, hasVhost, saved } = input;
   if (saved !== undefined) {
     const { devices = noDevices } = saved.machine;
     const isClone = saved.memory === "private";
@@ -43,7 +46,8 @@ export function planDevices({ spec, instanceId, machineType, hasVhost, saved }: 
     };
   }
   return {
-    balloon: true,
+    // A template has none, and the agents of older images cannot remove it.
+    balloon: input.isForTemplate !== true,
     // Every boot gets a new one, because its disks may be a snapshot, a copy or older ones. The ACPI tables of a microvm
     // do not describe this device.
     generationId: machineType === "q35" ? generationIdOf(instanceId) : "",
