@@ -77,7 +77,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["VmService/ListVms", () => [{}, { pageSize: 1 }, { filter: { labels: { tier: "secret" } } }]],
   ["VmService/WatchVms", ({ vm }) => [{}, { vm }]],
   ...withNames("VmService", "GetVm StartVm StopVm RestartVm PauseVm ResumeVm SuspendVm MigrateVm", aboutVm()),
-  ...withNames("VmService", "ListVmSnapshots ReadVmLog DeleteVm", aboutVm()),
+  ...withNames("VmService", "CancelVmMigration ListVmSnapshots ReadVmLog DeleteVm", aboutVm()),
   ...withNames("VmService", "RestoreVmOlderDisks DeleteVmOlderDisks", aboutVm({ node: "node-1", epoch: 1n })),
   ...withNames("VmService", "CreateVmSnapshot RestoreVmSnapshot DeleteVmSnapshot", aboutVm({ name: "before" })),
   ...withNames("VmService", "AttachVmConsole ConnectVmSsh", intoVm),
@@ -263,18 +263,20 @@ function withoutChance(answer: string): string {
 
 /** The same request in the user's own project, in the other one, and in all. */
 function inEveryWay(method: DescMethod, request: Fields | readonly Fields[], other: string) {
-  const ways = [{}, { project: OWN }, { project: other }, { allProjects: true }, { project: other, allProjects: true }];
-  // The operation IDs of the other project's VM, and of the project itself.
-  const all = [
+  // The operation IDs are those of the other project's VM, and of the project itself.
+  const ways = [
     { project: other, operationId: OPERATION_ID },
     { operationId: OPERATION_ID },
-    { operationId: "made" },
-    ...ways,
+    { project: OWN, operationId: "made" },
+    {},
+    { allProjects: true },
+    { project: other, allProjects: true },
   ];
   const [first, ...rest] = [request].flat();
-  return all
-    .filter((way) => Object.keys(way).every((name) => name in method.input.field))
-    .map((way) => [{ ...first, ...way }, ...rest]);
+  // Without the fields that a method lacks, some ways are equal. They are sent once.
+  return ways
+    .map((way) => Object.entries(way).filter(([name]) => name in method.input.field))
+    .map((way) => [{ ...first, ...Object.fromEntries(way) }, ...rest]);
 }
 
 async function readStore({ api }: ProjectScene): Promise<ReadonlyMap<string, bigint>> {

@@ -65,6 +65,33 @@ describe("placements", () => {
     );
   });
 
+  test("do not let affinity or anti-affinity reach into another project", () => {
+    const inProject = (project: string, rules: Partial<PlacementRules>, vmId = project) =>
+      vm(vmId, { project, rules: { ...noRules, ...rules } });
+    const nodesOf = (...pending: readonly PendingVm[]) => plan([node("a")], pending).map(({ nodeId }) => nodeId);
+    const [labelled, avoiding] = [{ labels: { app: "db" } }, { antiAffinity: ["app=db"] }];
+    assert.deepEqual(nodesOf(inProject("blog", labelled), inProject("shop", avoiding)), ["a", "a"]);
+    assert.deepEqual(nodesOf(inProject("blog", avoiding), inProject("shop", labelled)), ["a", "a"]);
+    assert.deepEqual(nodesOf(inProject("blog", labelled), inProject("shop", { affinity: ["app=db"] })), [
+      "a",
+      undefined,
+    ]);
+    assert.deepEqual(nodesOf(inProject("blog", labelled), inProject("blog", avoiding, "other")), ["a", undefined]);
+  });
+
+  test("do not name the VMs of another project in their reasons", () => {
+    const ports = [{ hostAddress: "0.0.0.0", hostPort: 8080, guestPort: 80, protocol: "tcp" as const }];
+    const [, taken] = plan([node("a")], [vm("1", { ports, project: "blog" }), vm("2", { ports })]);
+    assert.match(taken?.refusals[0]?.message ?? "", /port 8080\/tcp is taken,/);
+
+    const vmNames = (project: string) => (project === "blog" ? ["diary"] : []);
+    const held = { vcpus: 1, memoryBytes: 1024 * MEBIBYTE, diskBytes: 0 };
+    const full = node("a", { allocated: held, vmCount: 1, stopped: { ...held, vmCount: 1, vmNames } });
+    const reasonFor = (project: string) => plan([full], [vm("1", { project })])[0]?.refusals[0]?.message ?? "";
+    assert.match(reasonFor("blog"), /diary/);
+    assert.doesNotMatch(reasonFor("shop"), /diary|^$/);
+  });
+
   test("give a port to one VM of the cluster, and name its owner to others", () => {
     const publish = (hostAddress: string) => ({
       ports: [{ hostAddress, hostPort: 8080, guestPort: 80, protocol: "tcp" as const }],

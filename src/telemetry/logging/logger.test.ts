@@ -50,6 +50,15 @@ test("a line in text format contains the time, level, message, attributes and sp
   );
 });
 
+test("a record about a VM names its project, and other records name none", () => {
+  const { log, lines } = start(human, { projectOfVm: (vmId) => (vmId === "vm-1" ? "shop" : undefined) });
+  for (const attributes of [{ "blixard.vm.id": "vm-1" }, { "blixard.vm.id": "vm-2" }, {}]) log.info("done", attributes);
+  assert.deepEqual(
+    lines.map((line) => /blixard\.project\.name=(\S*)/.exec(line)?.[1]),
+    ["shop", undefined, undefined],
+  );
+});
+
 test("a line in JSON format is one object with the same content", () => {
   const { log, lines } = start(formatJson, { activeContext: () => context });
   const event = { name: "blixard.vm.restarted", severity: "warn", brief: "", attributes: {} } as const;
