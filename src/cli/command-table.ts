@@ -367,7 +367,7 @@ export const plainCommands: Readonly<Record<string, VerbEntry>> = {
     load: async () => (await import("./commands/apply/diff.ts")).diff,
   },
   export: {
-    summary: "Writes a project as a file.",
+    summary: "Writes VMs and other objects as a file.",
     load: async () => (await import("./commands/apply/export.ts")).exportCommand,
   },
   ui: {

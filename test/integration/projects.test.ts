@@ -86,6 +86,11 @@ describe("names", () => {
       "explain vm web",
       "image list",
       "context list",
+      "template list",
+      "network list",
+      "orphan list",
+      "vm update web --label a=b",
+      "export",
     ];
     for (const command of commands) assert.doesNotMatch(await owner.run(command), /project/i, command);
     for (const command of ["vm get db", "vm create web --image demo", "image delete demo"]) {

@@ -123,6 +123,13 @@ test("a node is cordoned, and its history says by whom", async () => {
   await page.getByRole("button", { name: "Cordon", exact: true }).waitFor();
 });
 
+test("the navigation has no projects while there is only the default one", async () => {
+  await page.goto(`${origin}/vms`);
+  const navigation = page.getByRole("navigation", { name: "Pages" });
+  await navigation.getByRole("link", { name: "VMs" }).waitFor();
+  assert.equal(await navigation.getByRole("link", { name: "Projects" }).count(), 0);
+});
+
 test("every kind has a list and a page for each object, which follow changes", async () => {
   for (const { name: kind, plural, example } of allKinds) {
     const [name] = example;

@@ -2,6 +2,7 @@
 import { Fragment } from "preact";
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
+import { projectKind } from "#kinds/project.ts";
 import { DataAge } from "./data-age.tsx";
 import { useVms } from "./live-data.ts";
 import { createNodeCalls } from "./node-calls.ts";
@@ -98,11 +99,13 @@ export function App() {
           Blixard
         </a>
         <nav aria-label="Pages">
-          {[...TITLES].map(([path, title]) => (
-            <a key={path} href={`/${path}`} aria-current={noun === path ? "page" : undefined}>
-              {title}
-            </a>
-          ))}
+          {[...TITLES]
+            .filter(([path]) => path !== projectKind.plural || project !== "")
+            .map(([path, title]) => (
+              <a key={path} href={`/${path}`} aria-current={noun === path ? "page" : undefined}>
+                {title}
+              </a>
+            ))}
         </nav>
         {isSessionOver ? null : <ProjectSwitcher calls={calls} project={project} onChoose={chooseProject} />}
       </header>
