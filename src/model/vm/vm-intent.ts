@@ -62,7 +62,8 @@ export function changeSettings(current: VmIntent, settings: UpdatedSettings, ope
   // Many updates in a row must not displace the operation that decided the state.
   const [newest, ...earlier] = current.operations;
   const operations = newest?.kind === "update" ? earlier : current.operations;
-  return { ...current, ...settings, operations: addOperation(operations, operation) };
+  const updateCount = (current.updateCount ?? 0) + 1;
+  return { ...current, ...settings, updateCount, operations: addOperation(operations, operation) };
 }
 
 /** The oldest operation is the creation, which is always kept. */

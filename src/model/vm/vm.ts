@@ -93,6 +93,8 @@ export interface VmIntent extends VmSettings {
   readonly networkAddress?: { readonly networkId: string; readonly address: string } | undefined;
   /** The guest has started with the other settings. These replace them when a user starts or restarts the VM. */
   readonly pending?: VmSettings | undefined;
+  /** Number of changes of its settings, which do not count for `generation`. Absent: none. */
+  readonly updateCount?: number | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
   /** Where the last apply had its secrets from, as in `VmDeclaration`. */

@@ -48,6 +48,7 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     origin: traceContextFromMessage(message.origin),
     operations: message.operations.map(vmOperationFromMessage),
     createOperationId: message.createOperationId,
+    ...(message.updateCount > 0 && { updateCount: message.updateCount }),
     ...(message.appliedFrom !== "" && { appliedFrom: message.appliedFrom }),
     ...(Object.keys(message.secretReferences).length > 0 && { secretReferences: message.secretReferences }),
     ...(message.networkAddress && { networkAddress: addressFromMessage(message.networkAddress) }),
@@ -71,6 +72,7 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     origin: traceContextToMessage(intent.origin),
     operations: intent.operations.map(vmOperationToMessage),
     createOperationId: intent.createOperationId,
+    updateCount: intent.updateCount ?? 0,
     appliedFrom: intent.appliedFrom ?? "",
     secretReferences: { ...intent.secretReferences },
     pending:
