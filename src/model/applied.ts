@@ -21,6 +21,11 @@ export function parseSecretReferences(references: Readonly<Record<string, string
   );
 }
 
+/** For the history of an object: `user ada (shop.toml)`. */
+export function callerWithFile(caller: string, file: string): string {
+  return file === "" ? caller : `${caller} (${file})`;
+}
+
 /** The name of a file or of a set of objects. It may be empty. @throws BlixardError INVALID_ARGUMENT */
 export function parseOrigin(text: string, field: string, maximumLength = MAXIMUM_LENGTH): string {
   if (text.length <= maximumLength && !hasControlCharacter(text)) return text;

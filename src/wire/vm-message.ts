@@ -24,12 +24,16 @@ import { vmStatusToMessage } from "./vm-status-codec.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import { olderDisksToMessage } from "./older-disks-codec.ts";
 
-export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
+export function vmToMessage(vm: Vm): VmMessage {
+  return Object.assign(listedVmToMessage(vm), { metadata: metadataOf(vm.intent) });
+}
+
+/** Without the metadata, which repeats other fields and would make a list much larger. */
+export function listedVmToMessage({ intent, placement, status }: Vm): VmMessage {
   const { move, migration, diskCopy } = placement ?? {};
   const refusals = status.state === "pending" ? (placement?.refusals ?? []) : [];
   const shown = vmStatusToMessage(statusWithHistory({ intent, placement, status }), refusals);
   return create(VmSchema, {
-    metadata: metadataOf(intent),
     id: intent.id,
     project: intent.project,
     name: intent.name,
@@ -52,7 +56,8 @@ export function vmToMessage({ intent, placement, status }: Vm): VmMessage {
 }
 
 function metadataOf(intent: VmIntent): Metadata {
-  const { id, name, project, generation, spec, operations, appliedFrom = "" } = intent;
+  const { id, name, project, spec, operations, updateCount = 0, appliedFrom = "" } = intent;
+  const generation = intent.generation + updateCount;
   const creation = creationOf(intent);
   const [created, updated] = [changeOf(creation), changeOf(operations[0] ?? creation)];
   return create(MetadataSchema, { id, name, project, generation, labels: spec.labels, created, updated, appliedFrom });
@@ -97,17 +102,16 @@ function withoutBaggage(context: TraceContext | undefined): TraceContext | undef
 // Size of a typical VM message, without operations.
 const BASE_BYTES = 490;
 const OPERATION_BYTES = 200;
-const METADATA_BYTES = 180 + 2 * OPERATION_BYTES;
 
-/** Estimates the size of the message without creating it. Rather too large than too small. */
+/** Estimates the size of the message in a list without creating it. Rather too large than too small. */
 export function estimateVmBytes({ intent, placement, status }: Vm): number {
   const { spec } = intent;
-  let bytes = BASE_BYTES + METADATA_BYTES + intent.operations.length * OPERATION_BYTES;
+  let bytes = BASE_BYTES + intent.operations.length * OPERATION_BYTES;
   for (const term of [...spec.constraints, ...spec.affinity, ...spec.antiAffinity]) bytes += 4 + 3 * term.length;
   bytes += spec.cpu.length;
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
   for (const key of spec.sshKeys) bytes += 4 + 3 * key.length;
-  for (const [key, value] of Object.entries(spec.labels)) bytes += 2 * (8 + key.length + 3 * value.length);
+  for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));
   if (status.machine !== undefined) bytes += 32 + status.machine.cpu.length;
   for (const warning of status.warnings ?? []) bytes += 4 + 3 * warning.length;

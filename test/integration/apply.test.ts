@@ -181,6 +181,22 @@ describe("networks in a file", () => {
     const crowded = network('range = "10.9.0.0/28"') + vmTable("web", 'network = "shop"', "count = 20");
     assert.match(await refused(scene, crowded), /shop\.toml:7:1: vm web: network: all \d+ addresses/);
   });
+
+  test("exist before the VM of a template boots in them", async (t) => {
+    const scene = await createApplyScene(t);
+    const template = '[[template]]\nname = "warm"\nimage = "app"\nnetwork = "shop"\n';
+    assert.match(await refused(scene, template), /shop\.toml:4:1: template warm: network: there is no network shop/);
+    // No node could boot it.
+    t.mock.method(scene.api.vms, "create", () => Promise.reject(new BlixardError("VM_FAILED", "no boot")));
+    const { output, errors } = await scene.apply(template + members + network());
+    assert.deepEqual([output, errors.includes("no boot")], ["+ network shop\n", true]);
+  });
+
+  test("must not publish a service at the host port of a VM", async (t) => {
+    const scene = await createApplyScene(t);
+    const text = vmTable("old", 'publish = ["8080:80"]') + members.replace("port = 80", 'port = 80\npublish = "8080"');
+    assert.match(await refused(scene, text + network()), /shop\.toml:4:1: vm old: publish: .*by service web/);
+  });
 });
 
 describe("images in a file", () => {
@@ -202,6 +218,15 @@ describe("images in a file", () => {
     kernel = published;
     await applied(other, text);
     assert.equal(await other.succeed("export"), text);
+  });
+
+  test("are all looked for before the project or the first of them is created", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.write("one", aKernel(5000));
+    const text = `default_project = "shop"\n[[project]]\nname = "shop"
+      [[image]]\nname = "one"\nkernel = "one"\n[[image]]\nname = "two"\n`;
+    assert.match(await refused(scene, `${text}kernel = "lost"`), /shop\.toml:7:3: image two: .*lost cannot be read/);
+    assert.match(await refused(scene, text), /image two: the image is missing, and has no source/);
   });
 
   test("cannot change, and must have a source if they are missing", async (t) => {
@@ -325,8 +350,27 @@ describe("--prune", () => {
     await scene.succeed("apply", "-f", dirname(await scene.write("one/a.toml", vmTable("a"))));
     await prune(scene, "one/a.toml", vmTable("a"));
     assert.ok(scene.vmNames().includes("b"), "one file of a folder does not prune the others");
-    await scene.succeed("apply", "-f", dirname(await scene.write("two/a.toml", vmTable("a"))), "--prune");
+    await scene.succeed("apply", "-f", dirname(await scene.write("copy/one/a.toml", vmTable("a"))), "--prune");
     assert.deepEqual(scene.vmNames(), ["a", "last", "web"]);
+  });
+
+  test("leaves another service alone after one of its VMs was moved to this file or folder", async (t) => {
+    const scene = await createApplyScene(t);
+    const tables = (...names: readonly string[]) => names.map((name) => vmTable(name)).join("");
+    await prune(scene, "shop/vms.toml", tables("a", "b", "c"));
+    await prune(scene, "new/vms.toml", tables("a"));
+    await prune(scene, "blog/vms.toml", tables("d"));
+    await prune(scene, "blog/vms.toml", tables("b", "c", "d"));
+    await scene.succeed("apply", "-f", dirname(await scene.write("mail/all.toml", tables("e", "f"))));
+    await scene.succeed("apply", "-f", dirname(await scene.write("wiki/all.toml", tables("e"))), "--prune");
+    assert.deepEqual(scene.vmNames(), ["a", "b", "c", "d", "e", "f"]);
+  });
+
+  test("lowers a count from another checkout", async (t) => {
+    const scene = await createApplyScene(t);
+    await prune(scene, "ada/shop.toml", vmTable("web", "count = 5"));
+    await prune(scene, "bob/shop.toml", vmTable("web", "count = 1"));
+    assert.deepEqual(scene.vmNames(), ["web-1"]);
   });
 
   test("stays in its project when one file is applied to several", async (t) => {
@@ -388,4 +432,30 @@ test("an export writes the references of the applied file, and one that cannot b
     await refused(scene, await scene.succeed("export")),
     /shop\.toml:\d+:\d+: environment: the environment variable BY_HAND_PATH is not set/,
   );
+});
+
+test("an export of several projects keeps the secrets of VMs with the same name apart", async (t) => {
+  const scene = await createApplyScene(t);
+  await scene.succeed("project", "create", "shop");
+  await addImages(scene.api, "shop");
+  for (const project of ["default", "shop"])
+    await scene.succeed("vm", "create", "db", "--image", "app", "--env", `KEY=${project}`, "--project", project);
+  Object.assign(scene.environment, { DB_KEY: "default", SHOP_DB_KEY: "shop" });
+  assert.equal((await scene.diff(await scene.succeed("export", "--all-projects"))).exitCode, 0);
+});
+
+test("an export warns if it refers to a file outside its folder", async (t) => {
+  const scene = await createApplyScene(t);
+  const key = await scene.write("key", "secret");
+  await applied(scene, vmTable("near", 'environment = ["KEY=${file:./key}"]'));
+  assert.equal((await scene.run("export")).errors, "");
+  await applied(scene, vmTable("far", `environment = ["KEY=\${file:${key}}"]`));
+  assert.match((await scene.run("export")).errors, /^warning: .* sends your file \/.*\/key to a VM/);
+});
+
+test("the name of a variable does not become a reference in an export", async (t) => {
+  const scene = await createApplyScene(t);
+  await scene.succeed("vm", "create", "db", "--image", "app", "--env", "${env:A}=1");
+  Object.assign(scene.environment, { A: "secret", DB___ENV_A_: "1" });
+  assert.equal((await scene.diff(await scene.succeed("export"))).exitCode, 0);
 });

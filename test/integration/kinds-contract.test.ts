@@ -9,7 +9,7 @@ import { fromJsonString, getOption } from "@bufbuild/protobuf";
 import { createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { GetVmResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { GetVmResponseSchema, ListVmsResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { type Kind, nameOf, pathOf } from "#kinds/kind.ts";
 import { usesOf } from "#kinds/links.ts";
@@ -216,4 +216,9 @@ test("a VM has the same metadata as every other object", async (context) => {
   assert.deepEqual([id, name, project, labels, generation], [vm?.id, "web", "default", { team: "web" }, 2]);
   assert.deepEqual([created?.operationId, updated?.operationId, updated?.caller], ["first", "second", "owner"]);
   assert.match(await succeed(api, "vm", "get", "web"), /^Changed .* by owner$/m);
+  await succeed(api, "vm", "update", "web", "--label", "tier=front");
+  const changed = fromJsonString(GetVmResponseSchema, await succeed(api, "vm", "get", "web", "-o", "json"));
+  assert.equal(changed.vm?.metadata?.generation, 3, "a label counts");
+  const [listed] = fromJsonString(ListVmsResponseSchema, await succeed(api, "vm", "list", "-o", "json")).vms;
+  assert.deepEqual([listed?.name, listed?.metadata], ["web", undefined], "lists stay small");
 });

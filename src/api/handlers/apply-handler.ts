@@ -22,7 +22,7 @@ import { invalid } from "#model/names.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { ApplyLocks } from "#store/repositories/apply-locks.ts";
-import { vmToMessage } from "#wire/vm-message.ts";
+import { listedVmToMessage } from "#wire/vm-message.ts";
 import { principalOf } from "../call/call.ts";
 import { rulesOf } from "../call/method-rules.ts";
 import { createImageDeletion, type ImageHandlerOptions } from "./image-handler.ts";
@@ -54,7 +54,7 @@ export function createApplyHandler(options: ApplyHandlerOptions): ServiceImpl<ty
       ...targets.flatMap(({ kind, name, project }) => (kind === "vm" ? (view.findVm(name, project) ?? []) : [])),
       ...prunedVmIds.flatMap((id) => view.vm(id) ?? []).filter(({ intent }) => intent.desiredState === "deleted"),
     ];
-    const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), vmToMessage);
+    const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), listedVmToMessage);
     const changes = steps.map(({ change }) => change);
     return { plan: { changes, unchanged, problems: [...problems], appliedFrom, unsettledVms } };
   }
@@ -74,7 +74,7 @@ export function createApplyHandler(options: ApplyHandlerOptions): ServiceImpl<ty
         .toArray();
       if (names.length === 0) throw projectNotFound(project);
       for (const name of names) {
-        const declarations = await exportProject(cache.snapshot(), name, createTurns(clock, signal));
+        const declarations = await exportProject(cache.snapshot(), name, allProjects, createTurns(clock, signal));
         for (let start = 0; start < declarations.length; start += DECLARATIONS_PER_MESSAGE) {
           yield { declarations: declarations.slice(start, start + DECLARATIONS_PER_MESSAGE) };
         }

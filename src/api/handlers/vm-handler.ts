@@ -7,6 +7,7 @@ import type { ChangeKind } from "#control/vm/operation-legality.ts";
 import type { Orphans } from "#control/vm/orphans.ts";
 import type { Principal } from "#model/access/principal.ts";
 import type { Clock } from "#base/clock.ts";
+import { callerWithFile, parseOrigin } from "#model/applied.ts";
 import { parseOperationId, parseSnapshotName } from "#model/names.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -14,7 +15,7 @@ import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage } from "#wire/vm-spec-codec.ts";
-import { estimateVmBytes, vmToMessage } from "#wire/vm-message.ts";
+import { estimateVmBytes, listedVmToMessage, vmToMessage } from "#wire/vm-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
 import { principalOf, requestOf } from "../call/call.ts";
 import type { Machines } from "#agent/machines.ts";
@@ -66,11 +67,12 @@ export function createVmHandler({
   const change =
     (kind: ChangeKind) =>
     async (
-      request: VmRequest & { operationId: string; force?: boolean; fromDisk?: boolean },
+      request: VmRequest & { operationId: string; force?: boolean; fromDisk?: boolean; file?: string },
       context: HandlerContext,
     ) => {
-      const { vm, force, fromDisk } = request;
-      const input = { vm, force, fromDisk, ...requestOf(request, context) };
+      const { vm, force, fromDisk, file = "" } = request;
+      const { caller, ...rest } = requestOf(request, context);
+      const input = { vm, force, fromDisk, ...rest, caller: callerWithFile(caller, parseOrigin(file, "file")) };
       return { vm: vmToMessage(await admission.changeVm(kind, input, context.signal)) };
     };
 
@@ -95,13 +97,13 @@ export function createVmHandler({
       const principal = principalOf(values);
       const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));
       const orphanCount = orphans.list(principal).length;
-      const vms = await flatMapInTurns(page.items, createTurns(clock, signal), vmToMessage);
+      const vms = await flatMapInTurns(page.items, createTurns(clock, signal), listedVmToMessage);
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },
     async *watchVms(request, context) {
       const { matches, onlyVmId } = planWatch(request, principalOf(context.values));
       for await (const event of watchVms(cache, matches, context.signal)) {
-        yield { event: toWatchMessage(event) };
+        yield { event: toWatchMessage(event, onlyVmId === undefined ? listedVmToMessage : vmToMessage) };
         // IDs are never reused, so there will be no more changes.
         if (onlyVmId !== undefined && cache.snapshot().vm(onlyVmId) === undefined) return;
       }
@@ -175,10 +177,10 @@ export function createVmHandler({
 const MAXIMUM_TAIL_BYTES = BigInt(Number.MAX_SAFE_INTEGER);
 const MAXIMUM_TAIL_LINES = 1_000_000;
 
-function toWatchMessage(event: VmWatchEvent): WatchVmsResponse["event"] {
+function toWatchMessage(event: VmWatchEvent, toMessage: typeof vmToMessage): WatchVmsResponse["event"] {
   switch (event.kind) {
     case "changed":
-      return { case: "changed", value: vmToMessage(event.vm) };
+      return { case: "changed", value: toMessage(event.vm) };
     case "deleted":
       return { case: "deleted", value: event.vmId };
     case "synced":

@@ -1,13 +1,15 @@
 /**
  * Carries out an apply: lock ─► plan ─► write. It keeps no record of its progress. The next plan finds what is left.
  */
-import { type ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
+import type { ApplyHeader, ApplyProblem } from "#gen/api/blixard/v1/apply_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createTurns } from "#base/turns.ts";
+import { pathOf } from "#kinds/kind.ts";
 import { projectKind } from "#kinds/project.ts";
 import { describePrincipal, hasRole } from "#model/access/principal.ts";
+import { callerWithFile } from "#model/applied.ts";
 import { isProjectName } from "#model/project.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
@@ -50,7 +52,7 @@ export function createApplier({ writers, locks, cache, clock }: ApplierOptions):
       await forEachConcurrently(group, CONCURRENT_VMS, async ({ change, write: run }) => {
         if (problems.length > 0) return;
         const file = declarations[change.declaration ?? -1]?.file || header.name;
-        const caller = `${describePrincipal(principal)}${file === "" ? "" : ` (${file})`}`;
+        const caller = callerWithFile(describePrincipal(principal), file);
         try {
           await run?.(writers, { principal, caller, project: change.project }, signal);
           change.done = true;
@@ -70,21 +72,27 @@ export function createApplier({ writers, locks, cache, clock }: ApplierOptions):
     diff,
     async apply(input, cancelled) {
       checkHeader(input.header);
-      const holder = `${describePrincipal(input.principal)} (${input.header.name})`;
+      const holder = callerWithFile(describePrincipal(input.principal), input.header.name);
       await using lock = await locks.acquire(lockedProjects(input), holder, cancelled);
       const signal = AbortSignal.any([cancelled, lock.lost]);
       // The plan must see all that an earlier apply has written, also through another server.
       await readBack(cache, clock, lock.revision, signal);
       const plan = await diff(input, signal);
-      const isImageMissing = plan.steps.some((step) => step.write === undefined);
-      const due = plan.steps.filter(({ change }) =>
-        change.action === "delete"
-          ? !isImageMissing && !input.header.deferPruning
-          : !isImageMissing || change.kind === projectKind.name,
-      );
+      const due = findDue(plan.steps, input.header);
       return { ...plan, problems: [...plan.problems, ...(await write(input, due, signal))] };
     },
   };
+}
+
+/** While the caller has to provide an image or a template, only what that needs is written. */
+function findDue(steps: readonly Step[], { onlyIfComplete, deferPruning }: ApplyHeader): readonly Step[] {
+  const missing = steps.filter((step) => step.write === undefined);
+  if (missing.length === 0) return steps.filter(({ change }) => change.action !== "delete" || !deferPruning);
+  if (onlyIfComplete) return [];
+  const needed = new Set(missing.flatMap(({ needs = [] }) => needs.map(pathOf)));
+  return steps.filter(
+    ({ change }) => change.action !== "delete" && (change.kind === projectKind.name || needed.has(pathOf(change))),
+  );
 }
 
 /** Nobody can block a project in which they may change nothing. */

@@ -8,6 +8,7 @@ import { isSet, readField } from "#kinds/spec.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { DEFAULT_PROJECT } from "#model/project.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import type { VmFieldName } from "#model/vm/vm-fields.ts";
 import { wantedSettings } from "#model/vm/vm-intent.ts";
@@ -17,7 +18,14 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { declareObject } from "./plan-objects.ts";
 
-export async function exportProject(view: StoreView, project: string, turns: Turns): Promise<readonly Declaration[]> {
+/** @param isOneOfMany VMs of other projects in the same file may have the same names, and must not share secrets */
+export async function exportProject(
+  view: StoreView,
+  project: string,
+  isOneOfMany: boolean,
+  turns: Turns,
+): Promise<readonly Declaration[]> {
+  const prefix = isOneOfMany && project !== DEFAULT_PROJECT ? `${project}.` : "";
   const vms = view.vmsByName(project).map(({ intent }) => ({ ...intent, ...wantedSettings(intent) }));
   const kept = vms.filter(({ desiredState }) => desiredState !== "deleted").toArray();
   const imageOf = (vm: VmIntent): ImageManifest | undefined => view.images.get(imageOfVm(vm))?.value;
@@ -28,11 +36,13 @@ export async function exportProject(view: StoreView, project: string, turns: Tur
     ...allKinds.flatMap((kind) =>
       view
         .objects(kind, { project })
-        .flatMap((object) => exportObject(kind, object))
+        .flatMap((object) => exportObject(kind, object, prefix))
         .toArray(),
     ),
-    ...[...images.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1)).map((image) => exportImage(project, image)),
-    ...(await flatMapInTurns(inSeries(kept), turns, (series) => exportVms(series, imageOf(series.first)))),
+    ...[...images.values()]
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+      .map((image) => exportImage(project, image, prefix)),
+    ...(await flatMapInTurns(inSeries(kept), turns, (series) => exportVms(series, imageOf(series.first), prefix))),
   ];
 }
 
@@ -44,7 +54,7 @@ function variableFor(...names: readonly string[]): string {
     .replaceAll(/[^A-Z0-9]/g, "_")}}`;
 }
 
-function exportObject(kind: Kind, object: ObjectOf): readonly Declaration[] {
+function exportObject(kind: Kind, object: ObjectOf, prefix: string): readonly Declaration[] {
   const { spec, metadata } = object;
   const isDefault = kind.fields.every((field) => !isSet(spec, field)) && Object.keys(metadata.labels).length === 0;
   if (metadata.name === kind.builtIn && isDefault) return [];
@@ -52,7 +62,7 @@ function exportObject(kind: Kind, object: ObjectOf): readonly Declaration[] {
     declareObject(kind, object, (each) => {
       const value = readField(spec, each);
       if (!isSet(spec, each)) return undefined;
-      const name = [kind.name, metadata.name, each.descriptor.name];
+      const name = [prefix + kind.name, metadata.name, each.descriptor.name];
       if (each.isSecret)
         return Array.isArray(value)
           ? value.map((_, index) => variableFor(...name, `${index + 1}`))
@@ -63,7 +73,7 @@ function exportObject(kind: Kind, object: ObjectOf): readonly Declaration[] {
   ];
 }
 
-function exportImage(project: string, { name, source, guest }: ImageManifest): Declaration {
+function exportImage(project: string, { name, source, guest }: ImageManifest, prefix: string): Declaration {
   if (guest === undefined)
     return create(DeclarationSchema, { name, project, content: { case: "image", value: { ...source } } });
   const chosen = differingFields(parseVmSpecValues({ image: guest.spec.image }), guest.spec);
@@ -71,7 +81,7 @@ function exportImage(project: string, { name, source, guest }: ImageManifest): D
   return create(DeclarationSchema, {
     name,
     project,
-    content: { case: "template", value: { spec: specWith(name, guest.spec, fields) } },
+    content: { case: "template", value: { spec: specWith(prefix + name, guest.spec, fields) } },
   });
 }
 
@@ -102,7 +112,7 @@ function inSeries(vms: readonly VmIntent[]): readonly Series[] {
   });
 }
 
-function exportVms({ name, count, first }: Series, image: ImageManifest | undefined): Declaration {
+function exportVms({ name, count, first }: Series, image: ImageManifest | undefined, prefix: string): Declaration {
   const { spec, project, imageDiskBytes, isNodeLossDefault, secretReferences } = first;
   const defaults = decideVmSpec(parseNewVmSpec({ spec: { image: spec.image } }, image), {
     imageHasDisk: imageDiskBytes > 0,
@@ -114,7 +124,7 @@ function exportVms({ name, count, first }: Series, image: ImageManifest | undefi
     ...(isNodeLossDefault || spec.diskCopies > 1 ? [] : ["onNodeLoss" as const]),
   ];
   const value = {
-    spec: specWith(name, spec, fields, secretReferences),
+    spec: specWith(prefix + name, spec, fields, secretReferences),
     template,
     count,
     stopped: first.desiredState === "stopped",
@@ -134,7 +144,9 @@ function specWith(
     userData: references["userData"] ?? `\${file:${name}.user-data}`,
     environment: spec.environment.map((variable) => {
       const [key = ""] = variable.split("=", 1);
-      return `${key}=${references[`environment.${key}`] ?? variableFor(name, key)}`;
+      // A name that looks like a reference must not be read as one.
+      const written = key.replaceAll(/\$\{(?:env|file):[^}]*\}/g, (text) => `$${text}`);
+      return `${written}=${references[`environment.${key}`] ?? variableFor(name, key)}`;
     }),
   };
   return vmSpecToMessage(Object.fromEntries(fields.map((field) => [field, safe[field]])));

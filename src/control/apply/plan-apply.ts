@@ -91,7 +91,6 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
       if (!exists) throw objectNotFound(used, used.field);
     },
   };
-  const planVm = createVmPlanner(planning);
   const plan = (some: readonly Target[], planOne: (target: Target) => Step | undefined) =>
     flatMapInTurns(some, turns, (target) =>
       attempt(target.index, () => {
@@ -106,7 +105,7 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     ...(await plan(inOrderOfUse(ofCase("object"), attempt), (target) => objects.plan(planning, target))),
     ...(await plan(ofCase("image"), (target) => planImage(planning, target))),
     ...(await plan(ofCase("template"), (target) => planTemplate(planning, target))),
-    ...(await plan(ofCase("vm"), planVm)),
+    ...(await plan(ofCase("vm"), createVmPlanner(planning))),
   ];
 
   // What a wrong declaration has meant must not look as if it were no longer declared.

@@ -1,6 +1,7 @@
 /** Plans an apply for images and templates. Neither can change, because disks and saved guests depend on them. */
 import { BlixardError } from "#base/errors.ts";
 import { pathOf } from "#kinds/kind.ts";
+import { linksOfVm } from "#kinds/vm-links.ts";
 import { type ImageSource, parseImageSource } from "#model/image/image-source.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
@@ -53,7 +54,10 @@ export function planTemplate(planning: Planning, target: Target): Step | undefin
     if (image !== undefined) fitToImage(values, image);
     checkUserData(values.userData);
     requireHostAccess(planning.principal, values.network);
-    return stepFor("create", target, undefined);
+    // A VM with these settings boots for it.
+    const { uses } = linksOfVm({ project: target.project, spec: values });
+    for (const used of uses) planning.use(target, used);
+    return { ...stepFor("create", target, undefined), needs: uses };
   }
   if (existing.guest?.fromImage !== true) {
     throw cannotChange(target, "name", existing.guest ? "it was saved from a running VM" : "it is an image");

@@ -10,7 +10,7 @@ import { projectKind } from "#kinds/project.ts";
 import { hasRole } from "#model/access/principal.ts";
 import { parseOrigin } from "#model/applied.ts";
 import { invalid } from "#model/names.ts";
-import { qualifiedName } from "#model/project.ts";
+import { type ProjectObject, qualifiedName } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
@@ -32,22 +32,46 @@ export function checkHeader({ name, set, location }: ApplyHeader): void {
 
 /**
  * The name alone does not do: two services may each have a `vms.toml`, and must not prune each other. The location alone
- * does not do either, because another checkout has another one. But both checkouts declare the same VMs.
+ * does not do either, because another checkout has another one.
  */
 export function recogniseSet(
   view: StoreView,
   { name, set, location }: ApplyHeader,
   targets: readonly Target[],
 ): ApplySet {
-  // The folder of a checkout may have any name.
-  const familyOf = (file: string): string => (file.endsWith("/") ? "/" : file);
-  const isRelated = (from: string): boolean => familyOf(/^(.*)#[0-9a-f]+$/.exec(from)?.[1] ?? "") === familyOf(name);
-  const vms = targets.filter(({ kind }) => kind === "vm").map((vm) => view.findVm(vm.name, vm.project));
-  const earlier = [...new Set(vms.map((vm) => vm?.intent.appliedFrom ?? ""))].filter(
-    (from) => from !== "" && isRelated(from),
-  );
-  const all = [...(set === "" ? [] : [`set ${set}`]), ...(location === "" ? [] : [...earlier, `${name}#${location}`])];
+  const here = `${name}#${location}`;
+  const places = location === "" ? [] : [...findOtherCheckouts(view, name, here, targets), here];
+  const all = [...(set === "" ? [] : [`set ${set}`]), ...places];
   return { own: all[0] ?? "", all: new Set(all) };
+}
+
+/**
+ * They have the same name, and have created mostly the VMs that are declared now. One common VM is no proof: it may have
+ * been moved from another service's file. A place that has created VMs itself is such another service.
+ */
+function findOtherCheckouts(
+  view: StoreView,
+  name: string,
+  here: string,
+  targets: readonly Target[],
+): readonly string[] {
+  // VMs with a count are one declaration, whatever their number.
+  const seriesOf = (vm: ProjectObject): string => qualifiedName(vm).replace(/-\d+$/, "");
+  const declared = new Set(targets.filter(({ kind }) => kind === "vm").map(seriesOf));
+  const created = new Map<string, Set<string>>();
+  for (const project of new Set(targets.map((target) => target.project))) {
+    for (const { intent } of view.vmsByName(project)) {
+      const { appliedFrom = "", desiredState } = intent;
+      if (appliedFrom === here) return [];
+      if (appliedFrom.startsWith(`${name}#`) && desiredState !== "deleted")
+        created.getOrInsertComputed(appliedFrom, () => new Set()).add(seriesOf(intent));
+    }
+  }
+  const declaresOneOf = (from: string): boolean =>
+    targets.some((vm) => vm.kind === "vm" && view.findVm(vm.name, vm.project)?.intent.appliedFrom === from);
+  return [...created]
+    .filter(([from, series]) => 2 * series.intersection(declared).size >= series.size && declaresOneOf(from))
+    .map(([from]) => from);
 }
 
 export interface StoredObject extends ObjectName {

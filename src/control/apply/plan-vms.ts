@@ -7,9 +7,10 @@ import {
   type VmDeclaration,
   VmDeclarationSchema,
 } from "#gen/api/blixard/v1/apply_pb.ts";
-import { pathOf } from "#kinds/kind.ts";
+import { nameOf, pathOf } from "#kinds/kind.ts";
 import { noLinks } from "#kinds/links.ts";
 import { networkKind } from "#kinds/network.ts";
+import { serviceKind } from "#kinds/service.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { parseSecretReferences } from "#model/applied.ts";
@@ -25,7 +26,7 @@ import { decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#mod
 import { costOf, differingFields, findRootChange } from "#model/vm/vm-update.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
-import { createPortClaims } from "../scheduler/port-claims.ts";
+import { createPortClaims, publisherOfService } from "../scheduler/port-claims.ts";
 import { stateConflict } from "../vm/operation-legality.ts";
 import { planSettings, planVmUpdate } from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";
@@ -45,10 +46,17 @@ interface Wanted {
   readonly differences: Map<VmSpec, readonly VmFieldName[]>;
 }
 
+/** Call it when the objects of declared kinds are planned. */
 export function createVmPlanner(planning: Planning): (target: Target) => Step | undefined {
   const { view, principal } = planning;
   const parsed = new Map<string, Wanted>();
-  const ports = createPortClaims([]);
+  const ports = createPortClaims(
+    planning.planned
+      .objects(serviceKind)
+      .filter((service) => planning.targets.has(pathOf(nameOf(serviceKind, service))))
+      .map(publisherOfService)
+      .toArray(),
+  );
   const requireQuota = createQuotaCheck(planning);
 
   function requireOwnPorts(target: Target, { network }: VmSpecValues): void {

@@ -29,6 +29,8 @@ export interface Step {
   readonly change: PlannedChange;
   /** Undefined: the caller has to provide it. */
   readonly write: ((writers: Writers, request: Request, signal: AbortSignal) => Promise<unknown>) | undefined;
+  /** What must exist before the caller can provide it. */
+  readonly needs?: readonly ObjectName[];
 }
 
 export interface Caller {

@@ -1,7 +1,7 @@
 /** Creates the scheduler's input from the store's view. Pure. */
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import { networkKind } from "#kinds/network.ts";
-import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { serviceKind } from "#kinds/service.ts";
 import { hasStopped } from "#model/cluster/node.ts";
 import { fixedPortsOf, requiredAddressesOf } from "#model/vm/vm-network.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
@@ -10,7 +10,7 @@ import type { Neighbour } from "#store/cache/neighbour-index.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
-import type { PortPublisher } from "./port-claims.ts";
+import { type PortPublisher, publisherOfService } from "./port-claims.ts";
 
 /** @param leaving VMs that will leave their nodes */
 export function placementSnapshot(
@@ -99,9 +99,5 @@ function* publishersOf(view: StoreView): Generator<PortPublisher> {
     const intent = view.intents.get(vmId)?.value;
     if (intent !== undefined) yield publisherOf(intent);
   }
-  for (const object of view.objects(serviceKind)) {
-    const { id, name, published, protocol, port: guestPort } = serviceOf(object);
-    const ports = published === undefined ? [] : [{ ...published, protocol, guestPort }];
-    yield { vmId: id, project: object.metadata.project, vmName: name, isService: true, ports };
-  }
+  yield* view.objects(serviceKind).map(publisherOfService);
 }

@@ -2,6 +2,9 @@
  * Ownership of published ports. A port with a fixed number belongs to one VM of the cluster, because it works on every
  * node.
  */
+import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
+import { serviceOf } from "#kinds/service.ts";
 import { portsCollide, type PublishedPort } from "#model/vm/vm-network.ts";
 
 export interface PortPublisher {
@@ -12,6 +15,12 @@ export interface PortPublisher {
   readonly isService?: true;
   /** Ports with a fixed number. */
   readonly ports: readonly PublishedPort[];
+}
+
+export function publisherOfService(object: ObjectOf<Service>): PortPublisher {
+  const { id, name, published, protocol, port: guestPort } = serviceOf(object);
+  const ports = published === undefined ? [] : [{ ...published, protocol, guestPort }];
+  return { vmId: id, project: object.metadata.project, vmName: name, isService: true, ports };
 }
 
 export interface PortClaims {

@@ -1,7 +1,7 @@
 /**
  * `blixard apply`. The node validates and writes. This command does what needs the user's machine, or takes long:
  *
- *   apply ─► import missing images and templates, apply again ─► restart, wait ─► apply again, to prune
+ *   apply ─► check and import missing images and templates, apply again ─► restart, wait ─► apply again, to prune
  *
  * Each call compares the files with the cluster anew, so a repeated command continues where an earlier one ended.
  */
@@ -48,11 +48,14 @@ export const apply = defineCommand({
     const request = await readRequest(context, options);
     const header = { ...request.header, replaceRootDisk, deleteDisks, deferPruning: wait || restart };
     const run = createRun(context, request);
-    let plan = await run.apply(header);
+    let plan = await run.apply({ ...header, onlyIfComplete: true });
     const { unchanged } = plan;
     const missing = plan.changes.filter(isMissingImage);
     if (missing.length > 0) {
-      const { provide } = await import("./provide-images.ts");
+      const { checkSource, provide } = await import("./provide-images.ts");
+      for (const change of missing) await checkSource(context, request, change);
+      // This writes what they need, such as their project.
+      await run.apply(header);
       for (const change of missing) {
         await provide(context, request, change, plan.appliedFrom);
         await run.report([{ ...change, done: true }]);
@@ -66,7 +69,12 @@ export const apply = defineCommand({
       const { rollOut } = await import("./roll-out.ts");
       plan = {
         ...plan,
-        unsettledVms: await rollOut(context, plan.unsettledVms, { wait, restart, timeoutMs: timeout }),
+        unsettledVms: await rollOut(context, plan.unsettledVms, {
+          wait,
+          restart,
+          timeoutMs: timeout,
+          file: header.name,
+        }),
       };
     }
     const pruning = { ...header, deferPruning: false };

@@ -8,11 +8,26 @@ import type { CommandContext } from "../../context.ts";
 import { vmDraftOf } from "../../file/file-format.ts";
 import type { LoadedFiles } from "../../file/read-file.ts";
 import { usageError } from "../../usage-error.ts";
-import { type ImageToSend, requireImportable } from "../image/image-source.ts";
+import { type ImageToSend, requireImportable, requireSources } from "../image/image-source.ts";
 import { findKnownImage } from "../image/known-image.ts";
 import { sendImage } from "../image/send-image.ts";
 import { withSourceVm } from "../template/source-vm.ts";
 import { problemText } from "./send-files.ts";
+
+/** Finds what is wrong with the source of a missing image without a download. @throws as `provide` */
+export async function checkSource(
+  context: CommandContext,
+  files: LoadedFiles,
+  { name, declaration }: PlannedChange,
+): Promise<void> {
+  const content = files.tables[declaration ?? -1]?.declaration.content;
+  if (content?.case !== "image") return;
+  try {
+    await requireSources(await findSource(context, name, content.value));
+  } catch (error) {
+    throw inFile(files, declaration, error);
+  }
+}
 
 /** @throws BlixardError with the place in the file */
 export async function provide(
@@ -44,9 +59,13 @@ export async function provide(
       ),
     );
   } catch (error) {
-    const { code, field = "", message, hint, cause } = fromRpcError(error);
-    throw new BlixardError(code, problemText(files, { declaration, field, message }), { hint, cause });
+    throw inFile(files, declaration, error);
   }
+}
+
+function inFile(files: LoadedFiles, declaration: number | undefined, error: unknown): BlixardError {
+  const { code, field = "", message, hint, cause } = fromRpcError(error);
+  return new BlixardError(code, problemText(files, { declaration, field, message }), { hint, cause });
 }
 
 async function findSource(context: CommandContext, name: string, source: ImageSource): Promise<ImageToSend> {

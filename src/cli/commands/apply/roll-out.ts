@@ -10,11 +10,13 @@ export interface RollOut {
   readonly wait: boolean;
   readonly restart: boolean;
   readonly timeoutMs: number | undefined;
+  /** Its name, for the history of the VMs. */
+  readonly file: string;
 }
 
 /** Returns the VMs that are still unsettled. @throws BlixardError for the first VM that does not become ready */
 export async function rollOut(context: CommandContext, vms: readonly Vm[], options: RollOut): Promise<Vm[]> {
-  const { wait, restart, timeoutMs = DEFAULT_WAIT_TIMEOUT_MS } = options;
+  const { wait, restart, file, timeoutMs = DEFAULT_WAIT_TIMEOUT_MS } = options;
   const isRunning = ({ status }: Vm): boolean => status?.state === VmState.RUNNING;
   // Those that are down come first, because their restart costs nothing.
   const outdated = restart
@@ -31,7 +33,7 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
       timeoutMs,
     );
     for (const vm of outdated) {
-      await restartVm(context, vm, timeoutMs);
+      await restartVm(context, vm, file, timeoutMs);
       restarted++;
       if (context.printer.format === "table") await context.printer.lines([printable(`${vm.name} is restarted`)]);
     }
@@ -81,10 +83,10 @@ async function awaitAll(context: CommandContext, vms: readonly Vm[], timeoutMs: 
   }
 }
 
-async function restartVm(context: CommandContext, { id }: Vm, timeoutMs: number): Promise<void> {
+async function restartVm(context: CommandContext, { id }: Vm, file: string, timeoutMs: number): Promise<void> {
   const { node, io, signal } = context;
   const vms = await node.client(VmService);
-  const request = () => ({ vm: id, operationId: io.randomHex(16) });
+  const request = () => ({ vm: id, file, operationId: io.randomHex(16) });
   const reach = async (goal: WaitGoal, { vm }: { readonly vm?: Vm | undefined }): Promise<void> => {
     if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
     await waitForVm(context, { goal, vm, timeoutMs });

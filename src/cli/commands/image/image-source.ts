@@ -72,6 +72,14 @@ export function requireImportable({ kernel, initrd, disk, sha256, sha512 }: Sour
     usageError("the checksum belongs to a disk, and there is none", "Give the disk too, or leave the checksum out.");
 }
 
+/** Local files can be read, and addresses have a known form. @throws BlixardError IMAGE_INVALID, FILE_UNUSABLE */
+export async function requireSources({ kernel, initrd, disk }: SourceOptions): Promise<void> {
+  for (const source of [kernel, initrd, disk]) {
+    if (source === undefined || isContainerImageName(source) || parseWebAddress(source) !== undefined) continue;
+    await findLocalFile(source);
+  }
+}
+
 /** @throws BlixardError IMAGE_INVALID, DOWNLOAD_FAILED, DOWNLOAD_REFUSED, FILE_UNUSABLE */
 export async function findDisk(sources: SourceOptions, options: PullOptions): Promise<ImportFile | undefined> {
   const { disk, firmware } = sources;
