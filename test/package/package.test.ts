@@ -48,6 +48,7 @@ for (const release of ["bookworm", "trixie"]) {
       sh(`echo $(systemctl is-enabled ${unit}) $(systemctl is-active ${unit})`);
     const pidOf = (unit: string): Promise<string> => sh(`systemctl show --value --property=MainPID ${unit}`);
     const findGuests = (): Promise<string> => sh("pgrep qemu-system || true");
+    const lookUpName = (): Promise<string> => sh("blixard vm exec db -- nslookup -type=a db.shop.internal");
     const waitForGuest = (): Promise<unknown> =>
       waitFor(
         "the guest",
@@ -75,6 +76,12 @@ for (const release of ["bookworm", "trixie"]) {
       await sh("blixard vm exec web -- sh -c 'echo kept | dd of=/dev/vda conv=fsync'");
     });
 
+    test("a guest in a private network gets its address and finds its name, under the restrictions of the units", async () => {
+      await sh("blixard network create shop --egress; blixard vm create db --image demo --network shop --wait");
+      assert.match(await lookUpName(), /db\.shop\.internal\nAddress/);
+      assert.doesNotMatch(await sh("journalctl --unit blixard --priority warning"), /not permitted|denied|read-only/i);
+    });
+
     test("the manual page, the completion and the licences are where programs look for them", async () => {
       assert.match(await sh("man blixard"), /blixard vm create\n[^]*--publish/);
       const complete =
@@ -94,12 +101,13 @@ for (const release of ["bookworm", "trixie"]) {
       assert.match(await sh("needrestart -r a 2>&1"), /deferred[^]*blixard-guardian/);
       await waitForGuest();
       assert.deepEqual([await pidOf("blixard-guardian"), await findGuests()], [guardian, guests]);
+      await lookUpName();
       assert.equal(await sh("tail -n 1 /etc/blixard/blixard.toml"), "# mine");
     });
 
     test("a removal shuts the guests down, and even a purge keeps their disks for the next installation", async () => {
       await sh("apt-get remove --yes blixard");
-      assert.equal(await sh("pgrep --list-full 'qemu-system|etcd|node' || true"), "");
+      assert.equal(await sh("ps -eo cgroup:80,args | grep '/blixard[^ ]*[.]servic[e]' || true"), "");
       assert.match(await sh("apt-get purge --yes blixard"), /kept in \/var\/lib\/blixard/);
       assert.equal(await sh("find /etc /usr /var/cache -name '*blixard*'"), "");
       await install(upgrade);
