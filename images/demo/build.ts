@@ -34,10 +34,7 @@ const TRACING_SETUP = [
  * takes a sixth of the boot without KVM. `panic=-1` and `reboot=t` end the machine immediately after a panic. On a
  * `microvm`, the host adds `tsc_early_khz`.
  */
-const DEMO_COMMAND_LINE = [
-  "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp",
-  `initcall_blacklist=${TRACING_SETUP.join()}`,
-].join(" ");
+const DEMO_COMMAND_LINE = "console=ttyS0 quiet reboot=t panic=-1 cryptomgr.notests no_timer_check noreplace-smp";
 
 /** The kernel is loaded at 16 MiB, and the initrd must fit above it. The rest is for the SSH server. */
 const OTHER_MEMORY_BYTES = (16 + 8) * 2 ** 20;
@@ -114,14 +111,28 @@ export async function buildDemoImage({ cacheDir, outDir }: DemoImageOptions): Pr
   const kept = createCpioArchive([{ kind: "file", path: "ssh.cpio.gz", content: ssh, executable: false }]);
   await writeFile(files.initrdPath, Buffer.concat([kept, await compress(createCpioArchive(listEntries(cacheDir)))]));
   const neededBytes = OTHER_MEMORY_BYTES + statSync(files.kernelPath).size + statSync(files.initrdPath).size;
-  const commandLine = `${DEMO_COMMAND_LINE} ${MINIMUM_MEMORY}=${Math.ceil(neededBytes / 2 ** 24) * 16}M`;
+  const commandLine = [
+    DEMO_COMMAND_LINE,
+    ...(mayNeedTracing(cacheDir) ? [] : [`initcall_blacklist=${TRACING_SETUP.join()}`]),
+    `${MINIMUM_MEMORY}=${Math.ceil(neededBytes / 2 ** 24) * 16}M`,
+  ].join(" ");
   await writeFile(files.commandLinePath, `${commandLine}\n`);
   return { ...files, commandLine };
 }
 
+/** Kernels with runtime verification, such as Ubuntu's, use tracefs while they boot. So may a kernel of your own. */
+function mayNeedTracing(cacheDir: string): boolean {
+  const config = join(cacheDir, "root", "boot", `config-${readKernelRelease(cacheDir)}`);
+  return !existsSync(config) || /^CONFIG_RV=y$/m.test(readFileSync(config, "utf8"));
+}
+
+function readKernelRelease(cacheDir: string): string {
+  return readFileSync(join(cacheDir, "kernel", "version"), "utf8").trim();
+}
+
 function listEntries(cacheDir: string): CpioEntry[] {
   const busybox = findBusybox(cacheDir);
-  const release = readFileSync(join(cacheDir, "kernel", "version"), "utf8").trim();
+  const release = readKernelRelease(cacheDir);
   const modules = collectModules(join(cacheDir, "kernel", "modules"), MODULES, busybox);
   const modulesDir = `lib/modules/${release}`;
   return [
