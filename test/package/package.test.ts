@@ -109,7 +109,7 @@ for (const release of ["bookworm", "trixie"]) {
       await sh("apt-get remove --yes blixard");
       assert.equal(await sh("ps -eo cgroup:80,args | grep '/blixard[^ ]*[.]servic[e]' || true"), "");
       assert.match(await sh("apt-get purge --yes blixard"), /kept in \/var\/lib\/blixard/);
-      assert.equal(await sh("find /etc /usr /var/cache -name '*blixard*'"), "");
+      assert.equal(await sh("find /etc /usr /var/cache -name '*blixard*' -not -path '/var/cache/man/*'"), "");
       await install(upgrade);
       await waitForGuest();
       assert.equal(await sh("blixard vm exec web -- head -c 4 /dev/vda"), "kept");

@@ -218,6 +218,6 @@ function fail(code: BlixardError["code"], message: string): never {
 
 function withoutCertificate(directory: string): BlixardError {
   return new BlixardError("DATA_DIRECTORY_CORRUPT", `${directory} has no certificate of this node`, {
-    hint: "Join the cluster again: `blixard cluster token create --role node --name NODE` on another node, then `blixard node run --join TOKEN@HOST:PORT` here.",
+    hint: "Join the cluster again: `blixard cluster token create --role node --name NODE` on another node, then `blixard node join TOKEN@HOST:PORT` here while this node is stopped.",
   });
 }

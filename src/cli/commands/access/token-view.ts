@@ -64,7 +64,7 @@ export async function explainToken(
 ): Promise<void> {
   const role = token === undefined ? "" : tokenRolesText(token);
   const lifetime = remainingText(token?.expireTime, io.now());
-  const join = "blixard node run --join TOKEN";
+  const join = "blixard node run --join TOKEN (with the package: stop the node, blixard node join TOKEN, start it)";
   const logIn = "blixard login TOKEN";
   const lines = [
     ...(role === ""
