@@ -12,14 +12,8 @@ test("guests on two hosts talk through WireGuard, also after the daemons have re
     await first.tryBlixard("vm", "delete", "web", "db", "--force", "--wait");
     await first.blixard("network", "delete", "shop");
   });
-  for (const [name, other] of [
-    ["web", second],
-    ["db", first],
-  ] as const) {
-    await first.blixard("node", "cordon", other.name);
-    await first.createVm(name, "--network", "shop");
-    await first.blixard("node", "uncordon", other.name);
-  }
+  await first.createVm("web", "--network", "shop", "--label", "app=web");
+  await first.createVm("db", "--network", "shop", "--anti-affinity", "app=web");
   // The largest packet that a guest can send.
   const ping = () => first.exec("web", `ping -c 3 -W 30 -s 1362 -p c0 db`);
 
