@@ -23,7 +23,8 @@ test("guests on two hosts talk through WireGuard, also after the daemons have re
   await waitFor("tcpdump", async () => (await second.run("cat /run/tcpdump.log")).includes("listening"));
   await ping();
   await second.run("sleep 2; kill $(cat /run/tcpdump.pid)");
-  const seen = await second.run("tcpdump -r /run/seen.pcap -n -x 'greater 1000' 2>/dev/null; rm /run/seen.pcap");
+  // Without -q, tcpdump takes this port for AFS.
+  const seen = await second.run("tcpdump -r /run/seen.pcap -n -q -x 'greater 1000' 2>/dev/null; rm /run/seen.pcap");
   assert.match(seen, /\.7002 > .*length 1472/);
   assert.doesNotMatch(seen, /c0c0 c0c0/);
   assert.equal(await second.run("ss --udp --listening --no-header 'sport = :7001'"), "");
