@@ -14,7 +14,7 @@ import { toStorageError } from "#process/storage-error.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { bindWhereClusterReaches } from "./addresses/reachable-bind.ts";
 import { joinAgain, joinByInvitation, requireOwnCluster } from "./cluster/join-by-invitation.ts";
-import { hasHadOtherNodes, learnServer, readServers } from "./files/cluster-place.ts";
+import { hasHadOtherNodes, JOINED_FILE, learnServer, readServers } from "./files/cluster-place.ts";
 import { ensureDataDirectory, ensureNodeIdentity, lockDataDirectory } from "./files/data-directory.ts";
 
 export interface JoinOptions {
@@ -94,7 +94,7 @@ async function replaceClusterFiles(dataDir: string, newDir: string): Promise<str
       await rename(join(dataDir, name), join(oldDir, name));
     }
     // With servers.json, the change is complete: the certificate has the same IDs as node.json.
-    for (const name of existingIn(newDir, ["trust", "servers.json", "node.json"]))
+    for (const name of existingIn(newDir, ["trust", JOINED_FILE, "servers.json", "node.json"]))
       await rename(join(newDir, name), join(dataDir, name));
     await rm(newDir, { recursive: true });
   } catch (error) {

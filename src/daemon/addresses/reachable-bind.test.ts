@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { type Config, parseConfig } from "#config/config.ts";
-import { writeServers } from "../files/cluster-place.ts";
+import { JOINED_FILE, writeServers } from "../files/cluster-place.ts";
 import { bindWhereClusterReaches, type OwnAddressTowards } from "./reachable-bind.ts";
 
 const token = `blx1.${"A".repeat(43)}.${"0".repeat(12)}.${"A".repeat(22)}`;
@@ -28,5 +28,12 @@ test("a node that joins listens where the cluster can reach it, also at later st
     bindOf(await bindWhereClusterReaches(config, undefined)),
     "127.0.0.1:7001",
     "by the machine's own routes",
+  );
+  await writeServers(directory, []);
+  await writeFile(join(directory, JOINED_FILE), "10.0.0.1:7001\n");
+  assert.equal(
+    bindOf(await bindWhereClusterReaches(config, undefined, towards)),
+    "10.0.0.2:7001",
+    "as the only server",
   );
 });

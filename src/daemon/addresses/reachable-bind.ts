@@ -6,7 +6,7 @@ import { createSocket } from "node:dgram";
 import { lookup } from "node:dns/promises";
 import type { Config } from "#config/config.ts";
 import { parseInvitation, parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
-import { readServers } from "../files/cluster-place.ts";
+import { readJoinAddress, readServers } from "../files/cluster-place.ts";
 
 /** Undefined: the server is unreachable. */
 export type OwnAddressTowards = (server: ServerAddress) => Promise<string | undefined>;
@@ -17,7 +17,11 @@ export async function bindWhereClusterReaches(
   invitation: string | undefined,
   ownAddressTowards: OwnAddressTowards = findOwnAddress,
 ): Promise<Config> {
-  const known = (await readServers(config.node.dataDir)).flatMap((text) => parseServerAddress(text) ?? []);
+  const { dataDir } = config.node;
+  // A node that has become the only server knows no other one, but the other nodes must still reach it.
+  const known = [...(await readServers(dataDir)), (await readJoinAddress(dataDir)) ?? ""].flatMap(
+    (text) => parseServerAddress(text) ?? [],
+  );
   const servers = known.length === 0 && invitation !== undefined ? [parseInvitation(invitation).address] : known;
   for (const server of servers) {
     const host = await ownAddressTowards(server);

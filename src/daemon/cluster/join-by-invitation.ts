@@ -10,6 +10,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { isRefused, joinCluster } from "#peer/join-cluster.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
 import { outlastStoreTrouble } from "#store/kv/store-trouble.ts";
 import { parseInvitation, formatServerAddress } from "#trust/invitation.ts";
 import { recogniseCluster } from "#trust/recognise-cluster.ts";
@@ -21,7 +22,7 @@ import {
   writeTrustMaterial,
 } from "#trust/trust-material.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
-import { readServers, writeServers } from "../files/cluster-place.ts";
+import { JOINED_FILE, readServers, writeServers } from "../files/cluster-place.ts";
 import { ownAddresses } from "../addresses/advertised-address.ts";
 
 export interface JoinRequest {
@@ -64,6 +65,7 @@ export async function joinByInvitation(
     );
     if (clusterId !== undefined && clusterId !== joined.clusterId) throw forAnotherCluster(dataDir);
     await writeTrustMaterial(files, joined);
+    await replaceDurableFile(join(dataDir, JOINED_FILE), `${formatServerAddress(address)}\n`);
     await writeServers(dataDir, [...new Set([formatServerAddress(address), ...joined.servers])]);
     await rm(files.requestedKeyFile, { force: true });
     return joined.clusterId;

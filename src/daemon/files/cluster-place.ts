@@ -53,6 +53,14 @@ export async function learnServer(dataDir: string, invitation: string): Promise<
   await writeServers(dataDir, [address, ...servers]);
 }
 
+export const JOINED_FILE = "joined-at";
+
+/** `host:port` of the server at which this node joined. Undefined if it founded its cluster. */
+export async function readJoinAddress(dataDir: string): Promise<string | undefined> {
+  const path = join(dataDir, JOINED_FILE);
+  return existsSync(path) ? (await readFile(path, "utf8")).trim() : undefined;
+}
+
 /** Whether the node's cluster has ever had another node. That may be an agent, which `readServers` does not list. */
 export function hasHadOtherNodes(dataDir: string): boolean {
   return existsSync(fileIn(dataDir));
