@@ -69,9 +69,9 @@ const anyVm = fc.record({
   count: fc.integer({ min: 1, max: 3 }),
 });
 
-/** Random input is often not valid. */
+/** Random input is often not valid, or asks for what no node has. */
 async function unlessRefused(work: () => Promise<unknown>): Promise<void> {
-  await work().catch((error: unknown) => assert.equal(fromRpcError(error).fault, "user", String(error)));
+  await work().catch((error: unknown) => assert.notEqual(fromRpcError(error).fault, "system", String(error)));
 }
 
 /** Provides them under the names that an export uses. */

@@ -174,7 +174,11 @@ test("a large group arrives as a whole, and one more VM costs each of 200 nodes 
     cluster.delivery.watch(`node-${index + 1}`, context.signal)[Symbol.asyncIterator](),
   );
   assert.equal((await changes.next()).value.length, 601);
-  for (const stream of streams) await stream.next();
+  for (const stream of streams) {
+    // The server may still be catching up with the last VMs.
+    const known = new Set<string>();
+    while (known.size < 201) for (const { id } of (await stream.next()).value.objects) known.add(id);
+  }
   await cluster.addVm("one-more", "blog", "node-1");
   for (const stream of streams) assert.equal((await stream.next()).value.objects.length, 1);
 });
