@@ -34,7 +34,7 @@ test("a guest keeps its address and its connections through a move, a restart of
   await using ends = new AsyncDisposableStack();
   async function startHost(node: SceneNode) {
     const qemu = ends.adopt(await createQemuScene(), (each) => each.end());
-    const start = async () => (await qemu.startRuntime(undefined, undefined, node.plane.guests)).runtime;
+    const start = async () => (await qemu.startRuntime(undefined, "tcg", node.plane.guests)).runtime;
     return { node, qemu, start, runtime: await start() };
   }
   const [one, two] = await Promise.all(scene.nodes.map(startHost));

@@ -158,7 +158,7 @@ function testBorders(): void {
       lines.includes("10.9.0.11 10.9.0.12 tcp 80 allowed") && lines.includes("10.9.0.13 10.9.0.12 tcp 80 refused"),
     );
     await waitFor("the hit is counted", async () => (await metric(two, networkRuleHits, "web-to-db")) === 1);
-    assert.equal(await metric(two, vmNetworkDrops, "db", "refused"), 2);
+    await waitFor("both refusals are counted", async () => (await metric(two, vmNetworkDrops, "db", "refused")) === 2);
   });
 
   it("gives the same answers as `planConnection`", async () => {

@@ -64,6 +64,8 @@ const trafficSets = {
   open_connections: "type ifname . mark; flags dynamic; size 65535",
   /** A VM that has just arrived, and the node that it has left. That node passes on what others still send to it. */
   relays: "type ipv4_addr . ether_addr; flags timeout",
+  /** A VM, and a node that has lost it and may still run its old guest. Not even a relay lets that guest through. */
+  lost_homes: "type ipv4_addr . ether_addr; flags timeout",
 };
 
 const fixedSets = {
@@ -176,6 +178,7 @@ function sourceChains(range: string, { innerAddress }: Neighbor, limits: Connect
     forged: ["update @spoofed { iifname }", "drop"],
     from_tunnel: [
       "ip saddr . ether saddr != @homes ip daddr . ether saddr != @relays drop",
+      "ip saddr . ether saddr != @homes ip saddr . ether saddr @lost_homes drop",
       `ip daddr ${innerAddress} ip saddr != ${range} udp dport ${PROBE_PORT} ${turnAround}`,
       `fib daddr oifname "${TUNNEL}" notrack`,
     ],
@@ -323,8 +326,18 @@ export function planServiceTargets(service: NetworkService, targets: readonly st
 }
 
 /** Other nodes learn of a move within moments. */
+const RELAY_TIMEOUT = "timeout 30s";
+
 export function planRelay(address: string, from: Neighbor): readonly string[] {
-  return planElements("add", [{ set: "relays", value: `${address} . ${from.macAddress} timeout 30s` }]);
+  return planElements("add", [{ set: "relays", value: `${address} . ${from.macAddress} ${RELAY_TIMEOUT}` }]);
+}
+
+/** @param homes elements of VMs that have left their nodes without a migration */
+export function planLostHomes(homes: readonly SetElement[]): readonly string[] {
+  return planElements(
+    "add",
+    homes.map(({ value }) => ({ set: "lost_homes", value: `${value} ${RELAY_TIMEOUT}` })),
+  );
 }
 
 function planChains(chains: Chains): readonly string[] {

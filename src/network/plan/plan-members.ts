@@ -3,7 +3,7 @@ import { GUEST_MTU_BYTES, type NetworkMember, type Selector } from "#model/netwo
 import { selects } from "#model/network/plan-connection.ts";
 import { guestMacAddress, TAP_ADDRESS, tapNameOf } from "../guest-interface.ts";
 import type { NetworkView } from "./network-state.ts";
-import { GUEST_GROUP, planElements, type SetElement, TUNNEL } from "./plan-filter.ts";
+import { GUEST_GROUP, planElements, planLostHomes, type SetElement, TUNNEL } from "./plan-filter.ts";
 
 /** `waiting`: its guest gets no packets yet. `arrived`: it does, and its node has not yet heard that the move is over. */
 export type TapState = "waiting" | "arrived" | "connected";
@@ -105,12 +105,19 @@ export function planMemberChanges(changes: readonly MemberChange[]): { nft: read
     nft: [
       ...planElements("delete", without(oldElements, newElements)),
       ...planElements("add", without(newElements, oldElements)),
+      ...planLostHomes(changes.flatMap(lostHomesOf)),
     ],
     ip: [
       ...before.filter(({ member }) => !newAddresses.has(member.address)).map(({ route }) => `route delete ${route}`),
       ...after.filter(({ route }) => !oldRoutes.has(route)).map(({ route }) => setRoute(route)),
     ],
   };
+}
+
+function lostHomesOf({ before, after }: MemberChange): readonly SetElement[] {
+  if (before === undefined || after === undefined) return [];
+  const hasFailedOver = ![before.member.nodeId, before.member.nextNodeId].includes(after.member.nodeId);
+  return hasFailedOver ? before.elements.filter(({ set }) => set === "homes") : [];
 }
 
 const elementsOf = ({ elements }: MemberEntry): readonly SetElement[] => elements;
