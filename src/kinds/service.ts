@@ -115,7 +115,7 @@ export const serviceKind: Kind<Service> = defineKind({
   details: ({ status }) =>
     (status?.members ?? []).map(({ vmName, address, nodeId, problem }, index) => [
       index === 0 ? "VMs" : "",
-      `${vmName} at ${address}${nodeId === "" ? "" : ` on ${nodeId}`} ${problem === "" ? "gets connections" : `gets none: ${problem}`}`,
+      `${vmName} at ${address}${nodeId === "" ? "" : ` on ${nodeId}`} ${problem === "" ? "gets connections" : `gets no connections: ${problem}`}`,
     ]),
   warnings: ({ spec, status }) => (status?.selectedCount === 0 ? [noMatchText(spec.network, spec.select)] : []),
   delivery: {

@@ -49,6 +49,17 @@ describe("apply", () => {
     assert.equal((await scene.diff(text)).exitCode, 0);
   });
 
+  test("a user who forgets the file's project is told where its objects are", async (t) => {
+    const scene = await createApplyScene(t);
+    await scene.succeed("project", "create", "shop");
+    await addImages(scene.api, "shop");
+    for (const image of ["app", "v1", "v2"]) await scene.succeed("image", "delete", image);
+    assert.equal((await scene.run("vm", "list")).errors, "");
+    await applied(scene, `default_project = "shop"\n${vmTable("web")}`);
+    assert.match((await scene.run("vm", "list")).errors, /^Other projects have some/);
+    assert.match((await scene.run("export")).errors, /^This project has no objects/);
+  });
+
   test("compares after defaults, and gives a key that was removed its default again", async (t) => {
     const scene = await createApplyScene(t);
     await scene.succeed("vm", "create", "web", "--image", "app", "--vcpus", "2");

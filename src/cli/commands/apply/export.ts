@@ -26,6 +26,9 @@ export const exportCommand = defineCommand({
       const warning = `an apply of this export sends your file ${path} to a VM. Whoever applied that VM chose the path.`;
       await io.stderr.write(`warning: ${printable(warning)}\n`);
     }
+    if (declarations.length === 0 && !allProjects) {
+      await io.stderr.write("This project has no objects. For others, add --project or --all-projects.\n");
+    }
   },
 });
 

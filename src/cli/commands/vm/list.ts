@@ -43,6 +43,10 @@ export const vmList = defineCommand({
         ? vmTable(all.vms, io.now(), layout, allProjects)
         : [equals(VmFilterSchema, filter, create(VmFilterSchema)) ? "There are no VMs." : "No VM matches."],
     );
+    if (all.vms.length === 0 && !allProjects) {
+      const elsewhere = await vms.listVms({ filter, allProjects: true, pageSize: 1 }, { signal });
+      if (elsewhere.vms.length > 0) await io.stderr.write("Other projects have some: add --project or --all-projects.\n");
+    }
     if (all.orphanCount > 0) {
       await io.stderr.write(
         `${all.orphanCount} more on the nodes without a record in the cluster: see \`blixard orphan list\`\n`,
