@@ -8,6 +8,7 @@ import { once } from "node:events";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
+import { createMachineNetwork, type MachineNetwork } from "#test/cluster/support/machine-network.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { type OtlpReceiver, startOtlpReceiver } from "#test/support/otlp-receiver.ts";
@@ -22,24 +23,29 @@ export class DocumentSession implements AsyncDisposable {
   readonly receiver: OtlpReceiver;
   readonly #node: TestNode;
   readonly #publishedPort: number;
+  readonly #network: MachineNetwork | undefined;
   #started = false;
   #hasCloudImage = false;
   #hasVms = false;
 
-  private constructor(node: TestNode, receiver: OtlpReceiver, publishedPort: number) {
+  private constructor(node: TestNode, receiver: OtlpReceiver, publishedPort: number, network?: MachineNetwork) {
+    this.#network = network;
     this.#node = node;
     this.receiver = receiver;
     this.#publishedPort = publishedPort;
   }
 
-  static async open(): Promise<DocumentSession> {
+  /** @param isIsolated the node and the commands run in their own network namespace, which needs root */
+  static async open({ isIsolated } = { isIsolated: false }): Promise<DocumentSession> {
+    const network = isIsolated ? await createMachineNetwork(1) : undefined;
     const receiver = await startOtlpReceiver({});
     const node = await TestNode.prepare({
       toml: "",
+      prefix: network?.prefix(1) ?? [],
       environment: {
         BLIXARD_NODE__BIND: "127.0.0.1:0",
         BLIXARD_OBSERVABILITY__METRICS__HTTP_SERVER__BIND: "127.0.0.1:0",
-        BLIXARD_OBSERVABILITY__TRACING__OTLP_ENDPOINT: receiver.grpcEndpoint,
+        ...(isIsolated ? {} : { BLIXARD_OBSERVABILITY__TRACING__OTLP_ENDPOINT: receiver.grpcEndpoint }),
       },
     });
     // A checkout with the files that documents use. The others are links to ours.
@@ -47,7 +53,7 @@ export class DocumentSession implements AsyncDisposable {
     for (const name of ["bin/blixard", "images", "node_modules"]) {
       await symlink(join(repositoryDir, name), join(node.directory, name));
     }
-    return new DocumentSession(node, receiver, await freePort());
+    return new DocumentSession(node, receiver, isIsolated ? 8080 : await freePort(), network);
   }
 
   async write(name: string, text: string): Promise<void> {
@@ -96,8 +102,9 @@ export class DocumentSession implements AsyncDisposable {
     this.#hasVms ||= /vm create|CreateVm|blixard apply/.test(script);
     // Programs that readers must install are in the cache of the tests.
     const path = [process.env["PATH"], ...toolFolders(findCacheDir(process.env))].join(":");
-    const child = spawn("bash", ["-euo", "pipefail", "-c", await this.#localise(script)], {
-      cwd: this.#node.directory,
+    // Entering a namespace changes the working directory.
+    const [program = "", ...args] = [...(this.#network?.prefix(1) ?? []), "env", "--chdir", this.#node.directory];
+    const child = spawn(program, [...args, "bash", "-euo", "pipefail", "-c", await this.#localise(script)], {
       env: {
         ...process.env,
         PATH: path,
@@ -131,5 +138,6 @@ export class DocumentSession implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#node[Symbol.asyncDispose]();
     await this.receiver[Symbol.asyncDispose]();
+    await this.#network?.[Symbol.asyncDispose]();
   }
 }

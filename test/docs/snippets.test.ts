@@ -6,6 +6,7 @@
  *   sh start            starts the document's own node (again); documents without it share one
  *   sh node             runs against the document's node, a real one with real guests
  *   sh cloud            the same, with a small guest as the cloud image debian-13
+ *   sh network          the same, on the document's own node in a network namespace, for private networks; needs root
  *   sh parse            needs something that a test cannot use (a terminal, the network, an installation,
  *                       the whole suite): it is valid shell, and our commands in it exist
  *   yaml [prometheus]   parses, and promtool accepts it
@@ -24,6 +25,7 @@ import { allNouns } from "#cli/all-nouns.ts";
 import { plainCommands } from "#cli/command-table.ts";
 import { parseFile } from "#cli/file/read-file.ts";
 import { parseConfig } from "#config/config.ts";
+import { hasCapability } from "#test/support/capability.ts";
 import { followsFileSchema } from "#test/support/file-schema.ts";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { DocumentSession } from "./document-session.ts";
@@ -50,10 +52,14 @@ async function openShared(): Promise<DocumentSession> {
 }
 
 for (const document of documents) {
-  test(`every code block in ${document} works`, async () => {
+  test(`every code block in ${document} works`, async (context) => {
     const snippets = parseSnippets(readFileSync(join(repositoryDir, document), "utf8"));
     assert.ok(snippets.length > 0, "it has snippets");
-    await using own = snippets.some(({ info }) => info === "sh start") ? await DocumentSession.open() : undefined;
+    const isIsolated = snippets.some(({ info }) => info === "sh network");
+    if (isIsolated && !hasCapability(context, "root", process.getuid?.() === 0)) return;
+    const hasOwnNode = isIsolated || snippets.some(({ info }) => info === "sh start");
+    await using own = hasOwnNode ? await DocumentSession.open({ isIsolated }) : undefined;
+    if (isIsolated) await own?.start("bin/blixard node run\n");
     const needsNode = snippets.some(({ info }) => ["sh node", "sh cloud"].includes(info));
     const session = own ?? (needsNode ? await openShared() : undefined);
     for (const snippet of snippets) {
@@ -95,6 +101,7 @@ async function follow({ info, text }: Snippet, session: DocumentSession | undefi
       await session?.start(text);
       return;
     case "sh node":
+    case "sh network":
       await session?.run(text);
       return;
     case "sh cloud":
