@@ -151,6 +151,10 @@ test("every page fits on a phone", async () => {
     const overflow = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
     assert.ok(Number(overflow) <= 0, `${path} is ${String(overflow)} px too wide`);
   }
+  for (const link of await page.getByRole("navigation", { name: "Pages", exact: true }).getByRole("link").all()) {
+    const { x = 0, width = 0 } = (await link.boundingBox()) ?? {};
+    assert.ok(x + width <= 360, `the link ${await link.innerText()} is outside the screen`);
+  }
 });
 
 test("another browser needs another link", async () => {
