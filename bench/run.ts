@@ -17,6 +17,7 @@ import { benchRecordCell } from "./record-cell.ts";
 import { describeMachine, report, type BenchmarkRow } from "./report.ts";
 import { benchScrapeSeries } from "./scrape-series.ts";
 import { benchStartLatency } from "./start-latency.ts";
+import { benchTemplateNetwork } from "./template-network.ts";
 import { benchTemplates } from "./templates.ts";
 import { benchVmList } from "./vm-list.ts";
 
@@ -30,6 +31,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   apply: benchApply,
   "daemon-memory": benchDaemonMemory,
   templates: benchTemplates,
+  "template-network": benchTemplateNetwork,
   "freed-memory": benchFreedMemory,
   failover: benchFailover,
   "create-vms": benchCreateVms,
