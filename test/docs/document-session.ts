@@ -103,7 +103,7 @@ export class DocumentSession implements AsyncDisposable {
     // Programs that readers must install are in the cache of the tests.
     const path = [process.env["PATH"], ...toolFolders(findCacheDir(process.env))].join(":");
     // Entering a namespace changes the working directory.
-    const [program = "", ...args] = [...(this.#network?.prefix(1) ?? []), "env", "--chdir", this.#node.directory];
+    const [program, ...args] = [...(this.#network?.prefix(1) ?? []), "env", "--chdir", this.#node.directory];
     const child = spawn(program, [...args, "bash", "-euo", "pipefail", "-c", await this.#localise(script)], {
       env: {
         ...process.env,

@@ -11,7 +11,8 @@ const ROWS = 20_000;
 
 test("psql reaches PostgreSQL on another node by its name, as long as a rule allows it", (context) =>
   withCluster(context, { nodes: 2, driver: "qemu" }, async (cluster) => {
-    const run = (line: string, ...more: readonly string[]) => cluster.machine(1).node.cli([...line.split(" "), ...more]);
+    const run = (line: string, ...more: readonly string[]) =>
+      cluster.machine(1).node.cli([...line.split(" "), ...more]);
     async function blixard(line: string, ...more: readonly string[]): Promise<string> {
       const { exitCode, stdout, stderr } = await run(line, ...more);
       assert.equal(exitCode, 0, `${line}: ${stdout}${stderr}`);

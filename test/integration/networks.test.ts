@@ -232,7 +232,10 @@ describe("rules and services", () => {
     await succeed("service create web --network shop --select app=web --port 80 --check http:/healthz");
     const serviceId = api.cache.snapshot().object(serviceKind, "default", "web")?.metadata.id ?? "";
     const check = { serviceId, serviceName: "web", timeMs: 1_800_000_000_000 };
-    assert.match(await succeed("service get web"), /web-1 at \S+ on node-1 gets no connections: its check has not run yet/);
+    assert.match(
+      await succeed("service get web"),
+      /web-1 at \S+ on node-1 gets no connections: its check has not run yet/,
+    );
     await run("web-1", "node-1", { checks: [{ ...check, isPassing: false, message: "status 503" }] });
     assert.match(await succeed("service get web"), /gets no connections: its check fails: status 503/);
     assert.match(await succeed("vm get web-1"), /^Checks +web fails since \S+: status 503$/m);

@@ -45,7 +45,8 @@ export const vmList = defineCommand({
     );
     if (all.vms.length === 0 && !allProjects) {
       const elsewhere = await vms.listVms({ filter, allProjects: true, pageSize: 1 }, { signal });
-      if (elsewhere.vms.length > 0) await io.stderr.write("Other projects have some: add --project or --all-projects.\n");
+      if (elsewhere.vms.length > 0)
+        await io.stderr.write("Other projects have some: add --project or --all-projects.\n");
     }
     if (all.orphanCount > 0) {
       await io.stderr.write(
