@@ -2,14 +2,15 @@
 
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
+import { setTimeout as delay } from "node:timers/promises";
 
 export interface Visits {
   readonly total: number;
   readonly failed: number;
 }
 
-const INTERVAL_MS = 500;
-const TIMEOUT_MS = 5_000;
+const INTERVAL_MS = 200;
+const TIMEOUT_MS = 15_000;
 
 /** The names of the VMs that had a part in the answer. Empty: the request has failed. */
 export async function visit(url: string): Promise<readonly string[]> {
@@ -22,11 +23,17 @@ export async function visit(url: string): Promise<readonly string[]> {
   return names.length === 2 ? names : [];
 }
 
-/** Requests begin at a fixed rate, also while earlier ones wait. */
+/** One request at a time, because emulated guests on a busy machine would never catch up with more. */
 export async function visitDuring<T>(url: string, work: () => Promise<T>): Promise<readonly [T, Visits]> {
-  const requests: Promise<readonly string[]>[] = [];
-  const timer = setInterval(() => requests.push(visit(url)), INTERVAL_MS);
-  const result = await work().finally(() => clearInterval(timer));
-  const answers = await Promise.all(requests);
-  return [result, { total: answers.length, failed: answers.filter((names) => names.length === 0).length }];
+  const visits = { total: 0, failed: 0 };
+  const ended = new AbortController();
+  async function keepVisiting(): Promise<void> {
+    while (!ended.signal.aborted) {
+      if ((await visit(url)).length === 0) visits.failed++;
+      visits.total++;
+      await delay(INTERVAL_MS);
+    }
+  }
+  const [result] = await Promise.all([work().finally(() => ended.abort()), keepVisiting()]);
+  return [result, visits];
 }

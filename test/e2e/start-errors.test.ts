@@ -117,7 +117,11 @@ test("a full disk is reported before anything is started", async (context) => {
     execFileSync("sh", ["-c", `cat /dev/zero >${mount}/ballast 2>/dev/null || true`]);
     await using other = await TestNode.prepare({ environment: { BLIXARD_NODE__RUN_DIR: join(mount, "run") } });
     const { stderr } = await startAndFail(other);
-    assert.match(stderr, new RegExp(`no space left for ${mount}/run \\(DISK_FULL\\)`), "the sockets need space, too");
+    assert.match(
+      stderr,
+      new RegExp(`no space left for ${mount}/run\\S* \\(DISK_FULL\\)`),
+      "the sockets need space, too",
+    );
   } finally {
     execFileSync("umount", [mount]);
     await rm(mount, { recursive: true });

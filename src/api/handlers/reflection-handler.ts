@@ -75,8 +75,8 @@ function createAnswers(services: readonly DescService[]): (question: Question) =
 
 function collectFiles(file: DescFile, files: Map<string, DescFile>): void {
   if (files.has(file.proto.name)) return;
-  files.set(file.proto.name, file);
   for (const dependency of file.dependencies) collectFiles(dependency, files);
+  files.set(file.proto.name, file);
 }
 
 /** Finds types and services by name, and methods by their service. */
@@ -85,7 +85,7 @@ function fileOfSymbol(registry: ReturnType<typeof createRegistry>, symbol: strin
   return (registry.get(name) ?? registry.getService(name.slice(0, Math.max(0, name.lastIndexOf(".")))))?.file;
 }
 
-/** The file and all its imports, so that one response is sufficient. */
+/** The file and all its imports, so that one response is sufficient. Each comes before what it imports. */
 function fileAnswer(file: DescFile | undefined, asked: string): Answer {
   if (file === undefined) return notFound(`the node does not know ${JSON.stringify(asked.slice(0, 128))}`);
   const files = new Map<string, DescFile>();
@@ -94,7 +94,9 @@ function fileAnswer(file: DescFile | undefined, asked: string): Answer {
     case: "fileDescriptorResponse",
     value: {
       $typeName: "grpc.reflection.v1.FileDescriptorResponse",
-      fileDescriptorProto: [...files.values()].map(({ proto }) => toBinary(FileDescriptorProtoSchema, proto)),
+      fileDescriptorProto: [...files.values()]
+        .toReversed()
+        .map(({ proto }) => toBinary(FileDescriptorProtoSchema, proto)),
     },
   };
 }

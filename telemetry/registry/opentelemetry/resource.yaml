@@ -256,6 +256,8 @@ groups:
       - { ref: host.name, role: descriptive }
       - { ref: host.arch, role: descriptive }
       - { ref: host.type, role: descriptive }
+      # Only for a guest.
+      - { ref: blixard.project.name, role: descriptive }
 
   - id: entity.os
     type: entity
