@@ -15,6 +15,7 @@ import {
   runInGuest,
   testImage,
 } from "#test/support/qemu-scene.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 
 const MEBIBYTE = 1024 * 1024;
 
@@ -109,11 +110,15 @@ describe("a running guest", () => {
 
     // Its own hypervisor ends while it is sent.
     const sixth = await awaitGuest(runtime, fifth);
-    const killed = fifth.migration.send(async (channel) => {
+    const connect = async (channel: number) => {
       if (channel === 0) await end(fifth);
       return sixth.migration.openArrival(channel);
-    }, never);
-    await assert.rejects(killed, /the connection to the hypervisor ended during the transfer/);
+    };
+    const failure = await waitFor("the guest to have reported on its new host", async () => {
+      const message = await fifth.migration.send(connect, never).then(() => "it was sent", String);
+      return !message.includes("still booting") && message;
+    });
+    assert.match(failure, /the connection to the hypervisor ended during the transfer/);
     await end(sixth);
   });
 });
