@@ -34,7 +34,7 @@ test("a new image is rolled out one VM at a time, and the old one is pruned last
     /^web-1 is restarted\nweb-2 is restarted\nweb-3 is restarted\n- image v1\n/,
     rolled.stderr,
   );
-  assert.match((await node.cli(["explain", "vm", "web-1"])).stdout, /owner \(shop\.toml\) +restarted web-1/);
+  assert.match((await node.cli(["explain", "vm", "web-1"])).stdout, /owner \(shop\.toml\) +started web-1/);
   const vms = await list();
   assert.ok(vms.every((vm) => vm.spec.image === "v2" && vm.pending === undefined));
   for (const [index, { operations }] of vms.slice(1).entries()) {
