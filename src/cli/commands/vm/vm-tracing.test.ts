@@ -98,7 +98,7 @@ test("a node that refuses spans does not affect the command", async () => {
 });
 
 test("a command that only reads does not start a trace, but continues an inherited one", async () => {
-  await using node = await FakeNode.start({ vms: { listVms: () => ({}) } });
+  await using node = await FakeNode.start({ vms: { listVms: () => ({ vms: [{ name: "web" }] }) } });
   await runOn(node, ["vm", "list"]);
   assert.equal(node.calls[0]?.headers.get("traceparent"), null);
   assert.equal(node.calls.length, 1);
