@@ -301,6 +301,7 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
   /** One guest runs, is killed and restarts; another one panics again and again, so that no server can miss it. */
   async function live(): Promise<void> {
     await importDemoImage(node);
+    await run("project update default --max-vms 100");
     await run("vm create web --image demo --disk name=data,size=16MiB --wait");
     const { vm: web } = await node.json<{ vm: VmJson }>(["vm", "get", "web"]);
     // Prometheus shows an increase only if it has seen the counter before.
