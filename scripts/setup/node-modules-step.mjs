@@ -24,7 +24,10 @@ const INSTALL = ["npm", "ci", "--ignore-scripts", "--include=dev", "--include=op
 export function createNodeModulesStep({ repositoryDir, pinnedNode }) {
   return {
     name: "packages",
-    findMissing: () => [...findMissingPackages(repositoryDir), ...(existsSync(pinnedNode) ? [] : ["the pinned Node"])],
+    findMissing() {
+      const lacksLink = existsSync(join(repositoryDir, "node_modules")) && !existsSync(pinnedNode);
+      return [...findMissingPackages(repositoryDir), ...(lacksLink ? ["the pinned Node"] : [])];
+    },
     describe: () => [INSTALL.join(" ")],
     run: async (say) => {
       say(INSTALL.join(" "));

@@ -71,3 +71,44 @@ tests:
       - expr: ALERTS{alertname="BlixardNetworkProgramDown",alertstate="firing"}
         eval_time: 7m
         exp_samples: []
+
+  - name: "a service that is down for less than two minutes does not fire"
+    interval: 15s
+    input_series:
+      - series: 'blixard_network_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="web",blixard_service_member_state="serving"}'
+        values: 1x3 0x6 1x20
+      - series: 'blixard_network_service_member_count{job="c/blixard",instance="n1",blixard_project_name="default",blixard_service_name="web",blixard_service_member_state="idle"}'
+        values: 1x31
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardServiceDown",alertstate="firing"}
+        eval_time: 2m30s
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardServiceDown",alertstate="firing"}
+        eval_time: 3m15s
+        exp_samples: []
+
+  - name: "an address that is lost for less than two minutes does not fire"
+    interval: 15s
+    input_series:
+      - series: 'blixard_network_floating_address_held{job="c/blixard",instance="n1",blixard_project_name="default",blixard_network_name="shop",blixard_service_name="web"}'
+        values: 1x3 0x6 1x20
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardFloatingAddressLost",alertstate="firing"}
+        eval_time: 2m30s
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardFloatingAddressLost",alertstate="firing"}
+        eval_time: 3m15s
+        exp_samples: []
+
+  - name: "a program that is down for less than two minutes does not fire"
+    interval: 15s
+    input_series:
+      - series: 'blixard_network_program_up{job="c/blixard",instance="n1",blixard_project_name="default",blixard_network_name="shop",blixard_network_program="proxy"}'
+        values: 1x3 0x6 1x20
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardNetworkProgramDown",alertstate="firing"}
+        eval_time: 2m30s
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardNetworkProgramDown",alertstate="firing"}
+        eval_time: 3m15s
+        exp_samples: []
