@@ -102,7 +102,10 @@ function inSeries(vms: readonly VmIntent[]): readonly Series[] {
   return vms.flatMap((first) => {
     if (taken.has(first)) return [];
     const name = first.name.slice(0, -2);
-    let count = first.name.endsWith("-1") ? 1 : 0;
+    const { network } = wantedSettings(first).spec;
+    // A file cannot give one MAC address to several VMs at once.
+    const mayRepeat = network.kind !== "bridge" || network.macAddress === undefined;
+    let count = first.name.endsWith("-1") && mayRepeat ? 1 : 0;
     for (; count > 0 && count < MAXIMUM_COUNT; count++) {
       const next = byName.get(`${name}-${count + 1}`);
       if (next === undefined || !areEqual(first, next)) break;
