@@ -39,7 +39,7 @@ function prepare(context: TestContext) {
   objects.start();
   void networks.follow(context.signal);
   context.after(() => Promise.all([objects.stop(), writer.close()]));
-  /** Resolves with the services of each member that the plane is told about. */
+  /** Resolves with the services of each member in the next change that the plane gets. */
   async function deliver(...delivered: readonly DeliveredObject[]) {
     next = Promise.withResolvers();
     await writer.write({ isSnapshot: false, objects: delivered });

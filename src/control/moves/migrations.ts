@@ -47,8 +47,8 @@ export function createMigrations(options: MigrationsOptions): Migrations {
           const plan = () => {
             const view = cache.snapshot();
             const found = findVm(view, reference, operation.project);
-            const wish = { toNodeId, reason: "requested", trace, timeMs, caller, maximumVmsPerNode } as const;
-            const planned = planMigration(view, found, wish);
+            const wanted = { toNodeId, reason: "requested", trace, timeMs, caller, maximumVmsPerNode } as const;
+            const planned = planMigration(view, found, wanted);
             const placement = { ...planned.placement.value, migration: planned.migration };
             return { ...planned, answer: { ...found, placement } };
           };

@@ -3,7 +3,7 @@
  *
  *   apply ─► check and import missing images and templates, apply again ─► restart, wait ─► apply again, to prune
  *
- * Each call compares the files with the cluster anew, so a repeated command continues where an earlier one ended.
+ * Each call compares the files with the cluster again, so a repeated command continues where an earlier one ended.
  */
 import { create } from "@bufbuild/protobuf";
 import {
