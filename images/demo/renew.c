@@ -15,6 +15,8 @@
 // the request ID. GROUP are the frozen control groups, and INTERFACE is the network interface that gets another address.
 // It exits with 0, or with 3 after a hello. If MODE is "hold", it exits with 2 after "renew", without an answer and
 // without letting the programs run: the shell does the rest. The request's ID is then in /run/renewed.
+// With "dhcp", it does the same, unless the request has the guest's IP address. Then it sets that itself, and exits with 4.
+// Other guests have the mode "go".
 //
 // Guests with a container image need three more things that their shell cannot do:
 //
@@ -32,6 +34,8 @@
 #include <linux/sockios.h>
 #include <net/if.h>
 #include <net/if_arp.h>
+#include <net/route.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -47,11 +51,11 @@
 #define MAXIMUM_LINE 4096
 #define SEED_BYTES 128
 
-enum { HELD = 2, GREETED = 3, CANNOT_RUN = 126, NOT_FOUND = 127 };
+enum { HELD = 2, GREETED = 3, ADDRESSED = 4, CANNOT_RUN = 126, NOT_FOUND = 127 };
 
 // Opened before the guest is saved. Otherwise, each guest that continues from it would spend a third of its renewal on it.
 static struct {
-  long random, socket, boot_id, machine_ids[2], hosts;
+  long random, socket, boot_id, machine_ids[2], hosts, resolver;
 } files;
 
 static long call(long number, long a, long b, long c, long d, long e) {
@@ -204,25 +208,69 @@ static int hex_digit(char character) {
   return character <= '9' ? character - '0' : (character | 0x20) - 'a' + 10;
 }
 
+static struct ifreq request_for(const char *interface) {
+  struct ifreq request = {0};
+  for (int index = 0; interface[index] != 0 && index < IFNAMSIZ - 1; index++) request.ifr_name[index] = interface[index];
+  return request;
+}
+
 static int set_mac_address(const char *line, const char *interface) {
   char address[18];
   // A guest without a network.
   if (!field(line, "macAddress", address, sizeof address)) return 1;
-  struct ifreq request = {0};
-  for (int index = 0; interface[index] != 0 && index < IFNAMSIZ - 1; index++) request.ifr_name[index] = interface[index];
+  struct ifreq request = request_for(interface);
   request.ifr_hwaddr.sa_family = ARPHRD_ETHER;
   for (int index = 0; index < 6; index++)
     request.ifr_hwaddr.sa_data[index] = hex_digit(address[index * 3]) * 16 + hex_digit(address[index * 3 + 1]);
   return call(SYS_ioctl, files.socket, SIOCSIFHWADDR, (long)&request, 0, 0) == 0;
 }
 
+static int address_field(const char *line, const char *name, struct sockaddr *address) {
+  char text[16];
+  if (!field(line, name, text, sizeof text)) return 0;
+  *address = (struct sockaddr){.sa_family = AF_INET};
+  // The first two bytes are the port.
+  char *byte = address->sa_data + 2;
+  for (const char *at = text; *at != 0 && byte < address->sa_data + 6; at++) {
+    if (*at == '.') byte++;
+    else *byte = *byte * 10 + *at - '0';
+  }
+  return 1;
+}
+
+static long join(char *text, long size, const char **parts, int count) {
+  long length = 0;
+  for (int part = 0; part < count; part++)
+    for (const char *from = parts[part]; *from != 0 && length < size; from++) text[length++] = *from;
+  return length;
+}
+
+// The file is changed in place, because a container image has it mounted.
+static int set_resolver(const char *line) {
+  char gateway[16], domain[128], text[256];
+  if (!field(line, "gateway", gateway, sizeof gateway) || !field(line, "domain", domain, sizeof domain)) return 0;
+  const char *parts[] = {"nameserver ", gateway, "\nsearch ", domain, "\n"};
+  long length = join(text, sizeof text, parts, 5);
+  return call(SYS_pwrite64, files.resolver, (long)text, length, 0, 0) == length &&
+         call(SYS_ftruncate, files.resolver, length, 0, 0, 0) == 0;
+}
+
+// Does what udhcpc-script does with a lease. The kernel removes the old default route together with the old address.
+static int set_ip_address(const char *line, const char *interface) {
+  struct ifreq request = request_for(interface);
+  struct rtentry route = {.rt_dst.sa_family = AF_INET, .rt_genmask.sa_family = AF_INET, .rt_flags = RTF_UP | RTF_GATEWAY};
+  if (!address_field(line, "address", &request.ifr_addr) || call(SYS_ioctl, files.socket, SIOCSIFADDR, (long)&request, 0, 0) != 0 ||
+      !address_field(line, "netmask", &request.ifr_netmask) || call(SYS_ioctl, files.socket, SIOCSIFNETMASK, (long)&request, 0, 0) != 0 ||
+      !address_field(line, "gateway", &route.rt_gateway))
+    return 0;
+  long result = call(SYS_ioctl, files.socket, SIOCADDRT, (long)&route, 0, 0);
+  return (result == 0 || result == -EEXIST) && set_resolver(line);
+}
+
 static void answer(const char *type, const char *id) {
   char line[256];
-  long length = 0;
   const char *parts[] = {"{\"type\":\"", type, "\",\"id\":\"", id, "\",\"message\":\"\"}\n"};
-  for (int part = 0; part < 5; part++)
-    for (const char *from = parts[part]; *from != 0 && length < (long)sizeof line; from++) line[length++] = *from;
-  call(SYS_write, 1, (long)line, length, 0, 0);
+  call(SYS_write, 1, (long)line, join(line, sizeof line, parts, 5), 0, 0);
 }
 
 // 0 at the end of the input: the host is gone, and another one will come.
@@ -267,13 +315,14 @@ static void open_files(void) {
   files.machine_ids[0] = call(SYS_open, (long)MACHINE_ID, O_WRONLY, 0, 0, 0);
   files.machine_ids[1] = call(SYS_open, (long)"/container/etc/machine-id", O_WRONLY, 0, 0, 0);
   files.hosts = call(SYS_open, (long)"/container/etc/hosts", O_RDWR, 0, 0, 0);
+  files.resolver = call(SYS_open, (long)"/etc/resolv.conf", O_WRONLY, 0, 0, 0);
 }
 
 static int renew(const char *line, const char *interface) {
   return reseed(line) && set_clock(line) && set_boot_id(line) && set_names(line) && set_mac_address(line, interface);
 }
 
-static int run(const char *first_id, const char *interface, int holds, char **groups, long group_count) {
+static int run(const char *first_id, const char *interface, const char *mode, char **groups, long group_count) {
   static char line[MAXIMUM_LINE];
   char type[16], id[129], machine_id[64];
   long freezers[group_count + 1];
@@ -298,12 +347,13 @@ static int run(const char *first_id, const char *interface, int holds, char **gr
       answer("error", id);
       continue;
     }
-    if (renews && holds) return write_file("/run/renewed", O_CREAT, id) ? HELD : 1;
+    int addressed = renews && equal(mode, "dhcp") && set_ip_address(line, interface);
+    if (renews && !addressed && !equal(mode, "go")) return write_file("/run/renewed", O_CREAT, id) ? HELD : 1;
     answer(let_programs_run(freezers, group_count) ? "done" : "error", id);
     // The shell goes on when there is a request. Its work would delay a guest that has just become ready.
     struct pollfd port = {0, POLLIN, 0};
     if (renews) call(SYS_poll, (long)&port, 1, -1, 0, 0);
-    return 0;
+    return addressed ? ADDRESSED : 0;
   }
 }
 
@@ -368,7 +418,7 @@ static int dispatch(long count, char **arguments) {
   if (count == 4 && equal(arguments[1], "grow")) return !grow(arguments[2], arguments[3]);
   if (count >= 4 && equal(arguments[1], "run")) return run_child(arguments[2], arguments + 3, environment);
   if (count >= 3 && equal(arguments[1], "exec")) return become(arguments + 2, environment);
-  return count < 5 ? 1 : run(arguments[1], arguments[2], equal(arguments[3], "hold"), arguments + 4, count - 4);
+  return count < 5 ? 1 : run(arguments[1], arguments[2], arguments[3], arguments + 4, count - 4);
 }
 
 __attribute__((used)) static void start(long *stack) {

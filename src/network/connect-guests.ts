@@ -2,7 +2,8 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { atMost, unlessAborted } from "#base/waiting.ts";
-import type { NetworkMember } from "#model/network/network.ts";
+import { gatewayOf, netmaskOf } from "#model/network/address-range.ts";
+import { domainOf, type NetworkMember } from "#model/network/network.ts";
 import { type GuestInterfaces, tapNameOf } from "./guest-interface.ts";
 import type { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
@@ -67,7 +68,10 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
         // The update that has brought the member may have failed since.
         if (networkOf(vmId)?.problem !== undefined) throw unavailable(vmId);
         await prepareTap(router, vmId);
-        return router.namespace.path;
+        const { name, range } = router.view().network;
+        const { address } = require(vmId).member;
+        const lease = { address, netmask: netmaskOf(range), gateway: gatewayOf(range), domain: domainOf(name) };
+        return { namespacePath: router.namespace.path, lease };
       });
     },
     async connect(vmId, connections) {

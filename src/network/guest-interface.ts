@@ -9,10 +9,9 @@ import { vmDigest } from "#process/vm-digest.ts";
 export interface GuestInterfaces {
   /**
    * Waits until this node knows the VM's address and has its network. Removes an interface of an earlier guest.
-   * @returns the path of the network's namespace, in which the interface must be created. Valid while the daemon runs
    * @throws BlixardError NETWORK_UNAVAILABLE; the signal's reason
    */
-  prepare(vmId: string, signal: AbortSignal): Promise<string>;
+  prepare(vmId: string, signal: AbortSignal): Promise<PreparedInterface>;
   /**
    * From now on, the guest gets its packets. Idempotent.
    * @param connections what `saveConnections` returned on the node that the guest comes from
@@ -23,6 +22,20 @@ export interface GuestInterfaces {
   saveConnections(vmId: string): Promise<string>;
   /** The guest has ended. Idempotent. */
   remove(vmId: string): Promise<void>;
+}
+
+export interface PreparedInterface {
+  /** Of the network's namespace, in which the interface must be created. Valid while the daemon runs. */
+  readonly namespacePath: string;
+  readonly lease: GuestLease;
+}
+
+/** What DHCP tells the guest. The gateway is also its name server. */
+export interface GuestLease {
+  readonly address: string;
+  readonly netmask: string;
+  readonly gateway: string;
+  readonly domain: string;
 }
 
 /**

@@ -182,7 +182,7 @@ export async function createNetworkScene(
   async function plug(guest: SceneGuest): Promise<void> {
     const { guests } = guest.node.plane;
     const { range = "" } = state.networks.get(state.members.get(guest.id)?.networkId ?? "") ?? {};
-    guest.routerPath = await guests.prepare(guest.id, signal);
+    guest.routerPath = (await guests.prepare(guest.id, signal)).namespacePath;
     await plugGuest(guest, { ...guest, range }, guest.routerPath);
     await guests.connect(guest.id);
   }
@@ -190,7 +190,7 @@ export async function createNetworkScene(
   async function move(guest: SceneGuest, to: SceneNode, beforeDecision?: () => Promise<boolean>): Promise<void> {
     const { id, node: from } = guest;
     await changeMember(id, { nextNodeId: to.id });
-    const routerPath = await to.plane.guests.prepare(id, signal);
+    const { namespacePath: routerPath } = await to.plane.guests.prepare(id, signal);
     const connections = await from.plane.guests.saveConnections(id);
     if ((await beforeDecision?.()) === false) {
       await Promise.all([changeMember(id, { nextNodeId: undefined }), to.plane.guests.remove(id)]);

@@ -11,7 +11,7 @@ import { addressScope, networkKind, networkOf, objectsIn, vmsIn } from "#kinds/n
 import { ruleKind, ruleOf, ruleText } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { addressToNumber } from "#model/network/address-range.ts";
-import type { PortRange } from "#model/network/network.ts";
+import { domainOf, type PortRange } from "#model/network/network.ts";
 import { OUTSIDE, portRangeText } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import { planConnection, selects } from "#model/network/plan-connection.ts";
@@ -93,7 +93,7 @@ function end(...steps: readonly Step[]): Way {
 function resolve(view: View, network: ObjectOf<Network>, host: string): Named | undefined {
   const { id, name, project } = network.metadata;
   const holder = view.claims(addressScope(id)).get(host);
-  const suffix = `.${name}.internal`;
+  const suffix = `.${domainOf(name)}`;
   const plain = host.toLowerCase().replace(/\.$/, "");
   const short = holder?.name ?? (plain.endsWith(suffix) ? plain.slice(0, -suffix.length) : plain);
   const service = holder?.kind === "vm" ? undefined : view.object(serviceKind, project, short);

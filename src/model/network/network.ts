@@ -105,3 +105,8 @@ export interface NetworkPeer extends TunnelEndpoint {
 
 /** Of all guests. It leaves room for VXLAN inside WireGuard on a path of 1500 bytes. */
 export const GUEST_MTU_BYTES = 1390;
+
+/** The full names of a network's VMs and services end with this. */
+export function domainOf(networkName: string): string {
+  return `${networkName}.internal`;
+}

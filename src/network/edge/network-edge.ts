@@ -4,12 +4,13 @@ import * as z from "zod/mini";
 import { causeChain } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import type {
-  CheckResult,
-  NetworkMember,
-  NetworkPeer,
-  NetworkService,
-  PrivateNetwork,
+import {
+  type CheckResult,
+  domainOf,
+  type NetworkMember,
+  type NetworkPeer,
+  type NetworkService,
+  type PrivateNetwork,
 } from "#model/network/network.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { type Verdict, verdictsSchema } from "../checks/health-checks.ts";
@@ -152,7 +153,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     const upstream = network.egress ? { upstream: egressAddresses.nameServer } : {};
     responder.journal.set("settings", {
       kind: "settings",
-      domain: `${network.name}.internal`,
+      domain: domainOf(network.name),
       range: network.range,
       ...upstream,
     });

@@ -1,5 +1,5 @@
 /** Answers DHCP requests (RFC 2131, options in RFC 2132). A VM always has the same address, so there are no leases to keep. Pure. */
-import { addressFromNumber, gatewayOf, readRange } from "#model/network/address-range.ts";
+import { gatewayOf, netmaskOf } from "#model/network/address-range.ts";
 import { GUEST_MTU_BYTES } from "#model/network/network.ts";
 import type { Zone } from "./zone.ts";
 
@@ -54,7 +54,7 @@ export function answerDhcp(request: Buffer, zone: Pick<Zone, "settings" | "hostW
   const replyType = isRefused ? types.refuse : type === types.discover ? types.offer : types.acknowledge;
   const clientId = options.get(codes.clientId);
   const settings = [
-    option(codes.netmask, bytesOf(addressFromNumber(2 ** 32 - (readRange(range)?.size ?? 1)))),
+    option(codes.netmask, bytesOf(netmaskOf(range))),
     // Also without egress: clients of published services come from outside the range.
     option(codes.router, gateway),
     option(codes.nameServer, gateway),

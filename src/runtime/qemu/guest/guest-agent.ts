@@ -11,6 +11,7 @@ import { parseBaggage } from "#trace/baggage.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson, omittable } from "#base/json.ts";
+import type { GuestLease } from "#network/guest-interface.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { parseTraceparent } from "#trace/w3c-trace-context.ts";
 
@@ -59,8 +60,8 @@ export interface GuestAgent {
   close(): void;
 }
 
-/** What distinguishes a guest from others of the same template. */
-export interface GuestIdentity {
+/** What distinguishes a guest from others of the same template. It has a lease in a private network. */
+export interface GuestIdentity extends Partial<GuestLease> {
   readonly hostname: string;
   /** 32 hexadecimal digits. */
   readonly machineId: string;

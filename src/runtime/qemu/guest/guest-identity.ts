@@ -14,6 +14,7 @@ export function createGuestIdentity(vmId: string, { hostname, network }: QemuPla
     hostname,
     machineId: /^[0-9a-f]{32}$/.test(ownId) ? ownId : vmDigest(vmId).toString("hex", 0, 16),
     macAddress: network?.macAddress,
+    ...(network?.kind === "tap" ? network.lease : undefined),
     bootId: randomUUID(),
     seed: randomBytes(SEED_BYTES).toString("hex"),
   };

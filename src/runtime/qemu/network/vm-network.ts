@@ -6,7 +6,13 @@ import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { GUEST_MTU_BYTES } from "#model/network/network.ts";
 import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
-import { type GuestInterfaces, guestMacAddress, TAP_ADDRESS, tapNameOf } from "#network/guest-interface.ts";
+import {
+  type GuestInterfaces,
+  guestMacAddress,
+  type PreparedInterface,
+  TAP_ADDRESS,
+  tapNameOf,
+} from "#network/guest-interface.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { runCommand } from "#process/run.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
@@ -63,14 +69,15 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
     }
     case "private": {
       const interfaceName = tapNameOf(vmId);
-      const networkNamespace = await ensurePrivateTap(interfaceName, options);
+      const { namespacePath, lease } = await ensurePrivateTap(interfaceName, options);
       const network = {
         kind: "tap",
         macAddress: guestMacAddress(vmId),
         interfaceName,
         mtuBytes: GUEST_MTU_BYTES,
+        lease,
       } as const;
-      return { ...none, network, networkNamespace, needsHostNetwork: false };
+      return { ...none, network, networkNamespace: namespacePath, needsHostNetwork: false };
     }
     case "bridge": {
       const interfaceName = tapNameOf(vmId);
@@ -171,21 +178,21 @@ async function ensureTap(name: string, bridge: string, options: EnsureNetworkOpt
   );
 }
 
-/** Returns the path of its namespace. A guest that arrives is connected when it belongs to this node. */
-async function ensurePrivateTap(name: string, options: EnsureNetworkOptions): Promise<string> {
+/** A guest that arrives is connected when it belongs to this node. */
+async function ensurePrivateTap(name: string, options: EnsureNetworkOptions): Promise<PreparedInterface> {
   const { vmId, privateNetworks, tools, signal = new AbortController().signal } = options;
   if (privateNetworks === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", "this node has no private networks");
   requireOpenTunDevice();
-  const namespacePath = await privateNetworks.prepare(vmId, signal);
+  const prepared = await privateNetworks.prepare(vmId, signal);
   try {
     await runCommandOrThrow({
       command: findTool("nsenter", tools),
-      args: [`--net=${namespacePath}`, "--", findTool("ip", tools), "-batch", "-"],
+      args: [`--net=${prepared.namespacePath}`, "--", findTool("ip", tools), "-batch", "-"],
       input: `${commandForTap(name, options)}\n`,
       timeoutMs: IP_TIMEOUT_MS,
     });
     if (options.isArriving !== true) await privateNetworks.connect(vmId);
-    return namespacePath;
+    return prepared;
   } catch (error) {
     await succeeds(privateNetworks.remove(vmId));
     throw error;

@@ -9,6 +9,7 @@
  */
 import { HOST_CPU, isHostCpu, TCG_CPU } from "#model/cluster/processor.ts";
 import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
+import type { GuestLease } from "#network/guest-interface.ts";
 import type { DiskAccess } from "../host/host-io.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
 import { deviceArguments, noDevices, tapOptions } from "./guest-devices.ts";
@@ -92,8 +93,15 @@ export type QemuNetwork =
       readonly forwards: readonly PortForward[];
       readonly egress?: boolean;
     }
-  /** @param mtuBytes only in a private network. The guest learns it from the device */
-  | { readonly kind: "tap"; readonly macAddress: string; readonly interfaceName: string; readonly mtuBytes?: number };
+  | {
+      readonly kind: "tap";
+      readonly macAddress: string;
+      readonly interfaceName: string;
+      /** Only in a private network. The guest learns it from the device. */
+      readonly mtuBytes?: number;
+      /** Only in a private network. A guest from a template gets it with its identity. */
+      readonly lease?: GuestLease;
+    };
 
 export interface PortForward {
   readonly protocol: "tcp" | "udp";
