@@ -97,7 +97,10 @@ async function tour(nodes: readonly DemoNode[], machines: DemoMachines): Promise
   await show(witness, "vm", "trace", failover.vm, "--operation", "move");
   title("how long it took");
   console.log(failover.times.map(([seconds, what]) => `  ${seconds.toFixed(1).padStart(5)} s  ${what}`).join("\n"));
-  if (visits !== undefined) console.log(`\n  ${visits.failed} of ${visits.total} requests failed in this time`);
+  if (visits !== undefined) {
+    const slowest = `the slowest took ${(visits.slowestMs / 1000).toFixed(1)} s`;
+    console.log(`\n  ${visits.failed} of ${visits.total} requests failed in this time; ${slowest}`);
+  }
   const metricsUrl = `${await machines.urlOf(witness.machine.host, witness.machine.metricsPort)}/metrics`;
   await showMetrics(metricsUrl);
   title("where to look");
@@ -188,9 +191,8 @@ async function loseNode(witness: DemoNode, lost: DemoNode): Promise<Failover> {
   const before = (await listVms(witness)).filter(({ status }) => status?.nodeId === lost.name);
   console.log("");
   const killedAt = Date.now();
-  const processCount = await step(`kill -9 everything that ${lost.name} runs: daemon, guardian, guests`, () =>
-    lost.kill(),
-  );
+  const what = `a power failure: unplug ${lost.name}, and kill -9 everything that it runs`;
+  const [, processCount] = await step(what, () => Promise.all([lost.machine.unplug(), lost.kill()]));
   const after = await step("waiting until its VMs run elsewhere", () =>
     until(async () => {
       const vms = (await listVms(witness)).filter(({ name }) => before.some((vm) => vm.name === name));

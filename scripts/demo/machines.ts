@@ -11,6 +11,8 @@ import { findNodeAddresses, type NodeAddress } from "./loopback.ts";
 export interface DemoMachine extends NodeAddress {
   /** Of commands that run on it. */
   readonly prefix: readonly string[];
+  /** Its kernel is the real machine's, and would go on to refuse connections. That of a dead machine is silent. */
+  unplug(): Promise<void>;
 }
 
 export interface DemoMachines extends AsyncDisposable {
@@ -28,7 +30,11 @@ export async function createDemoMachines(): Promise<DemoMachines> {
   const lan = process.getuid?.() === 0 ? await createMachineNetwork(CLIENT).catch(() => undefined) : undefined;
   if (lan === undefined) {
     return {
-      machines: (await findNodeAddresses()).map((address) => ({ ...address, prefix: [] })),
+      machines: (await findNodeAddresses()).map((address) => ({
+        ...address,
+        prefix: [],
+        unplug: async () => undefined,
+      })),
       freeAddress: undefined,
       urlOf: async (host, port) => `http://${host}:${port}`,
       [Symbol.asyncDispose]: async () => undefined,
@@ -42,6 +48,7 @@ export async function createDemoMachines(): Promise<DemoMachines> {
       apiPort: 7001,
       metricsPort: 9090,
       prefix: lan.prefix(index + 1),
+      unplug: () => lan.unplug(index + 1),
     })),
     freeAddress: lan.address(1).replace(/\d+$/, "100"),
     async urlOf(host, port) {

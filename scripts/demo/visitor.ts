@@ -7,6 +7,7 @@ import { setTimeout as delay } from "node:timers/promises";
 export interface Visits {
   readonly total: number;
   readonly failed: number;
+  readonly slowestMs: number;
 }
 
 const INTERVAL_MS = 200;
@@ -25,11 +26,13 @@ export async function visit(url: string): Promise<readonly string[]> {
 
 /** One request at a time, because emulated guests on a busy machine would never catch up with more. */
 export async function visitDuring<T>(url: string, work: () => Promise<T>): Promise<readonly [T, Visits]> {
-  const visits = { total: 0, failed: 0 };
+  const visits = { total: 0, failed: 0, slowestMs: 0 };
   const ended = new AbortController();
   async function keepVisiting(): Promise<void> {
     while (!ended.signal.aborted) {
+      const startMs = performance.now();
       if ((await visit(url)).length === 0) visits.failed++;
+      visits.slowestMs = Math.max(visits.slowestMs, performance.now() - startMs);
       visits.total++;
       await delay(INTERVAL_MS);
     }

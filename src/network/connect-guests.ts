@@ -8,6 +8,7 @@ import { type GuestInterfaces, tapNameOf } from "./guest-interface.ts";
 import type { KeptNetwork } from "./keep-network.ts";
 import type { Edge } from "./edge/edge.ts";
 import { parseHandOver } from "./plan/plan-connections.ts";
+import { changeConnections } from "./router/move-connections.ts";
 import { connectTap, prepareTap, removeTap, saveConnections } from "./router/router.ts";
 
 export interface ConnectGuestsOptions {
@@ -84,6 +85,10 @@ export function connectGuests(options: ConnectGuestsOptions): GuestInterfaces {
       const { network, member } = require(vmId);
       // It only reads, so the halted guest need not wait for a turn.
       return network.open === undefined ? "" : JSON.stringify(await saveConnections(network.open.router, member));
+    },
+    async forgetConnections(vmId) {
+      const { network, member } = require(vmId);
+      await network.inTurn(({ namespace }) => changeConnections(namespace, [`-D -s ${member.address}`]));
     },
     remove,
   };

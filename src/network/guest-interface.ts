@@ -20,6 +20,8 @@ export interface GuestInterfaces {
   connect(vmId: string, connections?: string): Promise<void>;
   /** What another node must know to continue the connections of a halted guest. Changes nothing. */
   saveConnections(vmId: string): Promise<string>;
+  /** For a guest that boots. Otherwise, what an earlier guest left open would count against its limits for days. */
+  forgetConnections(vmId: string): Promise<void>;
   /** The guest has ended. Idempotent. */
   remove(vmId: string): Promise<void>;
 }

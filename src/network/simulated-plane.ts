@@ -13,7 +13,13 @@ export function createSimulatedPlane(nodeId: string, endpoint: TunnelEndpoint): 
   return {
     start: () => Promise.resolve({ kind: "supported", endpoint }),
     update: (change) => void state.apply(change),
-    guests: { prepare: refuse, connect: refuse, saveConnections: refuse, remove: () => Promise.resolve() },
+    guests: {
+      prepare: refuse,
+      connect: refuse,
+      saveConnections: refuse,
+      forgetConnections: refuse,
+      remove: () => Promise.resolve(),
+    },
     onChecks: () => new DisposableStack(),
     inspect: (networkId) => Promise.resolve(state.view(networkId) && report),
     probePath: refuse,

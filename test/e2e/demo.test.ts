@@ -48,7 +48,7 @@ test("the demo loses a node, keeps its service, shows how the VM restarts on ano
   const { exitCode, output } = await runDemo(["--once"]);
   assert.equal(exitCode, 0, output);
   const [before = "", after = ""] = output.split("kill -9");
-  const lost = /that (node-\d) runs/.exec(after)?.[1] ?? "";
+  const lost = /unplug (node-\d)/.exec(before)?.[1] ?? "";
   assert.match(before, new RegExp(`^web-\\d +running +${lost} `, "m"));
   assert.equal(after.match(/^(web-\d|db) +running +node-\d /gm)?.length, 3, output);
   assert.doesNotMatch(after, new RegExp(`^web-\\d +running +${lost} `, "m"));
@@ -61,7 +61,8 @@ test("the demo loses a node, keeps its service, shows how the VM restarts on ano
       /^web-1 answers, and has asked db\nweb-2 answers, and has asked db$[^]*^web-1 can reach db:80$/m,
     );
     const [, failed, total] = /(\d+) of (\d+) requests failed/.exec(after) ?? [];
-    assert.ok(Number(failed) < Number(total), output);
+    // The request that the node had accepted is lost, and the next one may give up on a busy machine.
+    assert.ok(Number(failed) <= 2 && Number(failed) < Number(total), output);
   }
   assert.equal(after.match(/^blixard_\w+(\{.*\})? \S+$/gm)?.length, 8, output);
   await leavesNothing(output);

@@ -408,6 +408,13 @@ function testChanges(): void {
     assert.equal(await web.call("tcp", at(db)), "db sees 10.9.0.11");
   });
 
+  it("gives a guest that boots its whole limit, whatever the earlier guest left open", async () => {
+    await other.call("scatter", { ...at(db, 3_000), count: 3_000 });
+    assert.doesNotMatch(await other.call("tcp", { ...at(db), ...SILENCE }), /sees/);
+    await two.plane.guests.forgetConnections(other.id);
+    assert.equal(await other.call("tcp", at(db)), "db sees 10.9.0.13");
+  });
+
   it("reports a path with a small MTU, and services avoid a node that is cut off", async () => {
     await setService(web, db);
     assert.equal((await one.plane.probePath("shop", two.id, signal)).state, "good");

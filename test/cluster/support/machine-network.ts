@@ -24,6 +24,8 @@ export interface MachineNetwork extends AsyncDisposable {
   loseSome(to: number): Promise<void>;
   /** Delays packets from the machine by up to 0.4 s from now on. */
   slowDown(from: number): Promise<void>;
+  /** Takes the machine's link down for good, as a power failure does. */
+  unplug(machine: number): Promise<void>;
   /** Gives the machine a new address, like DHCP. */
   readdress(machine: number): Promise<void>;
   /** Ends all losses and delays. */
@@ -132,6 +134,7 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
     loseCalls,
     loseSome,
     slowDown,
+    unplug: (machine) => configure(0, `link set port${machine} down`),
     readdress,
     heal,
     run: runOn,

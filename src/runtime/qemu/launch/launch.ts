@@ -53,9 +53,10 @@ export async function launchVm(
   const saved = await findResumeSource(request, directory, host);
   const diskAccess = disks.length === 0 ? undefined : await host.diskAccess();
   const queues = networkQueuesOf({ spec: request.spec, saved });
+  const isBooting = saved === undefined && request.arriving === undefined;
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted();
-    const network = await timePhase("network", host, () => makeNetwork(request, host, queues, signal));
+    const network = await timePhase("network", host, () => makeNetwork(request, host, { queues, isBooting }, signal));
     try {
       const parts = { disks, diskAccess, network, saved };
       return await timePhase("vmm_spawn", host, () => startMachine(request, directory, host, parts, signal));
@@ -150,7 +151,7 @@ async function describeVm(directory: VmDirectory, request: LaunchRequest): Promi
 async function makeNetwork(
   request: LaunchRequest,
   host: OfferingHost,
-  queues: number,
+  guest: { readonly queues: number; readonly isBooting: boolean },
   signal: AbortSignal,
 ): Promise<VmNetworkPlan> {
   const { vmId, spec } = request;
@@ -160,7 +161,7 @@ async function makeNetwork(
     return ensureNetwork({
       vmId,
       spec: spec.network,
-      queues,
+      ...guest,
       isArriving: request.arriving !== undefined,
       tools: host.tools,
       isRoot: host.isRoot,

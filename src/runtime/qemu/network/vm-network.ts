@@ -38,6 +38,8 @@ export interface EnsureNetworkOptions {
   readonly queues?: number | undefined;
   /** Its ports are opened after its guest has arrived: until then, they lead to another host. */
   readonly isArriving?: boolean;
+  /** It does not continue a saved guest. */
+  readonly isBooting?: boolean;
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly user: GuestUser | undefined;
@@ -191,6 +193,7 @@ async function ensurePrivateTap(name: string, options: EnsureNetworkOptions): Pr
       input: `${commandForTap(name, options)}\n`,
       timeoutMs: IP_TIMEOUT_MS,
     });
+    if (options.isBooting === true) await privateNetworks.forgetConnections(vmId);
     if (options.isArriving !== true) await privateNetworks.connect(vmId);
     return prepared;
   } catch (error) {
