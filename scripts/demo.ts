@@ -98,7 +98,7 @@ async function tour(nodes: readonly DemoNode[], machines: DemoMachines): Promise
   title("how long it took");
   console.log(failover.times.map(([seconds, what]) => `  ${seconds.toFixed(1).padStart(5)} s  ${what}`).join("\n"));
   if (visits !== undefined) {
-    const slowest = `the slowest took ${(visits.slowestMs / 1000).toFixed(1)} s`;
+    const slowest = `the slowest answer took ${(visits.slowestMs / 1000).toFixed(1)} s`;
     console.log(`\n  ${visits.failed} of ${visits.total} requests failed in this time; ${slowest}`);
   }
   const metricsUrl = `${await machines.urlOf(witness.machine.host, witness.machine.metricsPort)}/metrics`;

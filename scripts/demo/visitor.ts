@@ -7,10 +7,12 @@ import { setTimeout as delay } from "node:timers/promises";
 export interface Visits {
   readonly total: number;
   readonly failed: number;
+  /** Of those that were answered. */
   readonly slowestMs: number;
 }
 
 const INTERVAL_MS = 200;
+const HANGS_AFTER_MS = 4_000;
 const TIMEOUT_MS = 15_000;
 
 /** The names of the VMs that had a part in the answer. Empty: the request has failed. */
@@ -24,19 +26,26 @@ export async function visit(url: string): Promise<readonly string[]> {
   return names.length === 2 ? names : [];
 }
 
-/** One request at a time, because emulated guests on a busy machine would never catch up with more. */
+/**
+ * One request at a time, because emulated guests on a busy machine would never catch up with more. Only a request that
+ * hangs does not hold up the next: a machine that dies leaves those that it has accepted without an answer.
+ */
 export async function visitDuring<T>(url: string, work: () => Promise<T>): Promise<readonly [T, Visits]> {
-  const visits = { total: 0, failed: 0, slowestMs: 0 };
   const ended = new AbortController();
+  const visits: Promise<number | undefined>[] = [];
+  async function timeVisitMs(): Promise<number | undefined> {
+    const startMs = performance.now();
+    return (await visit(url)).length === 0 ? undefined : performance.now() - startMs;
+  }
   async function keepVisiting(): Promise<void> {
     while (!ended.signal.aborted) {
-      const startMs = performance.now();
-      if ((await visit(url)).length === 0) visits.failed++;
-      visits.slowestMs = Math.max(visits.slowestMs, performance.now() - startMs);
-      visits.total++;
+      visits.push(timeVisitMs());
+      await Promise.race([visits.at(-1), delay(HANGS_AFTER_MS, undefined, { ref: false })]);
       await delay(INTERVAL_MS);
     }
   }
   const [result] = await Promise.all([work().finally(() => ended.abort()), keepVisiting()]);
-  return [result, visits];
+  const answeredMs = (await Promise.all(visits)).filter((timeMs) => timeMs !== undefined);
+  const failed = visits.length - answeredMs.length;
+  return [result, { total: visits.length, failed, slowestMs: Math.max(0, ...answeredMs) }];
 }
