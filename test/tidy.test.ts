@@ -11,7 +11,13 @@ const MAX_LINES = 500;
 const MAX_SOURCES_IN_FOLDER = 30;
 
 const SIGNALS = ["telemetry/port.ts", "gen/telemetry"];
-const PORTS_OF_NODE = ["runtime/runtime.ts", "network/network-plane.ts", "agent/control-plane.ts", "agent/machines.ts"];
+const PORTS_OF_NODE = [
+  "runtime/runtime.ts",
+  "runtime/guest-channel.ts",
+  "network/network-plane.ts",
+  "agent/control-plane.ts",
+  "agent/machines.ts",
+];
 
 /**
  * The folders under `src/` from the lowest layer up, with what each may import besides `base`. ARCHITECTURE.md describes

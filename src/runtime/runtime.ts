@@ -24,6 +24,7 @@ import type {
   VmExit,
   VmSpec,
 } from "#model/vm/vm.ts";
+import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
 
 export interface RuntimeCapabilities {
@@ -202,6 +203,7 @@ export interface Machine {
   readonly events: AsyncIterable<MachineEvent>;
   readonly migration: MachineMigration;
   readonly diskCopy: MachineDiskCopy;
+  readonly guest: GuestChannel;
   pause(): Promise<void>;
   resume(): Promise<void>;
   /**

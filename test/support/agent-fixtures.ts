@@ -8,6 +8,8 @@ import type { VmAssignment, VmExit, VmExitCause, VmStatus } from "#model/vm/vm.t
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
 import type { Machine, MachineUsage } from "#runtime/runtime.ts";
+import { createSimulatedChannel } from "#runtime/simulated/simulated-channel.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { anImage } from "./store-fixtures.ts";
 
 export interface FakeControlPlane extends ControlPlane {
@@ -207,6 +209,7 @@ export function aMachine(script: MachineScript): Machine {
     usage: script.usage ?? (() => Promise.reject(new Error("not asked for here"))),
     console: () => Promise.reject(new Error("not asked for here")),
     ssh: () => Promise.reject(new Error("not asked for here")),
+    guest: createSimulatedChannel(createSystemClock(), 0, new AbortController().signal),
   };
 }
 

@@ -5,6 +5,7 @@
  * Machines only exist in memory and end with the daemon. So `recover` finds none, and a restarted daemon starts its VMs
  * again by their restart policy.
  */
+import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -27,6 +28,7 @@ import type {
   Runtime,
 } from "../runtime.ts";
 import { createVmQueues } from "../vm-queues.ts";
+import { createSimulatedChannel, type SimulatedChannel } from "./simulated-channel.ts";
 import { createSimulatedDiskSets } from "./simulated-disk-sets.ts";
 
 export interface SimulatedRuntimeOptions {
@@ -48,6 +50,8 @@ export interface SimulatedRuntime extends Runtime {
   failDisk(vmId: string, fault: DiskFault): boolean;
   /** For tests: the disk works again, and the guest continues. */
   repairDisk(vmId: string): void;
+  /** For tests: connects to an OTLP port as a program in the guest. Undefined if none runs, or nobody accepts. */
+  connectTelemetry(vmId: string): Duplex | undefined;
 }
 
 /** Chosen ports start here, to distinguish them from real ones. */
@@ -188,6 +192,7 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
       return machine !== undefined;
     },
     repairDisk: (vmId) => machines.get(vmId)?.repairDisk(),
+    connectTelemetry: (vmId) => machines.get(vmId)?.guest.connectTelemetry(),
   };
 }
 
@@ -225,6 +230,7 @@ class SimulatedMachine implements Machine {
   readonly pid = undefined;
   readonly publishedPorts: Machine["publishedPorts"];
   readonly exited: Promise<VmExit>;
+  readonly guest: SimulatedChannel;
   readonly #clock: Clock;
   readonly #stopDelayMs: number;
   readonly #log: (text: string) => void;
@@ -243,6 +249,7 @@ class SimulatedMachine implements Machine {
     this.#stopDelayMs = stopDelayMs;
     this.#log = log;
     this.#request = request;
+    this.guest = createSimulatedChannel(clock, request.spec.memoryBytes, this.#ended.signal);
     const { network } = request.spec;
     this.publishedPorts =
       network.kind === "user"

@@ -4,6 +4,7 @@ import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
 import type { ConnectChannel, Machine, MachineDiskCopy, MachineMigration, MachineUsage } from "#runtime/runtime.ts";
+import { createSimulatedChannel } from "#runtime/simulated/simulated-channel.ts";
 import { aSavedMachine } from "#test/support/store-fixtures.ts";
 import type { HostGuest, World } from "./host-guest.ts";
 import type { Life } from "./life.ts";
@@ -66,6 +67,7 @@ export function machineOf(guest: HostGuest, world: World, life: Life): Machine {
     usage: async () => usage,
     console: notSimulated,
     ssh: notSimulated,
+    guest: createSimulatedChannel(clock, 0, new AbortController().signal),
   };
 }
 

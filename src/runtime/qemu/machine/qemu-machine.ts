@@ -21,6 +21,7 @@ import { hasRoom } from "../disks/vm-disks.ts";
 import { createAgentLink } from "../guest/agent-link.ts";
 import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
 import { bestReadiness, readReadiness } from "../guest/guest-readiness.ts";
+import { withoutAgent } from "../guest/without-agent.ts";
 import { createGuestSsh } from "../guest/guest-ssh.ts";
 import type { RenewingGuest } from "../guest/renewal-queue.ts";
 import type { GuestUser } from "../host/confinement.ts";
@@ -208,6 +209,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
       warn,
     }),
     diskCopy: createDiskMirror({ ...shared, diskCount: note.disks.length }),
+    guest: withoutAgent,
     pause: pause.pause,
     resume: pause.resume,
     shutdown: end.shutdown,
