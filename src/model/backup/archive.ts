@@ -1,0 +1,105 @@
+/** What a backup consists of, and where it is kept. `docs/reference/backup-format.md` describes its form on a target. */
+import type { Secret } from "#base/secret.ts";
+
+export type TargetLocation =
+  | { readonly kind: "folder"; /** Absolute. */ readonly path: string }
+  | {
+      readonly kind: "s3";
+      readonly bucket: string;
+      /** Without a slash at either end. May be empty. */
+      readonly prefix: string;
+      /** URL of a server other than Amazon's. */
+      readonly endpoint?: string | undefined;
+      /** Default `us-east-1`. */
+      readonly region?: string | undefined;
+      readonly accessKeyId: string;
+      readonly secretAccessKey: Secret;
+    };
+
+export interface TargetAccess {
+  readonly location: TargetLocation;
+  /** Content of the key file, in base64. Undefined: the target is not encrypted. */
+  readonly key: Secret | undefined;
+}
+
+/** Keys are not stretched, so they must be random and at least this long. */
+export const MINIMUM_KEY_BYTES = 32;
+
+/** IDs are names of objects on the target, so they are not encrypted. */
+export const BACKUP_ID = /^[a-z0-9][a-z0-9-]{0,63}$/;
+
+/** How complete the guest's file systems are on the disks. `running`: as after a power cut. */
+export type BackupGuest = "frozen" | "running" | "stopped";
+
+/** What the creator of a backup says about it. */
+export interface BackupDescription {
+  readonly id: string;
+  /** The cluster that wrote it. Retention never removes the backups of another cluster. */
+  readonly clusterId: string;
+  readonly project: string;
+  readonly vmId: string;
+  readonly vmName: string;
+  /** Name of the policy. Empty: a user asked for it. */
+  readonly policy: string;
+  /** The moment that it shows. Unix time in ms. */
+  readonly timeMs: number;
+  readonly guest: BackupGuest;
+}
+
+export interface BackupPart {
+  /** Unique in its backup. Disks have their names, such as `root`; files have a slash, such as `image/kernel`. */
+  readonly name: string;
+  /** `disk`: as the guest sees it, including what it reads from its image. */
+  readonly kind: "disk" | "file";
+  readonly sizeBytes: number;
+}
+
+export interface BackupSummary extends BackupDescription {
+  readonly parts: readonly BackupPart[];
+  /** Size of the chunks that are not zeros, before compression. A restore needs this much room. */
+  readonly dataBytes: number;
+  /** What was read, because it may have changed. */
+  readonly readBytes: number;
+  /** What this backup added to the target, after compression. */
+  readonly addedBytes: number;
+  readonly durationMs: number;
+}
+
+/** A disk that a server offers with the NBD protocol. */
+export interface NbdAddress {
+  readonly socketPath: string;
+  readonly exportName: string;
+}
+
+export interface PartSource extends BackupPart {
+  readonly from:
+    | ({
+        readonly kind: "nbd";
+        /** Marks what has changed since `ChangeHint.since`. */ readonly bitmap?: string | undefined;
+      } & NbdAddress)
+    | {
+        readonly kind: "file";
+        readonly path: string;
+        /** With the same one as in the last backup, it is not read. */ readonly sha256?: string | undefined;
+      }
+    | { readonly kind: "zeros" };
+}
+
+/** Lets a backup read only what has changed. Without it, everything is read, and the result is the same. */
+export interface ChangeHint {
+  /** Identifies the moment that is read. The backup keeps it. */
+  readonly mark: string;
+  /** Where the bitmaps begin. They count only if the target has this backup, with this mark. */
+  readonly since: { readonly backupId: string; readonly mark: string } | undefined;
+}
+
+export interface PartDestination {
+  readonly name: string;
+  readonly to:
+    /** `hasContent`: it does not begin as zeros, so it is compared, and only differences are written. */
+    | ({ readonly kind: "nbd"; readonly hasContent: boolean } & NbdAddress)
+    /** It is replaced when all of it was verified. */
+    | { readonly kind: "file"; readonly path: string }
+    /** Only verifies the chunks. */
+    | { readonly kind: "nowhere" };
+}

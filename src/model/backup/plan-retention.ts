@@ -1,0 +1,94 @@
+/** Decides which backups of one VM stay. Pure. */
+
+/** Each number counts periods that have a backup, so nothing expires while no backups are made. 0: none. */
+export interface Retention {
+  readonly last: number;
+  readonly hourly: number;
+  readonly daily: number;
+  readonly weekly: number;
+  readonly monthly: number;
+}
+
+export interface RetainedBackup {
+  readonly id: string;
+  readonly timeMs: number;
+  /** Result of a test of its restore. Undefined: there was none. */
+  readonly verified?: "passed" | "failed" | undefined;
+}
+
+export type KeepReason = keyof Retention | "no rule" | "last good" | "last tested" | "failed its test";
+
+export interface RetentionPlan {
+  /** Newest first. */
+  readonly keep: readonly { readonly id: string; readonly reasons: readonly KeepReason[] }[];
+  readonly remove: readonly string[];
+}
+
+const RULES = ["last", "hourly", "daily", "weekly", "monthly"] as const;
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+/**
+ * Each rule keeps the newest backup of each of its periods; a backup stays if any rule keeps it. Without rules, all stay.
+ * A backup that failed its test never takes the place of a good one. It stays only while it is the newest.
+ * @param backups complete ones, in any order
+ * @param timeZone of the periods, such as `Europe/Berlin`. Weeks begin on Monday
+ */
+export function planRetention(
+  backups: readonly RetainedBackup[],
+  retention: Retention,
+  timeZone = "UTC",
+): RetentionPlan {
+  const sorted = backups.toSorted((left, right) => right.timeMs - left.timeMs || right.id.localeCompare(left.id));
+  const good = sorted.filter(({ verified }) => verified !== "failed");
+  const reasons = new Map(sorted.map(({ id }): [string, KeepReason[]] => [id, []]));
+  const keep = (backup: RetainedBackup | undefined, reason: KeepReason): void => {
+    if (backup !== undefined) reasons.get(backup.id)?.push(reason);
+  };
+  if (RULES.every((rule) => retention[rule] === 0)) for (const backup of sorted) keep(backup, "no rule");
+  const localTimeMs = localTimeIn(timeZone);
+  for (const rule of RULES) {
+    const periods = Map.groupBy(good, ({ id, timeMs }) => (rule === "last" ? id : periodOf(rule, localTimeMs(timeMs))));
+    for (const [newest] of periods.values().take(retention[rule])) keep(newest, rule);
+  }
+  keep(good[0], "last good");
+  keep(
+    good.find(({ verified }) => verified === "passed"),
+    "last tested",
+  );
+  // The test may be at fault. Without any good backup, each one may be the only one that works.
+  for (const backup of good.length === 0 ? sorted : sorted.slice(0, 1)) {
+    if (backup.verified === "failed") keep(backup, "failed its test");
+  }
+  const all = [...reasons].map(([id, why]) => ({ id, reasons: why }));
+  return {
+    keep: all.filter((backup) => backup.reasons.length > 0),
+    remove: all.filter((backup) => backup.reasons.length === 0).map(({ id }) => id),
+  };
+}
+
+function periodOf(rule: Exclude<keyof Retention, "last">, localMs: number): number {
+  const day = Math.floor(localMs / DAY_MS);
+  switch (rule) {
+    case "hourly":
+      return Math.floor(localMs / HOUR_MS);
+    case "daily":
+      return day;
+    case "weekly":
+      // The first day of Unix time was a Thursday.
+      return Math.floor((day + 3) / 7);
+    case "monthly":
+      return new Date(localMs).getUTCFullYear() * 12 + new Date(localMs).getUTCMonth();
+  }
+}
+
+/** The function returns the Unix time at which a clock in UTC shows the same day and hour as one in this zone. */
+function localTimeIn(timeZone: string): (timeMs: number) => number {
+  const fields = { year: "numeric", month: "numeric", day: "numeric", hour: "numeric", hourCycle: "h23" } as const;
+  const format = new Intl.DateTimeFormat("en-US", { timeZone, ...fields });
+  return (timeMs) => {
+    const parts = format.formatToParts(timeMs);
+    const valueOf = (type: string): number => Number(parts.find((part) => part.type === type)?.value);
+    return Date.UTC(valueOf("year"), valueOf("month") - 1, valueOf("day"), valueOf("hour"));
+  };
+}

@@ -1,0 +1,74 @@
+/** The part of the Runtime port that reads a VM's disks for a backup, and writes those of a restored VM. */
+import type { BackupGuest, ChangeHint, PartDestination, PartSource, BackupPart } from "#model/backup/archive.ts";
+import type { MaterializedImage } from "#model/image/image.ts";
+import type { VmSpec } from "#model/vm/vm.ts";
+
+export interface DiskBackups {
+  /**
+   * Holds all disks of a VM at one moment, whether its guest runs or not. One VM has one reading at a time.
+   *
+   * The reading gives way to everything else that needs the disks: a start, a snapshot, a move, a new copy. So does it if
+   * the node runs out of space. Reads fail from then on, and `explain` says why.
+   * @throws BlixardError VM_STATE_CONFLICT if the disks are busy, DISK_MISSING, DISK_FULL, HYPERVISOR_FAILED
+   */
+  read(request: ReadRequest, signal: AbortSignal): Promise<DiskReading>;
+  /**
+   * Creates the disks of a VM that has none here, apart from its directory until `commit`.
+   * @throws BlixardError DISK_FULL if `dataBytes` do not fit, VM_STATE_CONFLICT if the VM has disks, TOOL_MISSING
+   */
+  restore(request: DiskRestoreRequest, signal: AbortSignal): Promise<DiskRestore>;
+}
+
+export interface ReadRequest {
+  readonly vmId: string;
+  /** That the root disk was made from. */
+  readonly image: MaterializedImage;
+  /** Changes are recorded from one backup to the next in each series, such as a target's ID. Undefined: not at all. */
+  readonly tracking?: { readonly series: string; readonly backupId: string } | undefined;
+}
+
+/** Disposing of it lets the disks go. It never rejects. */
+export interface DiskReading extends AsyncDisposable {
+  readonly timeMs: number;
+  readonly guest: BackupGuest;
+  /** The disks, and other files that the guest has written, such as the variables of its firmware. */
+  readonly parts: readonly PartSource[];
+  readonly hint: ChangeHint | undefined;
+  /** The backup is complete, so the next one in its series needs only later changes. Never rejects. */
+  commit(): Promise<void>;
+  /**
+   * The true reason of a failed read: BACKUP_INTERRUPTED (try again), or DISK_FULL. Otherwise, the error itself. Call it
+   * before disposing.
+   */
+  explain(error: unknown): Promise<unknown>;
+  /**
+   * One disk as a qcow2 file without a backing file. It takes room on the node until the reading is disposed of.
+   * @throws BlixardError INVALID_ARGUMENT if there is no such disk, DISK_FULL; as `explain`
+   */
+  exportDisk(name: string, signal: AbortSignal): Promise<ExportedDisk>;
+}
+
+export interface ExportedDisk {
+  readonly sizeBytes: number;
+  /** In pieces of at most 1 MiB. Can be read once. */
+  readonly data: AsyncIterable<Uint8Array>;
+}
+
+export interface DiskRestoreRequest {
+  readonly vmId: string;
+  readonly project: string;
+  readonly vmName: string;
+  readonly spec: VmSpec;
+  /** The root disk becomes an overlay over it, and gets only what differs. */
+  readonly image: MaterializedImage;
+  /** Those that a reading had. */
+  readonly parts: readonly BackupPart[];
+  readonly dataBytes: number;
+}
+
+/** Disposing of it without `commit` removes everything. So does the next start of the daemon. */
+export interface DiskRestore extends AsyncDisposable {
+  readonly parts: readonly PartDestination[];
+  /** All disks become the VM's, durably and in one step. Its next launch boots from them, also over a template. */
+  commit(): Promise<void>;
+}
