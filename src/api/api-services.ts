@@ -65,7 +65,8 @@ export interface ApiServicesOptions
     Pick<ApplyHandlerOptions, "applyLocks">,
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
-    Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "maximumVmsPerNode" | "imagesAt">,
+    Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "diagnoseNode" | "maximumVmsPerNode" | "imagesAt">,
+    Pick<MachineHandlerOptions, "diagnose">,
     ControlPlaneHandlerOptions {
   readonly manifests: ImageHandlerOptions["manifests"] & TemplateHandlerOptions["manifests"];
   readonly nodeId: string;
@@ -81,7 +82,7 @@ export interface AgentServicesOptions
     NodeTelemetryHandlerOptions,
     NodeNetworkHandlerOptions,
     Pick<ForwardCallsOptions, "peers" | "servers">,
-    Pick<MachineHandlerOptions, "images" | "nodeId" | "clock"> {
+    Pick<MachineHandlerOptions, "images" | "nodeId" | "clock" | "diagnose"> {
   readonly localMachines: MachineHandlerOptions["machines"];
 }
 

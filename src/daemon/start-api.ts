@@ -13,6 +13,7 @@ import { CLIENT_SOCKET_NAME } from "#store/etcd/member/etcd-arguments.ts";
 import { planApiAddress } from "./addresses/advertised-address.ts";
 import { acceptForwardedPorts } from "./agent/start-port-forwarding.ts";
 import type { ClusterLink, LocalNode } from "./cluster/cluster-link.ts";
+import { createNodeDoctor } from "./doctor/diagnose-node.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { StartEnvironment } from "./node-environment.ts";
 import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
@@ -33,8 +34,11 @@ export async function startApi(
   const { config, telemetry, clock, runDirectory, identity } = environment;
   const { link, agent, images, doctor, networks } = parts;
   let ownAddress = await planApiAddress(config, undefined);
+  const stopping = new AbortController();
+  lifecycle.started({ name: "doctor", stop: () => stopping.abort(), stopTimeoutMs: 1_000 });
+  const diagnose = createNodeDoctor(config, doctor, stopping.signal);
   const services = (): readonly ServedService[] =>
-    link.server?.services({ agent, doctor, networks, ownAddress: () => ownAddress }) ??
+    link.server?.services({ agent, doctor, diagnose, networks, ownAddress: () => ownAddress }) ??
     createAgentServices({
       peers: link.peers,
       servers: link.servers,
@@ -43,6 +47,7 @@ export async function startApi(
       localPlane: networks,
       images,
       doctor,
+      diagnose,
       clock,
       traces: telemetry.recorder,
       logLevel: telemetry,

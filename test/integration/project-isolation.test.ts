@@ -63,7 +63,11 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["MachineService", DENIED],
   ["NodeNetworkService", DENIED],
   ...withNames("MembershipService", "Renew CertifyMember CheckKeys", DENIED),
-  ...withNames("NodeService", "GetNode ListNodes CordonNode UncordonNode DrainNode GetDrain RemoveNode", DENIED),
+  ...withNames(
+    "NodeService",
+    "GetNode ListNodes CordonNode UncordonNode DrainNode GetDrain DiagnoseNode RemoveNode",
+    DENIED,
+  ),
   ...withNames("ClusterService", "GetClusterStatus RemoveServer ReadmitServer SaveSnapshot", DENIED),
   ...withNames("AccessService", "CreateToken ListTokens RevokeToken CreateUser ListUsers RevokeUser", DENIED),
   ...withNames("TelemetryService", "GetCardinality DiagnoseTelemetry GetLogLevel SetLogLevel", DENIED),

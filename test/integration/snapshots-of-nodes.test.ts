@@ -14,6 +14,7 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
   const clock = createSystemClock();
   const there = createSimulatedRuntime({ clock });
   const handler = createMachineHandler({
+    diagnose: () => assert.fail("no doctor is needed"),
     machines: { ...noMachines, listSnapshots: there.listSnapshots, changeSnapshots: there.changeSnapshots },
     traces: { trace: () => undefined },
     images: { keptManifests: async () => [], readChunk: () => Promise.reject(new Error("not asked for here")) },

@@ -130,6 +130,8 @@ export const noDoctor: TelemetryDoctor = {
   },
 };
 
+export const noDiagnosis = async () => ({ hostChecks: [], telemetryChecks: [] });
+
 export const noSeries: CardinalityReader = {
   read: () => ({
     metrics: [],
@@ -340,6 +342,8 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     collectTrace: async () => ({ spans: [], droppedSpans: 0, silentNodeIds: [] }),
     logLevel: createLogLevel(),
     doctor: options.doctor ?? noDoctor,
+    diagnose: noDiagnosis,
+    diagnoseNode: noDiagnosis,
     cardinality: options.cardinality ?? noSeries,
     controlLoops: () => [],
     leaderLoops: async () => [loopToMessage(aLoopPass)],

@@ -18,6 +18,7 @@ import { createCheckedKeys } from "#trust/checked-keys.ts";
 import {
   type ApiFixture,
   type ApiFixtureOptions,
+  noDiagnosis,
   noDoctor,
   noMachines,
   noPlane,
@@ -123,6 +124,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           localPlane: noPlane,
           images: api.images,
           doctor: noDoctor,
+          diagnose: noDiagnosis,
           cardinality: noSeries,
           traces: { trace: () => undefined, ingest: (spans) => ({ accepted: spans.length }) },
           logLevel: { logLevel: () => "info", setLogLevel: () => undefined },

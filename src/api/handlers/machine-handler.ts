@@ -12,6 +12,7 @@ import { loopToMessage } from "#wire/loop-message.ts";
 import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
 import type { Machines } from "#agent/machines.ts";
+import type { NodeDiagnosis } from "#peer/node-doctor.ts";
 import type { ChunkReader, GuestReceiver, TraceReader } from "../ports.ts";
 import { attachConsole } from "./attach-console.ts";
 
@@ -20,6 +21,8 @@ export interface MachineHandlerOptions {
   readonly traces: Pick<TraceReader, "trace">;
   readonly images: ChunkReader;
   readonly controlLoops: () => readonly LoopPass[];
+  /** Runs both doctors on this node. */
+  readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
   readonly nodeId: string;
   readonly clock: Pick<Clock, "now">;
 }
@@ -71,6 +74,7 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
       await machines.receiveGuest(vmId, Number(epoch), { machine: savedMachineFromMessage(machine), bootMs });
       return {};
     },
+    diagnose: (_request, { signal }) => options.diagnose(signal),
     ping: () => ({ nodeId: options.nodeId, unixTimeMs: options.clock.now() }),
     readChunk: async ({ sha256 }) => ({ data: await images.readChunk(sha256) }),
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),

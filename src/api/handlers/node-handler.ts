@@ -6,6 +6,7 @@ import type { Clock } from "#base/clock.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { compareClocks, type NodeLink } from "#model/cluster/node-link.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
+import type { NodeDiagnosis } from "#peer/node-doctor.ts";
 import { processorToMessage } from "#wire/node-codec.ts";
 import { nodeToMessage } from "#wire/node-message.ts";
 import { callerOf, principalOf } from "../call/call.ts";
@@ -17,6 +18,7 @@ export interface NodeHandlerOptions extends DrainSource {
   readonly clock: Clock;
   /** From this node to others. */
   readonly nodeLinks: () => readonly NodeLink[];
+  readonly diagnoseNode: (node: Node, signal: AbortSignal) => Promise<NodeDiagnosis>;
 }
 
 export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<typeof NodeService> {
@@ -66,6 +68,7 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
       const { node, remaining, switchOff } = hideOtherProjects(drain, principalOf(values), cache.snapshot());
       return { node: toMessage(node), vms: remaining.map((vm) => ({ ...vm, refusals: [...vm.refusals] })), switchOff };
     },
+    diagnoseNode: ({ node }, { signal }) => options.diagnoseNode(findNode(cache.snapshot(), node), signal),
     async removeNode({ node, operationId, force }, { signal, values }) {
       const input = { node, operationId, force, caller: callerOf(values) };
       return { node: toMessage(await admission.removeNode(input, signal)) };

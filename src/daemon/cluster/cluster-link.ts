@@ -18,6 +18,7 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { checkKeys } from "#peer/check-keys.ts";
 import { createFailoverControlPlane } from "#peer/failover-control-plane.ts";
 import { createMeshHealth, type MeshHealth } from "#peer/mesh-health.ts";
+import type { NodeDiagnosis } from "#peer/node-doctor.ts";
 import { createPeerConnections, type PeerConnections } from "#peer/peer-connections.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
 import { createServerList, type ServerList } from "#peer/server-list.ts";
@@ -46,6 +47,7 @@ export interface OwnServer {
 export interface LocalNode extends Pick<Observability, "doctor"> {
   readonly agent: Agent;
   readonly networks: NetworkPlane;
+  readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
   /** `host:port` of the API for other machines. */
   readonly ownAddress: () => string;
 }

@@ -50,6 +50,7 @@ import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { createTurns } from "#base/turns.ts";
 import { readKeptImages } from "#peer/kept-images.ts";
 import { readLeaderLoops } from "#peer/leader-loops.ts";
+import { diagnosePeer } from "#peer/node-doctor.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
@@ -247,6 +248,8 @@ function createServices(
       }),
     logLevel: telemetry,
     doctor: node.doctor,
+    diagnose: node.diagnose,
+    diagnoseNode: (asked, signal) => (asked.id === nodeId ? node.diagnose(signal) : diagnosePeer(peers, asked, signal)),
     cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
     controlLoops,
     async leaderLoops(signal) {
