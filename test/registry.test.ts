@@ -26,7 +26,7 @@ describe("the registry, the code and the reference", () => {
   });
 
   /** The CLI creates its spans without descriptors, to start fast. Its own test compares the two. */
-  const madeByTheCli = ["cliCommand", "rpcClient"];
+  const madeByTheCli = ["cliCommand", "cliFetch", "cliStart", "rpcClient"];
   const kinds = { metrics, spans, events };
   for (const [kind, signals] of Object.entries(kinds)) {
     test(`all declared ${kind} are emitted somewhere`, () => {

@@ -1,5 +1,6 @@
 /** A trace as people read it, in the terminal and in the browser. */
 import type { AttributeValue, GetTraceResponse, Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { waitReasons } from "#model/telemetry/vm-wait.ts";
 import type { WaterfallSpan } from "./span-tree.ts";
 import { shortDuration } from "./time.ts";
 
@@ -21,7 +22,7 @@ export function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallS
   return {
     spanId: span.spanId,
     parentSpanId: span.parentSpanId,
-    name: span.name,
+    name: nameOf(span),
     service: span.service,
     startUnixNano: span.startTimeUnixNano,
     endUnixNano: span.endTimeUnixNano,
@@ -52,6 +53,13 @@ export function timeAxis(spans: readonly WaterfallSpan[]): Axis {
 /** `blixard.v1.VmService/CreateVm` → `VmService/CreateVm` */
 export function shortName(name: string): string {
   return name.replace(/^(?:[a-z][\w]*\.)+(?=[A-Z]\w*\/)/, "");
+}
+
+/** `vm.wait for the scheduler` */
+function nameOf({ name, attributes }: Span): string {
+  const given = attributes["blixard.vm.wait_reason"]?.value.value;
+  const text = Object.entries(waitReasons).find(([reason]) => reason === given)?.[1];
+  return text === undefined ? name : `${name} ${text}`;
 }
 
 function replacedBoot({ attributes }: Span): readonly string[] {

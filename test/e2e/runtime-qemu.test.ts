@@ -72,7 +72,7 @@ describe("the QEMU runtime", () => {
     await assertPublished(machine);
     assert.deepEqual(
       bench.scene.telemetry.spans.map((span) => span.name).filter((name) => !name.startsWith("node.")),
-      ["vm.disks", "vm.network", "guardian.spawn", "qemu.spawn"],
+      ["vm.disks", "vm.network", "vm.files", "guardian.spawn", "qemu.spawn"],
     );
 
     // Its usage.

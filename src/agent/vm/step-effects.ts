@@ -3,8 +3,18 @@
  * which `execute-step.ts` applies to the state of the VM.
  */
 import { vmMigrationPause, vmOperationDuration } from "#gen/telemetry/metrics.ts";
-import { vmMigratePause, vmPause, vmReceive, vmRecover, vmResume, vmStop, vmSuspend } from "#gen/telemetry/spans.ts";
+import {
+  vmMigratePause,
+  vmPause,
+  vmReceive,
+  vmRecover,
+  vmResume,
+  vmStop,
+  vmSuspend,
+  vmWait,
+} from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { isSender } from "#model/vm/vm-migration.ts";
 import type { VmAssignment, VmExit, VmState } from "#model/vm/vm.ts";
 import { fixedPortsOf, opensPortsAtLaunch } from "#model/vm/vm-network.ts";
@@ -29,9 +39,13 @@ export async function launchMachine(
   { boot, arriving }: { readonly boot: TraceContext; readonly arriving?: GuestState },
   signal: AbortSignal,
 ): Promise<Machine> {
-  const { freePorts, launches, newInstanceId, runtime, vmTelemetry } = environment;
+  const { clock, freePorts, launches, newInstanceId, runtime, vmTelemetry } = environment;
+  const { tracing } = vmTelemetry.telemetry;
   const { vmId, project, vmName, spec, rootResetTimeMs } = assignment;
+  const queued = { vm: assignment, reason: "launch_slot", parent: boot, startTimeMs: clock.now() } as const;
   const launch = async (both: AbortSignal): Promise<Machine> => {
+    const wait = planWaitSpan({ ...queued, endTimeMs: clock.now() });
+    if (wait !== undefined) tracing.recordSpan(vmWait, wait);
     const files = await image.materialize(assignment, trace, both);
     // The ports of an arriving guest still lead to the other node.
     const { network } = spec;
@@ -41,7 +55,7 @@ export async function launchMachine(
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
     return runtime.launch({ ...request, project, rootResetTimeMs, commonCpu: assignment.commonCpu }, both);
   };
-  return vmTelemetry.telemetry.tracing.run(boot, () => launches.run(signal, launch));
+  return tracing.run(boot, () => launches.run(signal, launch));
 }
 
 /** A machine for a guest that another node sends. */

@@ -3,10 +3,11 @@
  * the spans of the guest's own boot. When the node starts a guest again by itself, `vm.recover` is around it.
  */
 import { vmOperationActive, vmOperationDuration } from "#gen/telemetry/metrics.ts";
-import { guestBoot, guestInit, guestKernel, guestReady, vmRecover, vmStart } from "#gen/telemetry/spans.ts";
+import { guestBoot, guestInit, guestKernel, guestReady, vmRecover, vmStart, vmWait } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { ReadinessSource, VmAssignment, VmExit } from "#model/vm/vm.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
+import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import type { GuestBoot, Machine, MachineEvent, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { ManualSpan } from "#telemetry/port.ts";
 import { type BootPart, planBootTimeline } from "./boot-spans.ts";
@@ -47,6 +48,9 @@ export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
   const { metrics, tracing } = vmTelemetry.telemetry;
   const identity = vmTelemetry.identify(assignment);
   const recovery = recoveryOf === undefined ? undefined : startRecovery(options, recoveryOf.exit);
+  const times = { startTimeMs: recoveryOf?.exit.timeMs ?? startTimeMs, endTimeMs: startTimeMs };
+  const wait = planWaitSpan({ vm: assignment, reason: "restart_delay", parent: recovery?.context, ...times });
+  if (wait !== undefined) tracing.recordSpan(vmWait, wait);
   const start = tracing.startSpan(vmStart, {
     attributes: {
       ...identity,

@@ -66,6 +66,11 @@ describe("the signals of a VM", () => {
       bench.spans("vm.start").map((span) => span.parent),
       [createTrace.spanId, "vm.recover"],
     );
+    const [wait] = bench.telemetry.spansNamed("vm.wait");
+    assert.deepEqual(
+      [wait?.parentSpanId, wait?.attributes["blixard.vm.wait_reason"]],
+      [recover.spanId, "restart_delay"],
+    );
     assert.equal(bench.telemetry.value(vmRestarts, { "blixard.vm.exit_cause": "panic" }), 1);
     const measured = { "blixard.vm.exit_cause": "panic", "blixard.vm.readiness": "guest" } as const;
     assert.equal(bench.telemetry.value(vmRecoveryDuration, measured) ?? 0, 1.22);

@@ -42,7 +42,7 @@ function toWire(span: FinishedSpan, sampled: boolean): Span {
     spanId: span.spanId,
     parentSpanId: span.parentSpanId,
     name: span.name,
-    kind: SpanKind.CLIENT,
+    kind: span.isStep ? SpanKind.INTERNAL : SpanKind.CLIENT,
     startTimeUnixNano: nanoseconds(span.startTimeMs),
     endTimeUnixNano: nanoseconds(Math.max(span.startTimeMs, span.endTimeMs)),
     attributes: toWireAttributes(span.attributes),

@@ -39,6 +39,7 @@ export class NodeConnection implements AsyncDisposable {
   async client<S extends DescService>(service: S): Promise<Client<S>> {
     this.#opened ??= this.#open();
     const { client } = await this.#opened;
+    this.#trace.endStart();
     return client(service);
   }
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { cliCommand, rpcClient } from "#gen/telemetry/spans.ts";
+import { cliCommand, cliFetch, cliStart, rpcClient } from "#gen/telemetry/spans.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { parseTraceparent } from "#trace/w3c-trace-context.ts";
 import { CommandTrace } from "./command-trace.ts";
@@ -55,6 +55,20 @@ test("a command sends at most 256 spans, including its own", () => {
   const spans = trace.finish(outcome);
   assert.equal(spans.length, 256);
   assert.equal(spans.at(-1)?.name, "blixard vm create");
+});
+
+test("the trace shows the command's own start once, and how long it has fetched an image", () => {
+  const io = new FakeCliIo();
+  const trace = new CommandTrace("image import", io, true);
+  trace.endStart();
+  trace.endStart();
+  trace.recordStep("cli.fetch", io.now());
+  const spans = trace.finish(outcome);
+  assert.deepEqual(
+    spans.map(({ name }) => name),
+    [cliStart.name, cliFetch.name, "blixard image import"],
+  );
+  assert.equal(spans[0]?.startTimeMs, io.startTimeMs);
 });
 
 test("spans match the registry: all required attributes, and no undeclared ones", () => {

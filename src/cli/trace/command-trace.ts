@@ -3,6 +3,7 @@
  * a `traceparent` to every call, and keeps finished spans until they are sent to the node.
  *
  *   blixard vm create        root, or child of TRACEPARENT
+ *   ├─ cli.start             until the node is found
  *   ├─ …VmService/CreateVm   one client span a call
  *   └─ …VmService/WatchVms
  *
@@ -27,6 +28,8 @@ export interface FinishedSpan {
   /** Empty for a root span. */
   readonly parentSpanId: string;
   readonly name: string;
+  /** Work of the command itself. All other spans are those of a client. */
+  readonly isStep?: true;
   readonly startTimeMs: number;
   readonly endTimeMs: number;
   readonly attributes: Readonly<Record<string, string | number>>;
@@ -61,6 +64,7 @@ export class CommandTrace {
   readonly #inherited: TraceContext | undefined;
   readonly #baggage: { readonly baggage?: string };
   #context: TraceContext | undefined;
+  #hasStarted = false;
   readonly #recorded: boolean;
   readonly #startTimeMs: number;
   readonly #attributes: Record<string, string | number> = {};
@@ -93,6 +97,20 @@ export class CommandTrace {
   /** Adds attributes to the command's own span. */
   setAttribute(name: "blixard.vm.name" | "blixard.image.name" | "blixard.operation.id", value: string): void {
     this.#attributes[name] = value;
+  }
+
+  /** The command is ready for its first call. */
+  endStart(): void {
+    if (!this.#hasStarted) this.recordStep("cli.start", this.#startTimeMs);
+    this.#hasStarted = true;
+  }
+
+  /** Work of the command itself that ends now. */
+  recordStep(name: "cli.start" | "cli.fetch", startTimeMs: number): void {
+    if (!this.#recorded || this.#finished.length >= MAXIMUM_SPANS - 1) return;
+    const { traceId, spanId: parentSpanId } = this.context;
+    const ids = { traceId, spanId: this.#sources.randomHex(8), parentSpanId };
+    this.#finished.push({ ...ids, name, isStep: true, startTimeMs, endTimeMs: this.#sources.now(), attributes: {} });
   }
 
   /** @param method `blixard.v1.VmService/CreateVm` */
@@ -168,7 +186,7 @@ export class CommandTrace {
 
   /** Whether there are spans to send. */
   get hasCalls(): boolean {
-    return this.#finished.length + this.#open.size > 0;
+    return this.#open.size > 0 || this.#finished.some(({ isStep }) => !isStep);
   }
 }
 

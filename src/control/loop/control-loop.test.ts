@@ -83,6 +83,23 @@ describe("the control loops", () => {
     assert.equal(place?.attributes["blixard.scheduler.outcome"], "placed");
   });
 
+  test("show in the trace how long a VM has waited for a suitable node", async (t) => {
+    const bench = await createBench(t);
+    await bench.admission.setNodeCordoned({ node: "node-1", cordoned: true });
+    await bench.telemetry.tracing.span(cliCommand, { attributes: { "blixard.cli.command": "vm create" } }, () =>
+      bench.admission.createVm({ name: "web", spec: demo }),
+    );
+    await bench.clock.advance(30_000);
+    await bench.admission.setNodeCordoned({ node: "node-1", cordoned: false });
+    await bench.clock.advance(1_000);
+    const waits = bench.telemetry
+      .spansNamed("vm.wait")
+      .filter(({ attributes }) => attributes["blixard.vm.wait_reason"] === "suitable_node");
+    const waitedNano = waits.reduce((sum, wait) => sum + Number(wait.endUnixNano - wait.startUnixNano), 0);
+    assert.equal(Math.round(waitedNano / 1e9), 30);
+    assert.equal(waits[0]?.traceId, bench.telemetry.spansNamed("vm.start")[0]?.traceId);
+  });
+
   test("keep a VM pending that fits on no node, say why, and place it when there is space", async (t) => {
     const bench = await createBench(t);
     await bench.admission.setNodeCordoned({ node: "node-1", cordoned: true });

@@ -12,7 +12,7 @@ import {
   vmPlacementAttempts,
   vmPlacementDuration,
 } from "#gen/telemetry/metrics.ts";
-import { nodeLost, vmPlace } from "#gen/telemetry/spans.ts";
+import { nodeLost, vmPlace, vmWait } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LoopChanges } from "#model/cluster/loop-pass.ts";
@@ -34,6 +34,7 @@ import { type PlannedMove, planMoves } from "./plan-moves.ts";
 import { joinOutcomes, outcomeOf, type PassOutcome, type Reconciler } from "../loop/reconciler.ts";
 import type { PlacementDecision } from "./plan-placements.ts";
 import { leaveDisks } from "#model/vm/older-disks.ts";
+import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
 
 export interface PlacementReconcilerOptions {
@@ -255,6 +256,14 @@ function beginAttempt(
   const intent = vm.value;
   const operation = newestOperation(intent);
   const attempt = (previous?.value.attempts ?? 0) + 1;
+  const wait = planWaitSpan({
+    vm: { vmId: intent.id, vmName: intent.name, project: intent.project },
+    reason: previous === undefined ? "scheduler" : "suitable_node",
+    parent: move === undefined ? operation.trace : undefined,
+    startTimeMs: Math.max(operation.timeMs, previous?.value.timeMs ?? 0),
+    endTimeMs: startTimeMs,
+  });
+  if (wait !== undefined) telemetry.tracing.recordSpan(vmWait, wait);
   const span = telemetry.tracing.startSpan(vmPlace, {
     attributes: {
       ...intentAttributes(intent),

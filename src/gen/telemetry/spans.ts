@@ -1,6 +1,22 @@
 // Generated from telemetry/registry by scripts/generate.ts. Do not edit.
 import { attributes } from "./attributes.ts";
 
+/** A CLI command loads its code, reads its options and finds the node. */
+export const cliStart = {
+  name: "cli.start",
+  kind: "internal",
+  brief: "A CLI command loads its code, reads its options and finds the node.",
+  attributes: {},
+} as const;
+
+/** A CLI command finds or downloads the files of an image, and computes their checksums. */
+export const cliFetch = {
+  name: "cli.fetch",
+  kind: "internal",
+  brief: "A CLI command finds or downloads the files of an image, and computes their checksums.",
+  attributes: {},
+} as const;
+
 /** A CLI command, from start to end. It is the root span of its trace. */
 export const cliCommand = {
   name: "cli.command",
@@ -646,11 +662,40 @@ export const vmImage = {
   },
 } as const;
 
-/** The node creates the VM's disks. */
+/** Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span. */
+export const vmWait = {
+  name: "vm.wait",
+  kind: "internal",
+  brief: "Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.wait_reason": { type: "string", requirement: "required", values: attributes["blixard.vm.wait_reason"].values },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
+/** The node writes the files that a guest gets, such as its settings and the data for cloud-init. */
+export const vmFiles = {
+  name: "vm.files",
+  kind: "internal",
+  brief: "The node writes the files that a guest gets, such as its settings and the data for cloud-init.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** The node creates the VM's directory and its disks. */
 export const vmDisks = {
   name: "vm.disks",
   kind: "internal",
-  brief: "The node creates the VM's disks.",
+  brief: "The node creates the VM's directory and its disks.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.name": { type: "string", requirement: "recommended" },

@@ -40,6 +40,22 @@ groups:
         brief: Exit code of the command.
         examples: [0, 4]
 
+  - id: span.blixard.cli.start
+    type: span
+    span_kind: internal
+    stability: development
+    brief: A CLI command loads its code, reads its options and finds the node.
+    annotations:
+      blixard: { span_name: cli.start }
+
+  - id: span.blixard.cli.fetch
+    type: span
+    span_kind: internal
+    stability: development
+    brief: A CLI command finds or downloads the files of an image, and computes their checksums.
+    annotations:
+      blixard: { span_name: cli.fetch }
+
   - id: span.blixard.cli.command
     type: span
     span_kind: client

@@ -347,11 +347,40 @@ groups:
       - ref: blixard.image.cache_result
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
+  - id: span.blixard.vm.wait
+    type: span
+    span_kind: internal
+    stability: development
+    brief: Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span.
+    annotations:
+      blixard: { span_name: vm.wait }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.wait_reason, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+
+  - id: span.blixard.vm.files
+    type: span
+    span_kind: internal
+    stability: development
+    brief: The node writes the files that a guest gets, such as its settings and the data for cloud-init.
+    annotations:
+      blixard: { span_name: vm.files }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: blixard.error.code
+      - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+
   - id: span.blixard.vm.disks
     type: span
     span_kind: internal
     stability: development
-    brief: The node creates the VM's disks.
+    brief: The node creates the VM's directory and its disks.
     annotations:
       blixard: { span_name: vm.disks }
     attributes:

@@ -98,6 +98,16 @@ groups:
         brief: ID of the node to which the VM moves.
         type: string
         examples: ["node-2"]
+      - id: blixard.vm.wait_reason
+        stability: development
+        brief: What a VM waits for.
+        type:
+          members:
+            - { id: scheduler, value: scheduler, brief: The leader has not looked at the request yet., stability: development }
+            - { id: suitable_node, value: suitable_node, brief: No node was suitable., stability: development }
+            - { id: launch_slot, value: launch_slot, brief: "The node launches other guests, or must renew its lease first.", stability: development }
+            - { id: free_cpu, value: free_cpu, brief: Other guests from templates begin on all CPUs of the host., stability: development }
+            - { id: restart_delay, value: restart_delay, brief: The delay between the end of its guest and the next start., stability: development }
       - id: blixard.vm.phase
         stability: development
         brief: Phase of starting a VM.

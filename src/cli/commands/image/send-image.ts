@@ -38,7 +38,7 @@ export interface ImageToImport {
 
 /** @throws BlixardError IMAGE_INVALID, DOWNLOAD_FAILED, DOWNLOAD_REFUSED, FILE_UNUSABLE; errors of the node */
 export async function sendImage(
-  { node, io, signal }: Pick<CommandContext, "node" | "io" | "signal">,
+  { node, io, signal, trace }: Pick<CommandContext, "node" | "io" | "signal" | "trace">,
   request: ImageToImport,
 ): Promise<ImportImageResponse> {
   const { name, image: given, digest: expected = "", registry = { authFile: undefined, plainHttp: false } } = request;
@@ -50,6 +50,7 @@ export async function sendImage(
     if (needsDownload(given) && (await hasImage({ node, signal }, name))) {
       await io.stderr.write(`warning: ${name} exists already, so the import fails unless the content is the same\n`);
     }
+    const startTimeMs = io.now();
     const onProgress = createByteProgress(progress, "downloading", isTerminal);
     const options = { io, signal, onProgress, ...registry };
     const disk = await findDisk(pinned(given, expected), options);
@@ -57,6 +58,7 @@ export async function sendImage(
     const files = [...(await findKernel(image, options)), ...(disk === undefined ? [] : [disk])];
     const own = given.kernel === undefined ? files.slice(-1) : files;
     const digest = await digestOfFiles(own, signal);
+    trace.recordStep("cli.fetch", startTimeMs);
     if (expected !== "" && digest !== expected) {
       await removeDownloads(files);
       throw new BlixardError("IMAGE_INVALID", `the source of ${name} has the digest ${digest}, not ${expected}`, {

@@ -111,6 +111,6 @@ test("a change of a node's telemetry settings is part of a trace; reading them i
   assert.equal(get?.headers.get("traceparent"), null);
   assert.deepEqual(
     node.spans.map((span) => span.name),
-    ["blixard.v1.TelemetryService/SetLogLevel", "blixard telemetry log-level"],
+    ["cli.start", "blixard.v1.TelemetryService/SetLogLevel", "blixard telemetry log-level"],
   );
 });

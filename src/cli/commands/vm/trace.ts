@@ -11,6 +11,7 @@ import type { CliIo } from "../../io.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { supportsUnicode } from "../../output/style.ts";
 import type { TableLayout } from "../../output/table.ts";
+import { foldSpans } from "#view/fold-spans.ts";
 import { toWaterfallSpan, traceSentence } from "#view/trace-texts.ts";
 import { renderWaterfall } from "../../waterfall/render-waterfall.ts";
 import { vmArgument } from "./vm-operation.ts";
@@ -31,6 +32,7 @@ export const vmTrace = defineCommand({
       },
     ),
     attributes: flag("Show the attributes of spans.", { short: "a" }),
+    all: flag("Also show calls to the store that succeeded within 100 ms."),
     ...nodeOptions,
   },
   examples: [
@@ -45,23 +47,24 @@ export const vmTrace = defineCommand({
     },
   ],
   readOnly: true,
-  run: async ({ node, io, printer, signal }, { vm }, { operation = "", attributes }) => {
+  run: async ({ node, io, printer, signal }, { vm }, { operation = "", ...shown }) => {
     const telemetry = await node.client(TelemetryService);
     const response = await telemetry.getTrace(
       create(GetTraceRequestSchema, { subject: { case: "vm", value: vm }, operation }),
       { signal },
     );
-    await printer.message(GetTraceResponseSchema, response, (layout) => traceLines(response, attributes, layout, io));
+    await printer.message(GetTraceResponseSchema, response, (layout) => traceLines(response, shown, layout, io));
   },
 });
 
 function traceLines(
   trace: GetTraceResponse,
-  withAttributes: boolean,
+  { attributes, all }: { readonly attributes: boolean; readonly all: boolean },
   layout: TableLayout,
   io: CliIo,
 ): readonly string[] {
-  const spans = trace.spans.map((span) => toWaterfallSpan(span, withAttributes));
+  const { spans: shown, folded } = all ? { spans: trace.spans, folded: "" } : foldSpans(trace.spans);
+  const spans = shown.map((span) => toWaterfallSpan(span, attributes));
   const waterfall = renderWaterfall(spans, {
     width: layout.width ?? WIDTH_WITHOUT_TERMINAL,
     ...(layout.style === undefined ? {} : { style: layout.style }),
@@ -71,5 +74,5 @@ function traceLines(
     trace.droppedSpans === 0n
       ? []
       : [`${trace.droppedSpans} older spans of this trace are no longer in the node's memory.`];
-  return [traceSentence(trace), ...lost, ...waterfall];
+  return [traceSentence(trace), ...lost, ...waterfall, ...(folded === "" ? [] : [`Not shown: ${folded} (--all).`])];
 }

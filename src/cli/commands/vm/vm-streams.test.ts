@@ -161,6 +161,10 @@ test("vm trace shows the trace of an operation as a timeline", async () => {
               attributes: { "rpc.method": { value: { case: "stringValue", value: "X" } } },
             },
             { ...span("3", "2", "vm.start", 100n, 1900n), error: true, statusMessage: "qemu ended" },
+            {
+              ...span("4", "3", "txn status", 110n, 115n),
+              attributes: { "db.system.name": { value: { case: "stringValue", value: "etcd" } } },
+            },
           ],
         };
       },
@@ -169,12 +173,15 @@ test("vm trace shows the trace of an operation as a timeline", async () => {
   const { exitCode, io } = await runOn(node, ["vm", "trace", "web", "--operation", "latest", "-a"]);
   assert.equal(exitCode, 0, io.errors);
   const lines = io.output.split("\n");
-  assert.match(lines[0] ?? "", /^trace t{32}: 3 spans, 1 failed, 2\.00s, from 1970-01-01T00:00:00\.000Z$/);
+  assert.match(lines[0] ?? "", /^trace t{32}: 4 spans, 1 failed, 2\.00s, from 1970-01-01T00:00:00\.000Z$/);
   assert.match(lines[1] ?? "", /^SPAN +SERVICE +DURATION$/);
   assert.match(lines[2] ?? "", /^blixard vm create +blixard-cli +2\.00s +█+$/);
   assert.match(lines[3] ?? "", /^└─ VmService\/CreateVm +blixard +20ms +[█▏]$/);
   assert.match(lines[4] ?? "", /rpc\.method = X$/);
   assert.match(lines[5] ?? "", /^ {3}└─ ✗ vm\.start +blixard +1\.80s +█+$/);
   assert.match(lines[6] ?? "", /qemu ended$/);
+  assert.equal(lines[7], "Not shown: 1 short call to the store (--all).");
+  const all = await runOn(node, ["vm", "trace", "web", "--operation", "latest", "--all"]);
+  assert.match(all.io.output, /txn status/);
   assert.equal(node.spans.length, 0, "looking at traces makes none");
 });

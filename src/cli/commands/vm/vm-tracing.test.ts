@@ -40,6 +40,7 @@ test("vm create --wait shows every state, ends when the guest is ready, and is o
   assert.deepEqual(
     node.spans.filter((span) => span !== root).map((span) => [span.name, span.parentSpanId]),
     [
+      ["cli.start", root?.spanId],
       ["blixard.v1.VmService/CreateVm", root?.spanId],
       ["blixard.v1.VmService/WatchVms", root?.spanId],
     ],
@@ -74,7 +75,7 @@ test("a failed call is in the trace with its status, and the command with its ex
     },
   });
   await runOn(node, ["vm", "pause", "web"]);
-  const [call, root] = node.spans;
+  const [, call, root] = node.spans;
   assert.deepEqual(call?.attributes["rpc.status_code"]?.value, { case: "stringValue", value: "NOT_FOUND" });
   assert.equal(call?.error, true);
   assert.equal(root?.error, true);

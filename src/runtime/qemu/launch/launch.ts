@@ -3,11 +3,12 @@ import { chown, mkdir, readFile, writeFile } from "node:fs/promises";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestCommand, GuestReport } from "#guardian/protocol.ts";
 import { vmPhaseDuration } from "#gen/telemetry/metrics.ts";
-import { guardianSpawn, qemuSpawn, vmDisks, vmNetwork } from "#gen/telemetry/spans.ts";
+import { guardianSpawn, qemuSpawn, vmDisks, vmFiles, vmNetwork, vmWait } from "#gen/telemetry/spans.ts";
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
+import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
@@ -138,7 +139,6 @@ async function makeDisks(
     return made;
   };
   const count = spec.disks.length + (image.disk === undefined ? 0 : 1);
-  if (count === 0) return ensure();
   const attributes = { ...vmAttributes(request), "blixard.vm.disk_count": count };
   return host.telemetry.tracing.span(vmDisks, { attributes }, ensure);
 }
@@ -195,7 +195,9 @@ async function startMachine(
   const isBeyondTemplate = saved === undefined ? request.image.guest !== undefined : saved.memory === "arriving";
   if (isBeyondTemplate) await replaceDurableFile(directory.continued, "");
   const { plan, note, command } = planLaunch(request, directory, host, { ...made, hasVhost: await hasVhost(host) });
-  await writeGuestFiles(request, directory, host, made, plan);
+  await tracing.span(vmFiles, { attributes: vmAttributes(request) }, () =>
+    writeGuestFiles(request, directory, host, made, plan),
+  );
   if (request.arriving !== undefined) {
     await makeArrivalDirectory(directory.guest, host.confinement.userOf(request.vmId));
   }
@@ -208,7 +210,7 @@ async function startMachine(
   try {
     const attributes = { ...vmAttributes(request), ...describe(request, host, command), "process.pid": machine.pid };
     await tracing.span(qemuSpawn, { attributes }, () => connectOrFail(machine, client, signal));
-    if (saved?.memory === "private") await host.renewals.begin(machine, signal);
+    if (saved?.memory === "private") await beginInTurn(request, machine, host, signal);
     else if (request.arriving === undefined) await machine.begin();
     return machine;
   } catch (error) {
@@ -221,6 +223,14 @@ async function startMachine(
     signal.throwIfAborted();
     throw withContext(error, `cannot start ${request.vmName}`);
   }
+}
+
+async function beginInTurn(request: LaunchRequest, machine: QemuMachine, host: OfferingHost, signal: AbortSignal) {
+  const { clock, renewals, telemetry } = host;
+  const queued = { vm: request, reason: "free_cpu", parent: request.trace, startTimeMs: clock.now() } as const;
+  await renewals.begin(machine, signal);
+  const wait = planWaitSpan({ ...queued, endTimeMs: clock.now() });
+  if (wait !== undefined) telemetry.tracing.recordSpan(vmWait, wait);
 }
 
 /** Without KVM, QEMU would have to pass on every interrupt of vhost. */

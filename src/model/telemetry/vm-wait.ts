@@ -1,0 +1,29 @@
+/** The spans for times in which nothing is done for a VM. Without them, its trace has gaps that nobody can explain. Pure. */
+import type { TraceContext } from "#base/trace-context.ts";
+import { vmAttributes, type VmIdentity } from "./vm-attributes.ts";
+
+/** What follows "waits" in a sentence. */
+export const waitReasons = {
+  scheduler: "for the scheduler",
+  suitable_node: "for a suitable node",
+  launch_slot: "for its turn to launch",
+  free_cpu: "for a free CPU",
+  restart_delay: "before the next start",
+} as const;
+
+/** Every queue takes a moment. */
+const SHORTEST_WAIT_MS = 10;
+
+export interface VmWait {
+  readonly vm: VmIdentity;
+  readonly reason: keyof typeof waitReasons;
+  readonly parent: TraceContext | undefined;
+  readonly startTimeMs: number;
+  readonly endTimeMs: number;
+}
+
+/** Options for the span `vm.wait`. Undefined if the wait was short, or belongs to no trace. */
+export function planWaitSpan({ vm, reason, parent, startTimeMs, endTimeMs }: VmWait) {
+  if (parent === undefined || endTimeMs - startTimeMs < SHORTEST_WAIT_MS) return undefined;
+  return { attributes: { ...vmAttributes(vm), "blixard.vm.wait_reason": reason }, parent, startTimeMs, endTimeMs };
+}

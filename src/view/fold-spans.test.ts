@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { create } from "@bufbuild/protobuf";
+import { SpanSchema } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { foldSpans } from "./fold-spans.ts";
+
+function call(name: string, system: string, durationMs: number, error = false) {
+  return create(SpanSchema, {
+    spanId: name,
+    parentSpanId: "root",
+    name,
+    error,
+    endTimeUnixNano: BigInt(durationMs) * 1_000_000n,
+    attributes: { "db.system.name": { value: { case: "stringValue", value: system } } },
+  });
+}
+
+test("a trace leaves out short calls to the store, but not slow or failed ones, or those to other databases", () => {
+  const { spans, folded } = foldSpans([
+    call("short", "etcd", 3),
+    call("almost slow", "etcd", 99),
+    call("slow", "etcd", 100),
+    call("failed", "etcd", 3, true),
+    call("query", "postgresql", 3),
+  ]);
+  assert.deepEqual(
+    spans.map(({ name }) => name),
+    ["slow", "failed", "query"],
+  );
+  assert.equal(folded, "2 short calls to the store");
+});
