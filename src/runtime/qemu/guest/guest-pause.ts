@@ -65,7 +65,7 @@ const RETRY = { initialMs: 1_000, maximumMs: 30_000 };
 const PROOF_MS = 500;
 
 export function createGuestPause(options: GuestPauseOptions): GuestPause {
-  const { clock, execute, disks, hasEnded, report, onRunning } = options;
+  const { clock, execute, hasEnded, report, onRunning } = options;
   let state = notPaused;
   /** The last attempts to resume a blocked guest. */
   let retries: { readonly stop: AbortController; readonly ended: Promise<void> } | undefined;
@@ -161,7 +161,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
       return state.phase.kind !== "running" || saving !== undefined;
     },
     onEvent({ name, data }) {
-      const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, disks) : undefined;
+      const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, options.disks) : undefined;
       if (fault !== undefined) dispatch({ kind: "disk_failed", fault });
       if (name === "STOP") void onHalted();
       if (name === "SUSPEND") void succeeds(execute("system_wakeup"));
@@ -219,7 +219,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
       if (activity === "broken") return options.onBroken();
       if (activity === "asleep") return void (await execute("system_wakeup"));
       if (activity === "waiting_for_disk") {
-        dispatch({ kind: "disk_failed", fault: findDiskFault(await query(execute, "query-block"), disks) });
+        dispatch({ kind: "disk_failed", fault: findDiskFault(await query(execute, "query-block"), options.disks) });
       }
       if (activity !== "running") dispatch({ kind: "halted" });
     },

@@ -16,6 +16,7 @@ import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import {
   machineTypeFor,
+  nodeOfDisk,
   planChannels,
   planOpenedFiles,
   planQemuArguments,
@@ -138,6 +139,7 @@ function planNote(
     mustReport: spec.readyPort !== 0 || (image.guestAgent && spec.guestAgent !== false),
     publishedPorts: network.publishedPorts,
     disks: disks.map((disk) => disk.name),
+    diskNodes: disks.map(nodeOfDisk),
     tapName: network.tapName,
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
     isInPrivateNetwork: spec.network.kind === "private",

@@ -16,7 +16,7 @@ import type { VmDirectory } from "../host/vm-directory.ts";
 import type { HypervisorLink } from "../monitor/hypervisor-link.ts";
 import { loadState } from "../monitor/state-stream.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { diskNode, QEMU_AGENT_CHANNEL, stateAddress } from "../plan/qemu-arguments.ts";
+import { QEMU_AGENT_CHANNEL, stateAddress } from "../plan/qemu-arguments.ts";
 import { awaitGuest } from "../transfer/receive-guest.ts";
 import type { MachineEnd } from "./machine-end.ts";
 import type { MachineEffect, MachineInput } from "./machine-state.ts";
@@ -120,10 +120,10 @@ export async function assembleMachine({ note, link: { execute }, clock, lifetime
   });
   if (machine === undefined) return;
   for (const [index, { growToBytes: size }] of machine.plan.disks.entries()) {
-    if (size !== undefined) await execute("block_resize", { "node-name": diskNode(index), size });
+    if (size !== undefined) await execute("block_resize", { "node-name": note.diskNodes[index], size });
   }
   if (saved === undefined) return;
-  if (saved === "arriving") return awaitGuest(execute, machine.plan.disks.length);
+  if (saved === "arriving") return awaitGuest(execute, note.diskNodes);
   const uri = stateAddress(machine.plan);
   await loadState({ execute, clock, signal: lifetime.signal, uri, hasMemoryFile: saved === "private" });
 }

@@ -4,7 +4,7 @@ import type { Clock } from "#base/clock.ts";
 import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { diskNode, QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
+import { QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
 import { thawFileSystems, whileFileSystemsFrozen } from "../guest/qemu-guest-agent.ts";
 import { query } from "../monitor/qmp-query.ts";
 
@@ -19,15 +19,14 @@ export interface MachineSnapshots {
 export interface MachineSnapshotsOptions {
   readonly execute: Execute;
   readonly openChannel: (name: string) => Promise<Duplex>;
-  readonly note: Pick<InstanceNote, "disks">;
+  readonly note: Pick<InstanceNote, "diskNodes">;
   readonly clock: Clock;
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortSignal;
 }
 
 export function createMachineSnapshots(options: MachineSnapshotsOptions): MachineSnapshots {
-  const { execute, clock, lifetime } = options;
-  const { disks } = options.note;
+  const { note, execute, clock, lifetime } = options;
   const agent = { openChannel: async () => options.openChannel(QEMU_AGENT_CHANNEL), clock };
 
   /** Otherwise, nobody would answer. */
@@ -38,9 +37,9 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
 
   return {
     async take(tag) {
-      const actions = disks.map((_, index) => ({
+      const actions = note.diskNodes.map((device) => ({
         type: "blockdev-snapshot-internal-sync",
-        data: { device: diskNode(index), name: tag },
+        data: { device, name: tag },
       }));
       const takeAll = async (): Promise<void> => void (await execute("transaction", { actions }));
       if (await hasAgent()) return (await whileFileSystemsFrozen(agent, takeAll, lifetime)) ? "frozen" : "running";
@@ -49,7 +48,7 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
     },
     async discard(tag) {
       const nodes = await query(execute, "query-named-block-nodes", { flat: true });
-      for (const device of disks.map((_, index) => diskNode(index))) {
+      for (const device of note.diskNodes) {
         const found = nodes.find((node) => node["node-name"] === device)?.image?.snapshots ?? [];
         if (!found.some(({ name }) => name === tag)) continue;
         await execute("blockdev-snapshot-delete-internal-sync", { device, name: tag });

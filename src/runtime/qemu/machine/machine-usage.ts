@@ -40,7 +40,7 @@ export function readResidentBytes(pid: number | undefined): number {
 
 function usageOfDisks(blocks: QmpReply<"query-blockstats">, names: readonly string[]): DiskUsage[] {
   return names.flatMap((name, index) => {
-    const stats = blocks.find((block) => isDiskNode(block["node-name"], index))?.stats;
+    const stats = blocks.find((block) => isDiskNode(block["node-name"], index, name))?.stats;
     if (stats === undefined) return [];
     return {
       name,

@@ -122,7 +122,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
   const shared = { note, place, execute, openChannel, clock, lifetime };
   const network = note.isInPrivateNetwork ? options.privateNetworks : undefined;
   const connections =
-    network && createConnectionTransfer({ vmId, network, channel: note.disks.length + 1, clock, warn });
+    network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
 
   /** The only function that changes the state. */
   function dispatch(input: MachineInput): void {
@@ -262,7 +262,9 @@ function createParts(
   const pause = createGuestPause({
     clock,
     execute: link.execute,
-    disks: note.disks,
+    get disks() {
+      return note.disks;
+    },
     hasRoom: async () => hasRoom(directory.root),
     beforeRunning: options.beforeRunning,
     hasEnded,

@@ -2,7 +2,7 @@
 import type { GroupLimits } from "#guardian/protocol.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
-import type { QemuPlan } from "./qemu-arguments.ts";
+import { diskNode, type QemuPlan } from "./qemu-arguments.ts";
 
 export interface InstanceNote {
   readonly version: 1;
@@ -23,8 +23,10 @@ export interface InstanceNote {
   /** If it is not ready in time, its boot has failed. */
   readonly mustReport: boolean;
   readonly publishedPorts: readonly PublishedPort[];
-  /** Names of the disks, in the order of the block nodes. */
+  /** Names of the disks. In a machine's note, this list and the next change while the guest runs: do not keep them. */
   readonly disks: readonly string[];
+  /** The block node of each of them. */
+  readonly diskNodes: readonly string[];
   readonly tapName: string | undefined;
   /** To which the tap interface is attached. */
   readonly bridge: string | undefined;
@@ -61,6 +63,7 @@ export function parseInstanceNote(value: unknown): InstanceNote {
     mustReport: note.mustReport ?? note.expectsAgent ?? false,
     publishedPorts: note.publishedPorts ?? [],
     disks: note.disks ?? [],
+    diskNodes: note.diskNodes ?? note.disks?.map((_, index) => diskNode(index)) ?? [],
     tapName: note.tapName,
     bridge: note.bridge,
     isInPrivateNetwork: note.isInPrivateNetwork ?? false,

@@ -84,6 +84,8 @@ export interface QemuDisk {
   readonly base: { readonly format: DiskFormat } | undefined;
   /** QEMU makes it this large before the guest starts, because only the confined QEMU may open it. */
   readonly growToBytes?: number;
+  /** The SCSI target of a volume. Volumes come after the other disks, in the order of their names. */
+  readonly slot?: number;
 }
 
 export type QemuNetwork =
@@ -120,6 +122,9 @@ const MICROVM = "microvm,pcie=on,rtc=on";
 const MAXIMUM_MEMORY_OF_MODELS = 512 * 1024 * MEBIBYTE;
 /** Serves the disks, so that they do not wait for the monitor and the other devices. */
 const DISK_THREAD = "disk-thread";
+
+/** No name of a disk contains a dot. The name of a node has at most 31 characters. */
+const VOLUME_SUFFIX = ".v";
 
 /** Channels that the guardian holds, in the order of their descriptors. */
 export function planChannels({ hasSeed, hasSsh }: Pick<QemuPlan, "hasSeed" | "hasSsh">): readonly string[] {
@@ -262,7 +267,7 @@ function networkArguments(plan: QemuPlan): string[] {
 export const diskTables = { "l2-cache-size": 128 * 2 ** 20 } as const;
 
 function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] {
-  const id = diskNode(index);
+  const id = nodeOfDisk(disk, index);
   const { isDirect = false, aio = "threads" } = plan.diskAccess ?? {};
   const node = {
     driver: disk.format,
@@ -312,7 +317,17 @@ function seedArguments(plan: QemuPlan): string[] {
   ];
 }
 
-/** The block node of the disk with this index, as in `query-blockstats`. */
+/** Volumes come and go, so their nodes have their names. */
+export function nodeOfDisk({ name, slot }: Pick<QemuDisk, "name" | "slot">, index: number): string {
+  return slot === undefined ? diskNode(index) : `${name}${VOLUME_SUFFIX}`;
+}
+
+/** Name of the volume whose node this is. */
+export function volumeOfNode(node: string): string | undefined {
+  return node.endsWith(VOLUME_SUFFIX) ? node.slice(0, -VOLUME_SUFFIX.length) : undefined;
+}
+
+/** The block node of a disk that is not a volume. For any disk, use `InstanceNote.diskNodes`. */
 export function diskNode(index: number): string {
   return `disk${index}`;
 }
@@ -322,9 +337,10 @@ export function copiedDiskNode(index: number): string {
   return `${diskNode(index)}-copied`;
 }
 
-/** Whether QEMU reports the disk with this index. */
-export function isDiskNode(node: unknown, index: number): boolean {
-  return node === diskNode(index) || node === copiedDiskNode(index);
+/** Whether QEMU reports the disk with this index and name, or a filter above it. */
+export function isDiskNode(node: unknown, index: number, name: string): boolean {
+  const own = [diskNode(index), `${name}${VOLUME_SUFFIX}`];
+  return own.some((each) => node === each || node === `${each}-copied`);
 }
 
 /** All VMs of the image share its pages in the host's cache. */

@@ -27,7 +27,7 @@ export interface ConnectionTransferOptions {
   readonly vmId: string;
   readonly network: GuestInterfaces;
   /** One that neither the memory nor a disk uses. */
-  readonly channel: number;
+  readonly channel: () => number;
   readonly clock: Clock;
   readonly warn: (message: string, error: unknown) => void;
 }
@@ -40,7 +40,7 @@ export function createConnectionTransfer(options: ConnectionTransferOptions): Co
   let received: string | undefined;
   return {
     open(connect) {
-      const opening = connect(channel).then((stream) => stream.on("error", () => undefined));
+      const opening = connect(channel()).then((stream) => stream.on("error", () => undefined));
       opening.catch(() => undefined);
       async function send(signal: AbortSignal): Promise<void> {
         const [stream, line] = await unlessAborted(Promise.all([opening, network.saveConnections(vmId)]), signal);
@@ -56,7 +56,7 @@ export function createConnectionTransfer(options: ConnectionTransferOptions): Co
       };
     },
     receive(wanted) {
-      if (wanted !== channel) return undefined;
+      if (wanted !== channel()) return undefined;
       const [far, near] = duplexPair();
       const lines = createLineSplitter({
         maximumBytes: MAXIMUM_BYTES,

@@ -49,7 +49,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
           execute,
           whileLeaving: pause.leave,
           haltsFirst: await losesWrites(note, execute),
-          diskCount: note.disks.length,
+          diskNodes: note.diskNodes,
           connect,
           clock,
           signal: AbortSignal.any([signal, lifetime]),

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import type { GuestUser } from "../host/confinement.ts";
 import { connectToQemu } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
-import { diskNode } from "../plan/qemu-arguments.ts";
 import { withStorageErrors } from "../disks/vm-disks.ts";
 
 /** Only here may QEMU create sockets. */
@@ -24,12 +23,11 @@ export async function makeArrivalDirectory(guestDirectory: string, user: GuestUs
 }
 
 /** The machine exists and has not run. */
-export async function awaitGuest(execute: Execute, diskCount: number): Promise<void> {
+export async function awaitGuest(execute: Execute, diskNodes: readonly string[]): Promise<void> {
   await execute("migrate-set-capabilities", { capabilities: [{ capability: "return-path", state: true }] });
-  if (diskCount > 0) {
+  if (diskNodes.length > 0) {
     await execute("nbd-server-start", { addr: { type: "unix", data: { path: `${DIRECTORY}/${DISKS}` } } });
-    for (let index = 0; index < diskCount; index++) {
-      const disk = diskNode(index);
+    for (const disk of diskNodes) {
       await execute("block-export-add", { type: "nbd", id: disk, "node-name": disk, name: disk, writable: true });
     }
   }

@@ -29,7 +29,7 @@ async function send({ enoughPercent = 0, haltsFirst = false, gibibytesPerPass = 
   const directory = await mkdtemp(join(tmpdir(), "blixard-send-"));
   const clock: Clock = { ...createManualClock(), delay: async () => undefined };
   const outcome = await sendGuest({
-    ...{ directory, user: undefined, basePath: "", diskCount: 0, execute, haltsFirst, clock },
+    ...{ directory, user: undefined, basePath: "", diskNodes: [], execute, haltsFirst, clock },
     whileLeaving: (work) => work(execute),
     connect: () => assert.fail("this QEMU connects to nothing"),
     signal: AbortSignal.timeout(10_000),

@@ -16,7 +16,6 @@ import type { HaltedWork } from "../guest/guest-pause.ts";
 import { cancelBlockJob, syncModeOf, awaitBlockJob } from "./block-jobs.ts";
 import { convergenceParameters, firstPass, followConvergence } from "./convergence.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
-import { diskNode } from "../plan/qemu-arguments.ts";
 import { query } from "../monitor/qmp-query.ts";
 
 export interface SendGuestOptions extends GuestPlace {
@@ -25,7 +24,7 @@ export interface SendGuestOptions extends GuestPlace {
   readonly whileLeaving: (work: HaltedWork) => Promise<void>;
   /** The guest must be halted before its memory is sent. */
   readonly haltsFirst: boolean;
-  readonly diskCount: number;
+  readonly diskNodes: readonly string[];
   readonly connect: ConnectChannel;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -37,8 +36,7 @@ const MAXIMUM_SILENCE_MS = 5_000;
 
 /** Resolves with the time at which the guest was halted. @throws BlixardError HYPERVISOR_FAILED; the signal's reason */
 export async function sendGuest(options: SendGuestOptions): Promise<number> {
-  const { diskCount, signal, whileLeaving } = options;
-  const disks = Array.from({ length: diskCount }, (_, index) => diskNode(index));
+  const { diskNodes: disks, signal, whileLeaving } = options;
   // An earlier daemon may have ended while it sent the guest.
   await discardCopies(options, disks);
   await using relay = await openRelay(options);
@@ -77,7 +75,7 @@ interface Relay extends AsyncDisposable {
 
 const socketName = (channel: number): string => `send-${channel}.sock`;
 
-async function openRelay({ connect, clock, diskCount, ...place }: SendGuestOptions): Promise<Relay> {
+async function openRelay({ connect, clock, diskNodes, ...place }: SendGuestOptions): Promise<Relay> {
   const open = new Set<Duplex>();
   let lastDataMs = clock.monotonicMs();
 
@@ -109,7 +107,7 @@ async function openRelay({ connect, clock, diskCount, ...place }: SendGuestOptio
     }
   }
 
-  const names = Array.from({ length: diskCount + 1 }, (_, channel) => socketName(channel));
+  const names = Array.from({ length: diskNodes.length + 1 }, (_, channel) => socketName(channel));
   const listeners = await listenToQemu(place, names, (near, channel) => void carry(near, channel));
   const reset = (why?: string): void => {
     if (why !== undefined) blame(why);
