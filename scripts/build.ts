@@ -48,7 +48,7 @@ const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [
  * Writes the bundle into `outDir`, completely or not at all:
  *
  *   main.js        the program, with its parts in chunks/
- *   guardian.js, network-program.js    separate programs
+ *   guardian.js, network-program.js, backup-worker.js    separate programs
  *   web/           pages of the web console
  */
 export async function buildBundle(outDir: string): Promise<BundleFile[]> {
@@ -60,6 +60,7 @@ export async function buildBundle(outDir: string): Promise<BundleFile[]> {
     ...(await bundleProgram(partialDir)),
     ...(await bundleAlone("src/guardian/main.ts", join(partialDir, "guardian.js"))),
     ...(await bundleAlone("src/network/edge/main.ts", join(partialDir, "network-program.js"))),
+    ...(await bundleAlone("src/backup/main.ts", join(partialDir, "backup-worker.js"))),
   ];
   await mkdir(join(partialDir, "web"));
   for (const [name, content] of await bundlePages()) await writeFile(join(partialDir, "web", name), content);

@@ -40,7 +40,7 @@ export interface Archive {
   /** Removes backups from the list; `prune` frees their space. Idempotent. */
   delete(target: TargetAccess, ids: readonly string[], call: ArchiveCall): Promise<void>;
   /**
-   * Removes chunks that no backup needs, whichever cluster wrote it. It gives way to backups and restores that run.
+   * Removes chunks that no backup needs, whichever cluster wrote it. It gives way to backups that run.
    * @throws BlixardError BACKUP_DAMAGED if a backup cannot be read, so that its chunks are unknown
    */
   prune(target: TargetAccess, call: ArchiveCall): Promise<PruneResult>;

@@ -1,0 +1,78 @@
+/** The archive that does its work in this process: for the worker, and for tests. */
+import type { Clock } from "#base/clock.ts";
+import { repeatUntilStopped } from "#base/waiting.ts";
+import type { TargetAccess, TargetLocation } from "#model/backup/archive.ts";
+import type { Archive, ArchiveCall } from "./archive.ts";
+import { createCodec } from "./format/codec.ts";
+import { summaryOf } from "./format/manifest.ts";
+import { manifestKey, Repository } from "./format/repository.ts";
+import type { Job } from "./jobs/job.ts";
+import { pruneChunks } from "./jobs/prune-chunks.ts";
+import { listBackups, requireManifest, restoreBackup } from "./jobs/restore-backup.ts";
+import { writeBackup } from "./jobs/write-backup.ts";
+import { createFolderStore } from "./stores/folder-store.ts";
+import type { ObjectStore } from "./stores/object-store.ts";
+import { useObjects } from "./stores/target-objects.ts";
+
+export interface DirectArchiveOptions {
+  readonly clock: Clock;
+  /** For tests. */
+  readonly openStore?: (location: TargetLocation) => Promise<ObjectStore>;
+  /** For tests: how many chunks a prune has in memory. */
+  readonly chunksInRound?: number;
+}
+
+const PROGRESS_INTERVAL_MS = 1_000;
+
+export function createDirectArchive({ clock, openStore = openTargetStore, chunksInRound }: DirectArchiveOptions): Archive {
+  async function runJob<T>(target: TargetAccess, call: ArchiveCall, work: (job: Job) => Promise<T>): Promise<T> {
+    const { signal, onProgress } = call;
+    const codec = createCodec(target.key);
+    using store = await openStore(target.location);
+    const repository = new Repository(useObjects(store, clock, signal), codec);
+    const progress = { totalBytes: 0, doneBytes: 0 };
+    const report = (): void => {
+      const transferredBytes = repository.sentBytes + repository.receivedBytes;
+      if (progress.totalBytes > 0) onProgress?.({ ...progress, transferredBytes });
+    };
+    await using reports = repeatUntilStopped(clock, async () => {
+      report();
+      return PROGRESS_INTERVAL_MS;
+    });
+    reports.start();
+    const result = await work({ repository, clock, signal, progress });
+    report();
+    return result;
+  }
+
+  const runChecked: typeof runJob = (target, call, work) =>
+    runJob(target, call, async (job) => {
+      await job.repository.check();
+      return work(job);
+    });
+
+  return {
+    prepare: (target, call) => runJob(target, call, async ({ repository }) => ({ isNew: await repository.prepare() })),
+    list: (target, call) => runChecked(target, call, listBackups),
+    get: (target, id, call) =>
+      runChecked(target, call, async (job) => {
+        const manifest = await requireManifest(job, id);
+        return { ...summaryOf(manifest), settings: manifest.settings };
+      }),
+    write: (target, request, call) => runChecked(target, call, (job) => writeBackup(job, request)),
+    restore: (target, request, call) => runChecked(target, call, (job) => restoreBackup(job, request)),
+    delete: (target, ids, call) =>
+      runChecked(target, call, async ({ repository: { objects } }) => {
+        for (const key of ids.map(manifestKey)) await objects.delete(key);
+        await objects.flush();
+      }),
+    prune: (target, call) => runChecked(target, call, (job) => pruneChunks(job, chunksInRound)),
+  };
+}
+
+export async function openTargetStore(location: TargetLocation): Promise<ObjectStore> {
+  if (location.kind === "folder") return createFolderStore(location.path);
+  // Loading the library takes longer than a small backup to a folder.
+  const { createS3Store } = await import("./stores/s3-store.ts");
+  return createS3Store(location);
+}

@@ -1,0 +1,222 @@
+/**
+ * The chunks and manifests on one target.
+ *
+ *   blixard-backup.json      format and encryption
+ *   backups/<id>             manifests; written last, so each stands for a complete backup
+ *   chunks/<ab>/<id>         content, by its hash
+ *   damaged/<id>             a reader found this chunk damaged, so the next backup that has it writes it again
+ *   locks/, temporary/
+ */
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
+import { succeeds } from "#base/waiting.ts";
+import { BACKUP_ID } from "#model/backup/archive.ts";
+import { MAXIMUM_OBJECT_BYTES, TARGET_FILE, targetGone } from "../stores/object-store.ts";
+import type { TargetObjects } from "../stores/target-objects.ts";
+import { CIPHER, type Codec } from "./codec.ts";
+import {
+  CHUNK_BYTES,
+  damagedManifest,
+  FORMAT_VERSION,
+  ID_BYTES,
+  type Manifest,
+  type ManifestPart,
+  parseManifest,
+  placesIn,
+  refuseNewer,
+  ZEROS,
+} from "./manifest.ts";
+
+export const BACKUPS = "backups";
+export const CHUNKS = "chunks";
+const DAMAGED = "damaged";
+const FORMAT = "blixard-backup";
+const EMPTY_CHUNK = Buffer.alloc(CHUNK_BYTES);
+
+const targetFileSchema = z.object({
+  format: z.literal(FORMAT),
+  version: z.literal(FORMAT_VERSION),
+  encryption: z.enum([CIPHER, "none"]),
+  keyCheck: z.optional(z.string()),
+});
+
+export function chunkKey(id: string): string {
+  return `${CHUNKS}/${id.slice(0, 2)}/${id}`;
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function manifestKey(id: string): string {
+  if (!BACKUP_ID.test(id)) throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(id)} is not the ID of a backup`);
+  return `${BACKUPS}/${id}`;
+}
+
+export class Repository {
+  readonly objects: TargetObjects;
+  /** Of chunks, as the target has them. */
+  sentBytes = 0;
+  receivedBytes = 0;
+  readonly #codec: Codec;
+  readonly #damaged = new Set<string>();
+  readonly #writing = new Map<string, Promise<void>>();
+
+  constructor(objects: TargetObjects, codec: Codec) {
+    this.objects = objects;
+    this.#codec = codec;
+  }
+
+  /** @throws BlixardError BACKUP_TARGET_UNAVAILABLE unless it is a target, BACKUP_KEY_WRONG, BACKUP_TOO_NEW */
+  async check(): Promise<void> {
+    const { name } = this.objects;
+    const text = (await this.objects.get(TARGET_FILE))?.toString();
+    if (text === undefined) throw targetGone(name);
+    refuseNewer(name, text);
+    const found = matchJson(targetFileSchema, text);
+    if (found === undefined) {
+      throw new BlixardError("BACKUP_DAMAGED", `${TARGET_FILE} in ${name} is damaged`, {
+        hint: "Delete this file, and create the target again with the same key. Its backups stay.",
+      });
+    }
+    if (found.keyCheck !== this.#codec.keyCheck) throw wrongKey(name, found.keyCheck, this.#codec.keyCheck);
+  }
+
+  /** @returns whether it had to be made a target */
+  async prepare(): Promise<boolean> {
+    const isNew = (await this.objects.get(TARGET_FILE)) === undefined;
+    if (isNew) {
+      await this.#refuseOtherKey();
+      const { keyCheck } = this.#codec;
+      const content = { format: FORMAT, version: FORMAT_VERSION, encryption: keyCheck ? CIPHER : "none", keyCheck };
+      await this.objects.put(TARGET_FILE, Buffer.from(`${JSON.stringify(content, null, 2)}\n`));
+      await this.objects.flush();
+    }
+    await this.check();
+    return isNew;
+  }
+
+  /** The target may have lost only its own file. */
+  async #refuseOtherKey(): Promise<void> {
+    const names = (await this.objects.list(BACKUPS)).map(({ name }) => name).filter((name) => BACKUP_ID.test(name));
+    for (const id of names) if (await succeeds(this.readManifest(id))) return;
+    if (names.length === 0) return;
+    throw new BlixardError("BACKUP_KEY_WRONG", `${this.objects.name} has backups that cannot be read with this key`, {
+      hint: "Use the key that they were written with, or another folder or prefix.",
+    });
+  }
+
+  async listBackupIds(): Promise<readonly string[]> {
+    const objects = await this.objects.list(BACKUPS);
+    // A target that went away must not look empty.
+    await this.check();
+    return objects.map(({ name }) => name).filter((name) => BACKUP_ID.test(name));
+  }
+
+  /** Undefined: there is none. @throws BlixardError BACKUP_DAMAGED, BACKUP_TOO_NEW */
+  async readManifest(id: string): Promise<Manifest | undefined> {
+    const key = manifestKey(id);
+    const object = await this.objects.get(key);
+    if (object === undefined) return undefined;
+    const content = await this.#codec.decode(key, object, MAXIMUM_OBJECT_BYTES);
+    if (content === undefined) throw damagedManifest(id, "its checksum is wrong");
+    return parseManifest(id, content.toString());
+  }
+
+  /** Lists the backup, after all that it needs is durable. */
+  async writeManifest(manifest: Manifest): Promise<void> {
+    const key = manifestKey(manifest.id);
+    const text = JSON.stringify(manifest);
+    parseManifest(manifest.id, text);
+    await this.objects.flush();
+    await this.objects.put(key, await this.#codec.encode(key, Buffer.from(text)));
+    await this.objects.flush();
+    if ((await this.readManifest(manifest.id)) === undefined) throw this.#notKept(key);
+  }
+
+  /** Call it before chunks are written. */
+  async loadDamage(): Promise<void> {
+    for (const { name } of await this.objects.list(DAMAGED)) this.#damaged.add(name);
+  }
+
+  async hasChunk(id: string): Promise<boolean> {
+    if (id === ZEROS) return true;
+    return !this.#damaged.has(id) && ((await this.objects.sizeOf(chunkKey(id))) ?? 0) > 0;
+  }
+
+  /** Only with the lock of a backup. @returns its ID */
+  async writeChunk(content: Buffer): Promise<string> {
+    if (content.equals(EMPTY_CHUNK.subarray(0, content.length))) return ZEROS;
+    const id = this.#codec.idOf(content);
+    const writing = this.#writing.get(id) ?? this.#ensureChunk(id, content).finally(() => this.#writing.delete(id));
+    this.#writing.set(id, writing);
+    await writing;
+    return id;
+  }
+
+  async #ensureChunk(id: string, content: Buffer): Promise<void> {
+    if (await this.hasChunk(id)) return;
+    const key = chunkKey(id);
+    const object = await this.#codec.encode(key, content);
+    await this.objects.put(key, object);
+    // Another backup may have written the same content, with another release of the compressor. So sizes may differ.
+    if ((await this.objects.sizeOf(key)) !== object.length && !(await succeeds(this.readChunk(id, content.length)))) {
+      await this.check();
+      throw this.#notKept(key);
+    }
+    this.sentBytes += object.length;
+    if (this.#damaged.delete(id)) await this.objects.delete(`${DAMAGED}/${id}`);
+  }
+
+  /** The content is verified, and must not be changed. @throws BlixardError BACKUP_DAMAGED */
+  async readChunk(id: string, length: number): Promise<Buffer> {
+    if (id === ZEROS) return EMPTY_CHUNK.subarray(0, length);
+    const key = chunkKey(id);
+    const object = await this.objects.get(key);
+    if (object === undefined) {
+      await this.check();
+      throw damagedChunk(`${key} is missing`);
+    }
+    this.receivedBytes += object.length;
+    const content = await this.#codec.decode(key, object, length);
+    if (content?.length === length && this.#codec.idOf(content) === id) return content;
+    this.#damaged.add(id);
+    // The target may be read-only.
+    await succeeds(this.objects.put(`${DAMAGED}/${id}`, Buffer.alloc(0)));
+    throw damagedChunk(`${key} has the wrong checksum`);
+  }
+
+  /** The IDs of the chunks in one page of a part. @throws BlixardError BACKUP_DAMAGED */
+  async readPage({ sizeBytes, pages }: ManifestPart, page: number): Promise<readonly string[]> {
+    const { length } = placesIn(sizeBytes, page);
+    const content = await this.readChunk(pages[page] ?? "", length * ID_BYTES);
+    return Array.from({ length }, (_, index) => content.toString("hex", index * ID_BYTES, (index + 1) * ID_BYTES));
+  }
+
+  /** @returns its ID */
+  writePage(ids: readonly string[]): Promise<string> {
+    return this.writeChunk(Buffer.from(ids.join(""), "hex"));
+  }
+
+  #notKept(key: string): BlixardError {
+    return new BlixardError("BACKUP_TARGET_REFUSED", `${this.objects.name} accepted ${key}, but did not keep it`, {
+      hint: "Check the target. It must show every write to the next read, without a cache in between.",
+    });
+  }
+}
+
+function damagedChunk(problem: string): BlixardError {
+  return new BlixardError("BACKUP_DAMAGED", `the backup is damaged: ${problem}`, {
+    hint: "Use another backup. If a VM still has this data, its next backup repairs the chunk.",
+  });
+}
+
+function wrongKey(name: string, wanted: string | undefined, given: string | undefined): BlixardError {
+  if (wanted === undefined) {
+    return new BlixardError("BACKUP_KEY_WRONG", `${name} is not encrypted, but a key was given`, {
+      hint: "Use it without a key, or use another folder or prefix for encrypted backups.",
+    });
+  }
+  const problem = given === undefined ? "is encrypted, but no key was given" : "is encrypted with another key";
+  return new BlixardError("BACKUP_KEY_WRONG", `${name} ${problem}`, {
+    hint: "Use the key file that the target was created with.",
+  });
+}

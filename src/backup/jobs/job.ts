@@ -1,0 +1,16 @@
+/** What each job has. */
+import type { Clock } from "#base/clock.ts";
+import type { Repository } from "../format/repository.ts";
+
+export interface Job {
+  readonly repository: Repository;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** The job counts here. */
+  readonly progress: { totalBytes: number; doneBytes: number };
+}
+
+/** Each takes a few times the size of a chunk in memory. */
+export const CONCURRENT_CHUNKS = 8;
+/** Requests without much data. */
+export const CONCURRENT_REQUESTS = 32;

@@ -1,0 +1,123 @@
+/** Reads backups. It takes no lock, so it also works with a target that is full or read-only. */
+import { open, rename, rm } from "node:fs/promises";
+import { dirname } from "node:path";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
+import type { BackupSummary, PartDestination } from "#model/backup/archive.ts";
+import { ALLOCATION, hasData } from "#nbd/nbd-client.ts";
+import { syncDirectory } from "#process/durable-file.ts";
+import { toStorageError } from "#process/storage-error.ts";
+import type { BackupList, RestoreRequest } from "../archive.ts";
+import {
+  type ChunkPlace,
+  CHUNKS_IN_PAGE,
+  type Manifest,
+  type ManifestPart,
+  placesIn,
+  summaryOf,
+  ZEROS,
+} from "../format/manifest.ts";
+import { CONCURRENT_CHUNKS, type Job } from "./job.ts";
+import { openDisk } from "./open-disk.ts";
+
+export async function listBackups({ repository }: Job): Promise<BackupList> {
+  const backups: BackupSummary[] = [];
+  const unreadable: { id: string; reason: string }[] = [];
+  await forEachConcurrently(await repository.listBackupIds(), CONCURRENT_CHUNKS, async (id) => {
+    try {
+      const manifest = await repository.readManifest(id);
+      if (manifest !== undefined) backups.push(summaryOf(manifest));
+    } catch (error) {
+      const { code, message } = toBlixardError(error);
+      if (code !== "BACKUP_DAMAGED" && code !== "BACKUP_TOO_NEW") throw error;
+      unreadable.push({ id, reason: message });
+    }
+  });
+  await repository.check();
+  return {
+    backups: backups.toSorted((left, right) => right.timeMs - left.timeMs || right.id.localeCompare(left.id)),
+    unreadable: unreadable.toSorted((left, right) => left.id.localeCompare(right.id)),
+  };
+}
+
+/** @throws BlixardError BACKUP_NOT_FOUND, BACKUP_DAMAGED, BACKUP_TOO_NEW */
+export async function requireManifest({ repository }: Job, id: string): Promise<Manifest> {
+  const manifest = await repository.readManifest(id);
+  if (manifest !== undefined) return manifest;
+  await repository.check();
+  throw new BlixardError("BACKUP_NOT_FOUND", `${repository.objects.name} has no backup ${id}`, {
+    hint: "List the backups of the target. This one may have been deleted or pruned.",
+  });
+}
+
+export async function restoreBackup(job: Job, { id, parts }: RestoreRequest): Promise<void> {
+  const manifest = await requireManifest(job, id);
+  const wanted = parts.map(({ name, to }) => {
+    const part = manifest.parts.find((each) => each.name === name);
+    if (part === undefined) throw new BlixardError("BACKUP_NOT_FOUND", `backup ${id} has no part ${name}`);
+    return { part, to };
+  });
+  job.progress.totalBytes = wanted.reduce((sum, { part }) => sum + part.sizeBytes, 0);
+  for (const { part, to } of wanted) {
+    try {
+      await restorePart(job, part, to);
+    } catch (error) {
+      job.signal.throwIfAborted();
+      // It may have been pruned meanwhile.
+      if (toBlixardError(error).code === "BACKUP_DAMAGED") await requireManifest(job, id);
+      const { message } = toStorageError(error, part.name);
+      throw withContext(toStorageError(error, part.name), `cannot restore ${part.kind} ${part.name}: ${message}`);
+    }
+  }
+}
+
+type WriteChunk = (place: ChunkPlace, content: Buffer, isZeros: boolean) => Promise<void>;
+
+async function restorePart(job: Job, part: ManifestPart, to: PartDestination["to"]): Promise<void> {
+  switch (to.kind) {
+    case "nowhere":
+      return readChunks(job, part, async () => {});
+    case "file":
+      return restoreFile(job, part, to.path);
+    case "nbd": {
+      using disk = await openDisk(to, { sizeBytes: part.sizeBytes, contexts: [ALLOCATION] }, job);
+      const hadData = to.hasContent ? await disk.findChunks(ALLOCATION, hasData) : () => false;
+      await readChunks(job, part, async ({ index, offset, length }, content, isZeros) => {
+        const isEqual = hadData(index) ? content.equals(await disk.read(offset, length)) : isZeros;
+        if (!isEqual) await (isZeros ? disk.writeZeros(offset, length) : disk.write(offset, content));
+      });
+      await disk.flush();
+    }
+  }
+}
+
+async function restoreFile(job: Job, part: ManifestPart, path: string): Promise<void> {
+  const partial = `${path}.partial`;
+  try {
+    await using file = await open(partial, "w", 0o600);
+    await file.truncate(part.sizeBytes);
+    await readChunks(job, part, async ({ offset, length }, content, isZeros) => {
+      // A write may be short when the disk is nearly full.
+      for (let done = isZeros ? length : 0; done < length; ) {
+        done += (await file.write(content, done, length - done, offset + done)).bytesWritten;
+      }
+    });
+    await file.sync();
+    await rename(partial, path);
+    await syncDirectory(dirname(path));
+  } finally {
+    await rm(partial, { force: true });
+  }
+}
+
+async function readChunks({ repository, progress, signal }: Job, part: ManifestPart, write: WriteChunk): Promise<void> {
+  for (const page of part.pages.keys()) {
+    const ids = await repository.readPage(part, page);
+    await forEachConcurrently(placesIn(part.sizeBytes, page), CONCURRENT_CHUNKS, async (place) => {
+      signal.throwIfAborted();
+      const id = ids[place.index % CHUNKS_IN_PAGE] ?? "";
+      await write(place, await repository.readChunk(id, place.length), id === ZEROS);
+      progress.doneBytes += place.length;
+    });
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Keeps backups and the deletions of a prune apart, across nodes and clusters, without conditional writes. Each job
+ * writes an object with a name of its own, and then lists the others. Of two jobs, at least the later one sees the other.
+ * A prune then gives way, and a backup waits for that. Jobs of the same kind need not exclude each other.
+ *
+ * A job renews its lock. It gives up long before others take the lock for abandoned; they judge by the target's clock,
+ * and delete the lock, which its holder notices.
+ */
+import { hash, randomBytes } from "node:crypto";
+import { readlinkSync } from "node:fs";
+import { type Clock, momentOf } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { repeatUntilStopped, succeeds } from "#base/waiting.ts";
+import { isAlive, readBootId, readIdentity } from "#process/identity.ts";
+import { BACKUPS, CHUNKS } from "../format/repository.ts";
+import type { TargetObjects } from "../stores/target-objects.ts";
+
+export interface TargetLock extends AsyncDisposable {
+  /** Whether a job of the other kind runs. @throws as `confirm` */
+  hasOpponent(): Promise<boolean>;
+  /** Does not ask the target. @throws BlixardError BACKUP_INTERRUPTED if others may soon take it for abandoned */
+  requireFresh(): void;
+  /** Asks the target. @throws BlixardError BACKUP_INTERRUPTED if it was lost at any time */
+  confirm(): Promise<void>;
+}
+
+const LOCKS = "locks";
+const RENEWAL_MS = 30_000;
+const VALID_MS = 5 * 60_000;
+export const ABANDONED_MS = 15 * 60_000;
+/** For a process that is known to have ended: by then, its last requests have arrived or are lost. */
+const SETTLED_MS = RENEWAL_MS + 90_000;
+const LOCK_NAME = /^(backup|prune)-([0-9a-f]{16})-(\d+)-(\d+)-[0-9a-f]{16}$/;
+
+export async function takeLock(objects: TargetObjects, kind: "backup" | "prune", clock: Clock): Promise<TargetLock> {
+  const machine = readMachine();
+  const holder = `${machine}-${process.pid}-${readIdentity(process.pid)?.startTicks ?? 0}`;
+  const name = `${kind}-${holder}-${randomBytes(8).toString("hex")}`;
+  const key = `${LOCKS}/${name}`;
+  let renewed = momentOf(clock);
+  let isLost = false;
+
+  function requireFresh(): void {
+    // The monotonic clock stands still while the machine sleeps.
+    isLost ||= Math.max(clock.monotonicMs() - renewed.monotonicMs, clock.now() - renewed.timeMs) > VALID_MS;
+    if (!isLost) return;
+    throw new BlixardError("BACKUP_INTERRUPTED", `the ${kind} lost its lock on ${objects.name}`, { hint: "Try again." });
+  }
+
+  async function confirm(): Promise<void> {
+    if ((await objects.sizeOf(key)) === undefined) isLost = true;
+    requireFresh();
+  }
+
+  async function renew(): Promise<void> {
+    const start = momentOf(clock);
+    if (start.monotonicMs - renewed.monotonicMs < RENEWAL_MS / 2) return;
+    await confirm();
+    await objects.put(key, Buffer.alloc(0));
+    requireFresh();
+    renewed = start;
+  }
+
+  async function hasOpponent(): Promise<boolean> {
+    const locks = await objects.list(LOCKS);
+    const own = locks.find((lock) => lock.name === name);
+    if (own === undefined) {
+      await confirm();
+      throw new BlixardError("BACKUP_TARGET_REFUSED", `${objects.name} does not list an object that it has accepted`, {
+        hint: "Check the target. Its lists must show every write at once, without a cache in between.",
+      });
+    }
+    let found = false;
+    for (const lock of locks) {
+      const [, otherKind, otherMachine, pid, startTicks] = LOCK_NAME.exec(lock.name) ?? [];
+      if (otherKind === undefined) continue;
+      const identity = { pid: Number(pid), startTicks: Number(startTicks), bootId: readBootId() };
+      const hasEnded = otherMachine === machine && !isAlive(identity);
+      const ageMs = own.modifiedMs - lock.modifiedMs;
+      const isAbandoned = ageMs > ABANDONED_MS || (hasEnded && (!objects.isRemote || ageMs > SETTLED_MS));
+      if (isAbandoned) await objects.delete(`${LOCKS}/${lock.name}`);
+      else found ||= otherKind !== kind;
+    }
+    requireFresh();
+    return found;
+  }
+
+  await objects.put(key, Buffer.alloc(0)).catch(async (error: unknown) => {
+    await objects.discard(key);
+    throw error;
+  });
+  const renewals = repeatUntilStopped(clock, () => succeeds(renew()).then(() => RENEWAL_MS));
+  renewals.start();
+  return {
+    hasOpponent,
+    requireFresh,
+    confirm,
+    async [Symbol.asyncDispose]() {
+      await renewals.stop();
+      // A manifest or a deletion that arrives late must still find the lock.
+      const isUnsettled = objects.isUnsettled((method, changed) => changed.startsWith(method === "put" ? BACKUPS : CHUNKS));
+      if (!isUnsettled) await objects.discard(key);
+    },
+  };
+}
+
+/** Equal for processes that see each other's PIDs. */
+function readMachine(): string {
+  return hash("sha256", `${readBootId()} ${readlinkSync("/proc/self/ns/pid")} ${process.getuid?.()}`).slice(0, 16);
+}

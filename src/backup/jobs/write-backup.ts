@@ -1,0 +1,193 @@
+/**
+ * Writes one backup: lock, chunks, pages, and last the manifest.
+ *
+ * A chunk that has not changed since an earlier backup is not read, but only if the target still has it. So each backup
+ * is complete by itself, whatever became of the earlier one.
+ */
+import { open } from "node:fs/promises";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { BackupSummary, ChangeHint, PartSource } from "#model/backup/archive.ts";
+import { ALLOCATION, bitmapContext, hasData, isDirty } from "#nbd/nbd-client.ts";
+import type { WriteRequest } from "../archive.ts";
+import {
+  type ChunkPlace,
+  chunkCountOf,
+  CHUNKS_IN_PAGE,
+  FORMAT_VERSION,
+  type Manifest,
+  type ManifestPart,
+  placesIn,
+  summaryOf,
+  ZEROS,
+} from "../format/manifest.ts";
+import { manifestKey } from "../format/repository.ts";
+import { CONCURRENT_CHUNKS, CONCURRENT_REQUESTS, type Job } from "./job.ts";
+import { openDisk } from "./open-disk.ts";
+import { ABANDONED_MS, takeLock, type TargetLock } from "./target-lock.ts";
+
+const MAXIMUM_SETTINGS_BYTES = 4 * 2 ** 20;
+const PRUNE_POLL_MS = 500;
+
+interface Totals {
+  dataBytes: number;
+  readBytes: number;
+}
+
+export async function writeBackup(job: Job, request: WriteRequest): Promise<BackupSummary> {
+  const { repository, clock, progress } = job;
+  const { description, settings, hint } = request;
+  checkRequest(request);
+  const startMs = clock.monotonicMs();
+  const existing = await repository.readManifest(description.id);
+  if (existing !== undefined) return summaryOf(existing);
+  progress.totalBytes = request.parts.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+
+  await using lock = await takeLock(repository.objects, "backup", clock);
+  await awaitPrunes(job, lock);
+  await repository.loadDamage();
+  const earlier = await findEarlier(job, hint);
+  const totals: Totals = { dataBytes: 0, readBytes: 0 };
+  const parts: ManifestPart[] = [];
+  for (const source of request.parts) {
+    const before = earlier?.parts.find(({ name, sizeBytes }) => name === source.name && sizeBytes === source.sizeBytes);
+    parts.push(await writePart(job, source, before, { lock, totals }));
+  }
+
+  const manifest: Manifest = {
+    version: FORMAT_VERSION,
+    ...description,
+    ...totals,
+    addedBytes: repository.sentBytes,
+    durationMs: Math.round(clock.monotonicMs() - startMs),
+    mark: hint?.mark,
+    settings,
+    parts,
+  };
+  await repository.check();
+  await lock.confirm();
+  await repository.writeManifest(manifest);
+  await lock.confirm().catch(async (error: unknown) => {
+    // This process stood still, and a prune may have missed the manifest.
+    if (toBlixardError(error).code === "BACKUP_INTERRUPTED") await repository.objects.delete(manifestKey(manifest.id));
+    throw error;
+  });
+  return summaryOf(manifest);
+}
+
+function checkRequest({ settings, parts }: WriteRequest): void {
+  if (Buffer.byteLength(settings) > MAXIMUM_SETTINGS_BYTES) {
+    throw new BlixardError("INVALID_ARGUMENT", "the settings of the VM are too large for a backup");
+  }
+  if (new Set(parts.map(({ name }) => name)).size < parts.length) {
+    throw new BlixardError("INVALID_ARGUMENT", "two parts of the backup have the same name");
+  }
+}
+
+/** A prune that runs gives way within seconds. One that has crashed on another machine leaves its lock for longer. */
+async function awaitPrunes({ repository, clock, signal }: Job, lock: TargetLock): Promise<void> {
+  const untilMs = clock.monotonicMs() + ABANDONED_MS + 2 * 60_000;
+  while (await lock.hasOpponent()) {
+    if (clock.monotonicMs() > untilMs) {
+      throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `a prune keeps ${repository.objects.name} locked`, {
+        hint: "Find the node that prunes this target. If there is none, delete the objects `locks/prune-*`.",
+      });
+    }
+    await clock.delay(PRUNE_POLL_MS, signal);
+  }
+}
+
+async function findEarlier({ repository }: Job, hint: ChangeHint | undefined): Promise<Manifest | undefined> {
+  if (hint?.since === undefined) return undefined;
+  const manifest = await repository.readManifest(hint.since.backupId).catch(ignoreDamage);
+  return manifest?.mark === hint.since.mark ? manifest : undefined;
+}
+
+function ignoreDamage(error: unknown): undefined {
+  if (toBlixardError(error).code !== "BACKUP_DAMAGED") throw error;
+  return undefined;
+}
+
+async function writePart(
+  job: Job,
+  source: PartSource,
+  before: ManifestPart | undefined,
+  { lock, totals }: { readonly lock: TargetLock; readonly totals: Totals },
+): Promise<ManifestPart> {
+  const { repository, progress, signal } = job;
+  const { name, kind, sizeBytes, from } = source;
+  const unreadable = (cause: unknown): never => {
+    signal.throwIfAborted();
+    throw new BlixardError("BACKUP_INTERRUPTED", `cannot read ${kind} ${name}`, { cause, hint: "Try again." });
+  };
+  await using reader = await openPart(source, before, job).catch(unreadable);
+  const pages: string[] = [];
+  for (let page = 0; page * CHUNKS_IN_PAGE < chunkCountOf(sizeBytes); page++) {
+    const places = placesIn(sizeBytes, page);
+    const known = before && (await repository.readPage(before, page).catch(ignoreDamage));
+    const ids = places.map(() => ZEROS);
+    const toRead: ChunkPlace[] = [];
+    const settle = ({ index, length }: ChunkPlace, id: string): void => {
+      ids[index % CHUNKS_IN_PAGE] = id;
+      progress.doneBytes += length;
+      if (id !== ZEROS) totals.dataBytes += length;
+    };
+    await forEachConcurrently(places, CONCURRENT_REQUESTS, async (place) => {
+      const id = reader.isUnchanged(place.index) ? known?.[place.index % CHUNKS_IN_PAGE] : undefined;
+      if (!reader.mayHaveData(place.index)) settle(place, ZEROS);
+      else if (id !== undefined && (await repository.hasChunk(id))) settle(place, id);
+      else toRead.push(place);
+    });
+    toRead.sort((left, right) => left.index - right.index);
+    await forEachConcurrently(toRead, CONCURRENT_CHUNKS, async (place) => {
+      signal.throwIfAborted();
+      lock.requireFresh();
+      const content = await reader.read(place.offset, place.length).catch(unreadable);
+      totals.readBytes += place.length;
+      settle(place, await repository.writeChunk(content));
+    });
+    pages.push(await repository.writePage(ids));
+  }
+  return { name, kind, sizeBytes, sha256: from.kind === "file" ? from.sha256 : undefined, pages };
+}
+
+/** Chunks are given by their index. */
+interface PartReader extends AsyncDisposable {
+  mayHaveData(index: number): boolean;
+  isUnchanged(index: number): boolean;
+  read(offset: number, length: number): Promise<Buffer>;
+}
+
+async function openPart({ from, sizeBytes }: PartSource, before: ManifestPart | undefined, job: Job): Promise<PartReader> {
+  await using opening = new AsyncDisposableStack();
+  const opened = (reader: Omit<PartReader, typeof Symbol.asyncDispose>): PartReader => {
+    const kept = opening.move();
+    return { ...reader, [Symbol.asyncDispose]: () => kept.disposeAsync() };
+  };
+  switch (from.kind) {
+    case "zeros":
+      return opened({ mayHaveData: () => false, isUnchanged: () => false, read: async (_, length) => Buffer.alloc(length) });
+    case "file": {
+      const file = opening.use(await open(from.path, "r"));
+      if ((await file.stat()).size !== sizeBytes) throw new Error(`${from.path} does not have ${sizeBytes} bytes`);
+      return opened({
+        mayHaveData: () => true,
+        isUnchanged: () => from.sha256 !== undefined && from.sha256 === before?.sha256,
+        async read(offset, length) {
+          const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, offset);
+          if (bytesRead < length) throw new Error(`${from.path} was truncated`);
+          return buffer;
+        },
+      });
+    }
+    case "nbd": {
+      const changes = before === undefined || from.bitmap === undefined ? undefined : bitmapContext(from.bitmap);
+      const contexts = changes === undefined ? [ALLOCATION] : [ALLOCATION, changes];
+      const disk = opening.use(await openDisk(from, { sizeBytes, contexts }, job));
+      // A trim marks all free space as changed, so ranges without data are not read.
+      const mayHaveData = await disk.findChunks(ALLOCATION, hasData);
+      const isChanged = changes === undefined ? () => true : await disk.findChunks(changes, isDirty);
+      return opened({ mayHaveData, isUnchanged: (index) => !isChanged(index), read: disk.read });
+    }
+  }
+}

@@ -1,0 +1,49 @@
+/** The worker: does one call of the archive, and ends. SIGTERM cancels it. */
+import { setMaxListeners } from "node:events";
+import { text } from "node:stream/consumers";
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import type { ArchiveCall } from "./archive.ts";
+import { createDirectArchive } from "./direct-archive.ts";
+import { HEARTBEAT_MS, parseRequest, PROTOCOL_VERSION, type WorkerMessage, type WorkerRequest } from "./worker-protocol.ts";
+
+function send(message: WorkerMessage, onSent?: () => void): void {
+  process.stdout.write(`${JSON.stringify(message)}\n`, onSent);
+}
+
+function perform({ version, target, task }: WorkerRequest, call: ArchiveCall): Promise<unknown> {
+  if (version !== PROTOCOL_VERSION) {
+    throw new BlixardError("VERSION_UNSUPPORTED", "Blixard was upgraded on this node, but the node runs the earlier release", {
+      hint: "Restart the node. Its guests keep running.",
+    });
+  }
+  const archive = createDirectArchive({ clock: createSystemClock() });
+  switch (task.method) {
+    case "get":
+      return archive.get(target, task.id, call);
+    case "delete":
+      return archive.delete(target, task.ids, call);
+    case "write":
+      return archive.write(target, task.request, call);
+    case "restore":
+      return archive.restore(target, task.request, call);
+    default:
+      return archive[task.method](target, call);
+  }
+}
+
+async function run(): Promise<WorkerMessage> {
+  const cancelling = new AbortController();
+  setMaxListeners(0, cancelling.signal);
+  process.on("SIGTERM", () => cancelling.abort(new BlixardError("BACKUP_INTERRUPTED", "the worker was told to stop")));
+  setInterval(() => send({ kind: "alive" }), HEARTBEAT_MS);
+  const call: ArchiveCall = { signal: cancelling.signal, onProgress: (progress) => send({ kind: "progress", progress }) };
+  try {
+    return { kind: "result", result: await perform(parseRequest(await text(process.stdin)), call) };
+  } catch (error) {
+    const { code, hint } = toBlixardError(error);
+    return { kind: "error", code, chain: causeChain(error), hint };
+  }
+}
+
+send(await run(), () => process.exit(0));

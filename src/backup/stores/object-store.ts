@@ -1,0 +1,53 @@
+/**
+ * What the engine needs of a target: named objects that are written completely or not at all, and that every reader
+ * sees afterwards. It needs no conditional writes and no renaming.
+ */
+import { BlixardError } from "#base/errors.ts";
+
+/** Methods throw BlixardError BACKUP_TARGET_UNAVAILABLE, BACKUP_TARGET_REFUSED or BACKUP_TARGET_FULL. */
+export interface ObjectStore extends Disposable {
+  /** For messages. It contains no secret. */
+  readonly name: string;
+  /** Requests may get lost, so they are repeated. They may also take effect after their sender has given up or ended. */
+  readonly isRemote: boolean;
+  /** Undefined: it does not exist. @throws BlixardError BACKUP_DAMAGED if it is larger than `MAXIMUM_OBJECT_BYTES` */
+  get(key: string, signal: AbortSignal): Promise<Buffer | undefined>;
+  /** Undefined: it does not exist. */
+  sizeOf(key: string, signal: AbortSignal): Promise<number | undefined>;
+  put(key: string, data: Buffer, signal: AbortSignal): Promise<void>;
+  /** Idempotent. */
+  delete(key: string, signal: AbortSignal): Promise<void>;
+  /** The objects directly in a folder. @param cursor `next` of the previous page */
+  list(folder: string, cursor: string | undefined, signal: AbortSignal): Promise<ObjectPage>;
+  /** All that this store has changed or seen will be the same after a power failure. */
+  flush(signal: AbortSignal): Promise<void>;
+}
+
+export interface ObjectPage {
+  readonly objects: readonly StoredObject[];
+  readonly next: string | undefined;
+}
+
+export interface StoredObject {
+  /** Without its folder. */
+  readonly name: string;
+  readonly sizeBytes: number;
+  /** Unix time in ms, by the target's clock. */
+  readonly modifiedMs: number;
+}
+
+/** The object that makes a folder or a prefix a target. */
+export const TARGET_FILE = "blixard-backup.json";
+/** A store may write incomplete objects into this folder, with UUIDs as their names. */
+export const TEMPORARY_FOLDER = "temporary";
+export const MAXIMUM_OBJECT_BYTES = 16 * 2 ** 20;
+
+export function tooLarge(key: string): BlixardError {
+  return new BlixardError("BACKUP_DAMAGED", `${key} is larger than any object that Blixard writes`);
+}
+
+export function targetGone(name: string): BlixardError {
+  return new BlixardError("BACKUP_TARGET_UNAVAILABLE", `${name} is not a backup target: ${TARGET_FILE} is missing`, {
+    hint: "Check the address. A folder must be mounted at this path on every node.",
+  });
+}
