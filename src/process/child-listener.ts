@@ -9,13 +9,20 @@ import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 
 export interface ChildListener {
+  /** For our other processes, until it is closed. */
+  readonly path: string;
   /** A connection from which nothing was read. Undefined if the child has ended. */
   connect(): Promise<Socket | undefined>;
   close(): void;
 }
 
 // Refers to a file without opening it. Node.js has no name for this flag.
-const O_PATH = 0o10000000;
+export const O_PATH = 0o10000000;
+
+/** A path by which other processes of this user, too, reach the file of one of our descriptors. */
+export function pathOfDescriptor(descriptor: number): string {
+  return `/proc/${process.pid}/fd/${descriptor}`;
+}
 
 /**
  * @param dir for a temporary name; `name` must be unique in it
@@ -57,6 +64,7 @@ export function descriptorOf(socket: Server | UdpSocket): number {
 
 function toListener(reference: number): ChildListener {
   return {
+    path: pathOfDescriptor(reference),
     async connect() {
       const socket = new Socket();
       socket.pause();
