@@ -24,7 +24,11 @@ export interface DirectArchiveOptions {
 
 const PROGRESS_INTERVAL_MS = 1_000;
 
-export function createDirectArchive({ clock, openStore = openTargetStore, chunksInRound }: DirectArchiveOptions): Archive {
+export function createDirectArchive({
+  clock,
+  openStore = openTargetStore,
+  chunksInRound,
+}: DirectArchiveOptions): Archive {
   async function runJob<T>(target: TargetAccess, call: ArchiveCall, work: (job: Job) => Promise<T>): Promise<T> {
     const { signal, onProgress } = call;
     const codec = createCodec(target.key);

@@ -5,7 +5,13 @@ import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { ArchiveCall } from "./archive.ts";
 import { createDirectArchive } from "./direct-archive.ts";
-import { HEARTBEAT_MS, parseRequest, PROTOCOL_VERSION, type WorkerMessage, type WorkerRequest } from "./worker-protocol.ts";
+import {
+  HEARTBEAT_MS,
+  parseRequest,
+  PROTOCOL_VERSION,
+  type WorkerMessage,
+  type WorkerRequest,
+} from "./worker-protocol.ts";
 
 function send(message: WorkerMessage, onSent?: () => void): void {
   process.stdout.write(`${JSON.stringify(message)}\n`, onSent);
@@ -13,9 +19,13 @@ function send(message: WorkerMessage, onSent?: () => void): void {
 
 function perform({ version, target, task }: WorkerRequest, call: ArchiveCall): Promise<unknown> {
   if (version !== PROTOCOL_VERSION) {
-    throw new BlixardError("VERSION_UNSUPPORTED", "Blixard was upgraded on this node, but the node runs the earlier release", {
-      hint: "Restart the node. Its guests keep running.",
-    });
+    throw new BlixardError(
+      "VERSION_UNSUPPORTED",
+      "Blixard was upgraded on this node, but the node runs the earlier release",
+      {
+        hint: "Restart the node. Its guests keep running.",
+      },
+    );
   }
   const archive = createDirectArchive({ clock: createSystemClock() });
   switch (task.method) {
@@ -37,7 +47,10 @@ async function run(): Promise<WorkerMessage> {
   setMaxListeners(0, cancelling.signal);
   process.on("SIGTERM", () => cancelling.abort(new BlixardError("BACKUP_INTERRUPTED", "the worker was told to stop")));
   setInterval(() => send({ kind: "alive" }), HEARTBEAT_MS);
-  const call: ArchiveCall = { signal: cancelling.signal, onProgress: (progress) => send({ kind: "progress", progress }) };
+  const call: ArchiveCall = {
+    signal: cancelling.signal,
+    onProgress: (progress) => send({ kind: "progress", progress }),
+  };
   try {
     return { kind: "result", result: await perform(parseRequest(await text(process.stdin)), call) };
   } catch (error) {

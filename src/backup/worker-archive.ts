@@ -12,7 +12,13 @@ import { createLineSplitter } from "#process/line-splitter.ts";
 import { NODE_FLAGS } from "#process/node-flags.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { Archive, ArchiveCall } from "./archive.ts";
-import { formatRequest, HEARTBEAT_MS, PROTOCOL_VERSION, type WorkerMessage, type WorkerTask } from "./worker-protocol.ts";
+import {
+  formatRequest,
+  HEARTBEAT_MS,
+  PROTOCOL_VERSION,
+  type WorkerMessage,
+  type WorkerTask,
+} from "./worker-protocol.ts";
 
 export interface ArchiveOptions {
   readonly clock: Clock;
@@ -121,7 +127,11 @@ function parseMessage(line: string): WorkerMessage | undefined {
   }
 }
 
-function toError({ code, chain: [message = "", ...causes], hint }: Extract<WorkerMessage, { kind: "error" }>): BlixardError {
+function toError({
+  code,
+  chain: [message = "", ...causes],
+  hint,
+}: Extract<WorkerMessage, { kind: "error" }>): BlixardError {
   const cause = causes.reduceRight<Error | undefined>((inner, text) => new Error(text, { cause: inner }), undefined);
   return new BlixardError(code in errorCodes ? code : "INTERNAL", message, { cause, hint });
 }

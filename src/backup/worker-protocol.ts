@@ -29,7 +29,12 @@ export type WorkerMessage =
   | { readonly kind: "alive" }
   | { readonly kind: "progress"; readonly progress: ArchiveProgress }
   | { readonly kind: "result"; readonly result: unknown }
-  | { readonly kind: "error"; readonly code: ErrorCode; readonly chain: readonly string[]; readonly hint: string | undefined };
+  | {
+      readonly kind: "error";
+      readonly code: ErrorCode;
+      readonly chain: readonly string[];
+      readonly hint: string | undefined;
+    };
 
 export function formatRequest(request: WorkerRequest): string {
   return JSON.stringify(request, function (this: Record<string, unknown>, key, value: unknown) {

@@ -13,7 +13,7 @@ export interface DiskBackups {
    */
   read(request: ReadRequest, signal: AbortSignal): Promise<DiskReading>;
   /**
-   * Creates the disks of a VM that has none here, apart from its directory until `commit`.
+   * Creates the disks of a VM that has never run here. From this call on, it does not start until one is committed.
    * @throws BlixardError DISK_FULL if `dataBytes` do not fit, VM_STATE_CONFLICT if the VM has disks, TOOL_MISSING
    */
   restore(request: DiskRestoreRequest, signal: AbortSignal): Promise<DiskRestore>;
@@ -34,7 +34,7 @@ export interface DiskReading extends AsyncDisposable {
   /** The disks, and other files that the guest has written, such as the variables of its firmware. */
   readonly parts: readonly PartSource[];
   readonly hint: ChangeHint | undefined;
-  /** The backup is complete, so the next one in its series needs only later changes. Never rejects. */
+  /** The backup is complete, so the next one in its series needs only later changes. Call it before disposing. */
   commit(): Promise<void>;
   /**
    * The true reason of a failed read: BACKUP_INTERRUPTED (try again), or DISK_FULL. Otherwise, the error itself. Call it
@@ -59,6 +59,8 @@ export interface DiskRestoreRequest {
   readonly project: string;
   readonly vmName: string;
   readonly spec: VmSpec;
+  /** As in `VmSettings`. */
+  readonly rootResetTimeMs?: number | undefined;
   /** The root disk becomes an overlay over it, and gets only what differs. */
   readonly image: MaterializedImage;
   /** Those that a reading had. */
@@ -66,9 +68,9 @@ export interface DiskRestoreRequest {
   readonly dataBytes: number;
 }
 
-/** Disposing of it without `commit` removes everything. So does the next start of the daemon. */
+/** Disposing of it without `commit` removes the disks. So does the next start of the daemon. */
 export interface DiskRestore extends AsyncDisposable {
   readonly parts: readonly PartDestination[];
-  /** All disks become the VM's, durably and in one step. Its next launch boots from them, also over a template. */
+  /** The disks become the VM's, durably. Then `describe` knows it. It boots from them, also over a template. */
   commit(): Promise<void>;
 }

@@ -24,6 +24,7 @@ import type {
   VmExit,
   VmSpec,
 } from "#model/vm/vm.ts";
+import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
 
@@ -117,6 +118,7 @@ export interface Runtime {
    */
   checkCopy(vmId: string, when: "idle" | "start"): Promise<string | undefined>;
   readonly diskSets: DiskSets;
+  readonly backups: DiskBackups;
   /** IDs of the VMs that have data here, with or without a machine. */
   keptVmIds(): Promise<readonly string[]>;
   /** Description of a VM's data. Undefined: there is none. */

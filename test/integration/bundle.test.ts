@@ -50,6 +50,14 @@ describe("the bundle", () => {
       assert.ok(existsSync(join(distDir, "web", name)), name);
   });
 
+  test("contains the library for S3 only in the worker of backups", () => {
+    const withLibrary = files.filter(({ sources }) => containing(sources, "@aws-sdk/").length > 0);
+    assert.deepEqual(
+      withLibrary.map(({ name }) => name),
+      ["backup-worker.js"],
+    );
+  });
+
   test("contains the guardian as a program without packages or parts of the daemon", () => {
     const loaded = [...sourcesLoadedBy(files, "guardian.js")];
     assert.notDeepEqual(containing(loaded, "src/guardian/"), []);

@@ -41,7 +41,8 @@ export function createCodec(userKey: Secret | undefined): Codec {
     };
   }
   const material = keyMaterialOf(userKey);
-  const derive = (purpose: string): Buffer => Buffer.from(hkdfSync("sha256", material, "blixard-backup-1", purpose, 32));
+  const derive = (purpose: string): Buffer =>
+    Buffer.from(hkdfSync("sha256", material, "blixard-backup-1", purpose, 32));
   const [namingKey, encryptionKey] = [derive("names"), derive("encryption")];
   return {
     keyCheck: derive("check").toString("hex"),

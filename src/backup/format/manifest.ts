@@ -72,7 +72,13 @@ export function damagedManifest(id: string, problem: string): BlixardError {
   });
 }
 
-export function summaryOf({ version: _, mark: _mark, settings: _settings, parts, ...rest }: Manifest): BackupSummary {
+export function summaryOf({
+  version: _version,
+  mark: _mark,
+  settings: _settings,
+  parts,
+  ...rest
+}: Manifest): BackupSummary {
   return { ...rest, parts: parts.map(({ name, kind, sizeBytes }) => ({ name, kind, sizeBytes })) };
 }
 

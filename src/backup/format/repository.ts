@@ -47,7 +47,8 @@ export function chunkKey(id: string): string {
 
 /** @throws BlixardError INVALID_ARGUMENT */
 export function manifestKey(id: string): string {
-  if (!BACKUP_ID.test(id)) throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(id)} is not the ID of a backup`);
+  if (!BACKUP_ID.test(id))
+    throw new BlixardError("INVALID_ARGUMENT", `${JSON.stringify(id)} is not the ID of a backup`);
   return `${BACKUPS}/${id}`;
 }
 

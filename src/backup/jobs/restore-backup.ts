@@ -98,7 +98,7 @@ async function restoreFile(job: Job, part: ManifestPart, path: string): Promise<
     await file.truncate(part.sizeBytes);
     await readChunks(job, part, async ({ offset, length }, content, isZeros) => {
       // A write may be short when the disk is nearly full.
-      for (let done = isZeros ? length : 0; done < length; ) {
+      for (let done = isZeros ? length : 0; done < length;) {
         done += (await file.write(content, done, length - done, offset + done)).bytesWritten;
       }
     });

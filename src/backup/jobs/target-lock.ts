@@ -44,7 +44,9 @@ export async function takeLock(objects: TargetObjects, kind: "backup" | "prune",
     // The monotonic clock stands still while the machine sleeps.
     isLost ||= Math.max(clock.monotonicMs() - renewed.monotonicMs, clock.now() - renewed.timeMs) > VALID_MS;
     if (!isLost) return;
-    throw new BlixardError("BACKUP_INTERRUPTED", `the ${kind} lost its lock on ${objects.name}`, { hint: "Try again." });
+    throw new BlixardError("BACKUP_INTERRUPTED", `the ${kind} lost its lock on ${objects.name}`, {
+      hint: "Try again.",
+    });
   }
 
   async function confirm(): Promise<void> {
@@ -98,7 +100,9 @@ export async function takeLock(objects: TargetObjects, kind: "backup" | "prune",
     async [Symbol.asyncDispose]() {
       await renewals.stop();
       // A manifest or a deletion that arrives late must still find the lock.
-      const isUnsettled = objects.isUnsettled((method, changed) => changed.startsWith(method === "put" ? BACKUPS : CHUNKS));
+      const isUnsettled = objects.isUnsettled((method, changed) =>
+        changed.startsWith(method === "put" ? BACKUPS : CHUNKS),
+      );
       if (!isUnsettled) await objects.discard(key);
     },
   };

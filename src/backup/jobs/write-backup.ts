@@ -158,7 +158,11 @@ interface PartReader extends AsyncDisposable {
   read(offset: number, length: number): Promise<Buffer>;
 }
 
-async function openPart({ from, sizeBytes }: PartSource, before: ManifestPart | undefined, job: Job): Promise<PartReader> {
+async function openPart(
+  { from, sizeBytes }: PartSource,
+  before: ManifestPart | undefined,
+  job: Job,
+): Promise<PartReader> {
   await using opening = new AsyncDisposableStack();
   const opened = (reader: Omit<PartReader, typeof Symbol.asyncDispose>): PartReader => {
     const kept = opening.move();
@@ -166,7 +170,11 @@ async function openPart({ from, sizeBytes }: PartSource, before: ManifestPart | 
   };
   switch (from.kind) {
     case "zeros":
-      return opened({ mayHaveData: () => false, isUnchanged: () => false, read: async (_, length) => Buffer.alloc(length) });
+      return opened({
+        mayHaveData: () => false,
+        isUnchanged: () => false,
+        read: async (_, length) => Buffer.alloc(length),
+      });
     case "file": {
       const file = opening.use(await open(from.path, "r"));
       if ((await file.stat()).size !== sizeBytes) throw new Error(`${from.path} does not have ${sizeBytes} bytes`);

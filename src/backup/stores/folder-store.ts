@@ -119,7 +119,8 @@ function toTargetError(cause: unknown, root: string): BlixardError {
     return new BlixardError("BACKUP_TARGET_FULL", `there is no space left in ${root}`, { cause, hint });
   }
   if (["EACCES", "EPERM", "EROFS"].includes(systemCodeOf(cause) ?? "")) {
-    const hint = "Let the node's user write to it. With systemd, also add it to `ReadWritePaths=` of the node's service.";
+    const hint =
+      "Let the node's user write to it. With systemd, also add it to `ReadWritePaths=` of the node's service.";
     return new BlixardError("BACKUP_TARGET_REFUSED", `the node may not use ${root}`, { cause, hint });
   }
   const hint = "Check that it is a folder, and that its file system works.";

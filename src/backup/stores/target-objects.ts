@@ -47,7 +47,10 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
     });
   }
 
-  async function request<T>(work: (signal: AbortSignal) => Promise<T>, change?: (typeof unsettled)[number]): Promise<T> {
+  async function request<T>(
+    work: (signal: AbortSignal) => Promise<T>,
+    change?: (typeof unsettled)[number],
+  ): Promise<T> {
     const startMs = clock.monotonicMs();
     for (let failures = 0; ; failures++) {
       signal.throwIfAborted();
@@ -80,7 +83,10 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
         const page = await request((limited) => store.list(folder, cursor, limited));
         for (const object of page.objects) objects.push(object);
         if (objects.length > MAXIMUM_LISTED) {
-          throw new BlixardError("BACKUP_TARGET_REFUSED", `${name} has more than ${MAXIMUM_LISTED} objects in ${folder}`);
+          throw new BlixardError(
+            "BACKUP_TARGET_REFUSED",
+            `${name} has more than ${MAXIMUM_LISTED} objects in ${folder}`,
+          );
         }
         cursor = page.next;
       } while (cursor !== undefined);

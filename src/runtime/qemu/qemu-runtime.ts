@@ -34,6 +34,8 @@ import { createHostOffers, type HostOffers } from "./machine/host-offer.ts";
 import { launchVm } from "./launch/launch.ts";
 import { type HostOptions, type LaunchHost, type OfferingHost, prepareHost } from "./machine/launch-host.ts";
 import type { QemuMachine } from "./machine/qemu-machine.ts";
+import { refuseHalfRestored } from "./backup/restore-disks.ts";
+import { createQemuBackups, type QemuBackups } from "./qemu-backups.ts";
 import { createQemuMachines, type QemuMachines } from "./qemu-machines.ts";
 import { createRenewalQueue } from "./guest/renewal-queue.ts";
 import { discardCapture, type TemplateFiles, captureTemplate } from "./saved/capture-template.ts";
@@ -86,6 +88,7 @@ interface RuntimeParts {
   readonly machines: QemuMachines;
   readonly ended: EndedGuests;
   readonly copies: CopyServer;
+  readonly backups: QemuBackups;
   readonly bridges: Repetition;
   /** The files of a VM's disks belong to its machine, or to a change of its snapshots. */
   readonly inOrder: VmQueues;
@@ -109,6 +112,11 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
 
   const inOrder: VmQueues = (...work) => parts().inOrder(...work);
 
+  /** Does `work` in the VM's turn, after a backup has let go of its disks. */
+  function withDisks<T>(vmId: string, reason: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return inOrder(vmId, () => parts().backups.interrupt(vmId, reason).then(work), signal);
+  }
+
   return {
     driver: "qemu",
     vmsDir,
@@ -124,25 +132,35 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     },
     recover: async () => recover(parts()),
     launch: async (request, signal) =>
-      inOrder(
+      withDisks(
         request.vmId,
+        "a start",
         () => parts().machines.whileLaunching(request, () => launch(parts(), request, signal)),
         signal,
       ),
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
     openCopy: async (vmId, channel) => parts().copies.open(vmId, channel),
     checkCopy: async (vmId, when) => parts().copies.check(vmId, when),
-    diskSets: createDiskSets(vmsDir, async (vmId) => parts().copies.end(vmId)),
+    diskSets: createDiskSets(vmsDir, async (vmId) => {
+      await parts().backups.interrupt(vmId, "a move");
+      await parts().copies.end(vmId);
+    }),
+    backups: {
+      read: async (request, signal) => parts().backups.read(request, signal),
+      restore: async (request, signal) => parts().backups.restore(request, signal),
+    },
     keptVmIds: () => listKeptVmIds(vmsDir),
     describe: (vmId) => readKeptVm(directoryOf(vmId)),
-    remove: (vmId) => inOrder(vmId, () => remove(parts(), vmId)),
+    remove: (vmId) => withDisks(vmId, "its removal", () => remove(parts(), vmId)),
     save: async (vmId, signal) => capture(parts(), vmId, signal),
     suspend: (vmId) =>
-      inOrder(vmId, () => suspendGuest(parts().machines.require(vmId), directoryOf(vmId), parts().host)),
+      withDisks(vmId, "a suspension", () =>
+        suspendGuest(parts().machines.require(vmId), directoryOf(vmId), parts().host),
+      ),
     isSuspended: async (vmId) => isSuspended(directoryOf(vmId)),
     listSnapshots: (vmId) => inOrder(vmId, async () => (await readSnapshotRecord(directoryOf(vmId))).snapshots),
     changeSnapshots: (vmId, change) =>
-      inOrder(vmId, () => changeSnapshots(snapshotDisksOf(parts(), vmId), change, clock)),
+      withDisks(vmId, "a snapshot", () => changeSnapshots(snapshotDisksOf(parts(), vmId), change, clock)),
     logFiles: createDiskLogFiles({
       vmsDir,
       logsDir: join(dataDir, "vm-logs"),
@@ -153,6 +171,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     async stop() {
       if (started === undefined) return;
       const { machines, host, copies, bridges, offers, link } = started;
+      await started.backups.stop();
       machines.letGo();
       host.egressGuard?.stop();
       await Promise.all([copies.stop(), bridges.stop(), offers.stop()]);
@@ -212,6 +231,8 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   };
   const copies = createCopyServer(vmsDir, () => host);
   const bridges = watchBridges({ guests: machines.bridged, tools, clock, logger });
+  const inOrder = createVmQueues();
+  const settleDisks = (vmId: string) => finishSnapshots(snapshotDisksOf({ vmsDir, host, machines }, vmId));
   return {
     vmsDir,
     host,
@@ -222,7 +243,8 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     ended,
     copies,
     bridges,
-    inOrder: createVmQueues(),
+    backups: createQemuBackups({ vmsDir, host, findMachine: machines.find, settleDisks, inOrder, clock }),
+    inOrder,
     captures: createVmQueues(),
   };
 }
@@ -231,6 +253,7 @@ async function recover(parts: RuntimeParts): Promise<readonly RecoveredMachine[]
   const { vmsDir, host, machines, inOrder, captures } = parts;
   const client = await host.client();
   const recovered = await machines.recover(client, parts.probes.takeOut(await client.list()));
+  await parts.backups.recover();
   for (const { vmId } of recovered) {
     void inOrder(vmId, () => recoverSnapshots(parts, vmId));
     // If this fails, the next template of the guest or its removal does it.
@@ -260,6 +283,7 @@ async function launch(parts: RuntimeParts, request: LaunchRequest, signal: Abort
   await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
   await finishSnapshots(snapshotDisksOf(parts, vmId));
   const directory = vmDirectoryOf(vmsDir, vmId);
+  await refuseHalfRestored(directory, request.vmName);
   const machine = await launchVm(request, directory, await hostFor(parts, request, directory), signal);
   const connect = async (): Promise<void> => machine.connect(await host.client());
   void stayConnected({ machine, connect, clock: host.clock, logger });
@@ -285,12 +309,18 @@ async function capture(parts: RuntimeParts, vmId: string, signal: AbortSignal): 
   await using turn = new AsyncDisposableStack();
   turn.defer(await takeTurn(parts.captures, vmId, signal));
   const host = await withOffer(parts);
-  const files = turn.use(await captureTemplate({ machine: parts.machines.require(vmId), directory, host, signal }));
+  const machine = parts.machines.require(vmId);
+  const files = turn.use(
+    await machine.backups.without("a template", () => captureTemplate({ machine, directory, host, signal })),
+  );
   const kept = turn.move();
   return { ...files, [Symbol.asyncDispose]: () => kept.disposeAsync() };
 }
 
-function snapshotDisksOf({ vmsDir, host, machines }: RuntimeParts, vmId: string): SnapshotDisks {
+function snapshotDisksOf(
+  { vmsDir, host, machines }: Pick<RuntimeParts, "vmsDir" | "host" | "machines">,
+  vmId: string,
+): SnapshotDisks {
   return openSnapshotDisks({ vmId, directory: vmDirectoryOf(vmsDir, vmId), machine: machines.find(vmId), host });
 }
 

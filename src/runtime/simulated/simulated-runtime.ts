@@ -29,6 +29,7 @@ import type {
 } from "../runtime.ts";
 import { createVmQueues } from "../vm-queues.ts";
 import { createSimulatedChannel, type SimulatedChannel } from "./simulated-channel.ts";
+import { createSimulatedBackups } from "./simulated-backups.ts";
 import { createSimulatedDiskSets } from "./simulated-disk-sets.ts";
 
 export interface SimulatedRuntimeOptions {
@@ -145,6 +146,15 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
     },
     checkCopy: async () => undefined,
     diskSets,
+    backups: createSimulatedBackups({
+      clock,
+      kept,
+      isRunning: (vmId) => machines.has(vmId),
+      onRestored(vmId, description) {
+        kept.set(vmId, description);
+        disks.set(vmId, true);
+      },
+    }),
     openCopy: () => Promise.reject(notSimulated("disks that another host could copy")),
     keptVmIds: async () => [...new Set([...kept.keys(), ...disks.keys(), ...diskSets.older.keys()])],
     async describe(vmId) {

@@ -12,6 +12,7 @@ import type { LaunchRequest, RecoveredMachine, Runtime } from "#runtime/runtime.
 import { HostGuest, type World } from "./host-guest.ts";
 import { machineOf } from "./host-machine.ts";
 import type { Life } from "./life.ts";
+import { createSimulatedBackups } from "#runtime/simulated/simulated-backups.ts";
 import { createSimulatedDiskSets } from "#runtime/simulated/simulated-disk-sets.ts";
 
 interface HostDisks {
@@ -141,6 +142,12 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
       const clock = life.clock(world.clock);
       return {
         driver: "simulated",
+        backups: createSimulatedBackups({
+          clock,
+          kept,
+          isRunning: (vmId) => guests.has(vmId),
+          onRestored: (vmId, description) => void kept.set(vmId, description),
+        }),
         start: async () => {
           throw new Error("not asked for here");
         },

@@ -19,7 +19,7 @@ export function descriptionOf({
   spec,
   image,
   rootResetTimeMs,
-}: Omit<CopyRequest, "epoch">): VmDescription {
+}: Pick<CopyRequest, "project" | "vmName" | "spec" | "image" | "rootResetTimeMs">): VmDescription {
   return { project, vmName, spec, imageDigest: image.digest, rootResetTimeMs };
 }
 

@@ -166,7 +166,7 @@ async function createDisk(
 // In the qcow2 header: the magic number "QFI\xfb", and the disk's size at byte 24, big-endian.
 export const QCOW2_MAGIC = 0x514649fb;
 
-async function readVirtualSize(path: string, format: "raw" | "qcow2"): Promise<number> {
+export async function readVirtualSize(path: string, format: "raw" | "qcow2"): Promise<number> {
   const file = await open(path, "r");
   try {
     if (format === "raw") return (await file.stat()).size;

@@ -32,6 +32,8 @@ export interface GuestPause {
   run(): Promise<void>;
   /** Does `work` while the guest is halted and its programs are frozen. The guest must not be halted yet. */
   whileFrozen(agent: Pick<GuestAgent, "freeze" | "thaw">, work: HaltedWork): Promise<void>;
+  /** Does a short `work` while the guest is halted. A guest that ran then continues. */
+  whileHalted(work: () => Promise<void>): Promise<void>;
   /** Halts the guest and does `work`. The guest stays halted, unless this fails. */
   halt(work: HaltedWork): Promise<void>;
   /** The same, but `work` itself halts the guest. The guest must run. */
@@ -199,6 +201,20 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
           await runOn(() => execute("cont").then(() => agent.thaw()));
         }
       }, false),
+    async whileHalted(work) {
+      await saving;
+      const { kind } = state.phase;
+      if (kind === "blocked") throw new BlixardError("VM_STATE_CONFLICT", "the guest waits for its disk");
+      await whileSaving(async () => {
+        if (kind === "paused") return work();
+        try {
+          await execute("stop");
+          await work();
+        } finally {
+          await runOn(run);
+        }
+      }, false);
+    },
     async halt(work) {
       await saving;
       const mayRun = state.phase.kind !== "paused";

@@ -26,6 +26,8 @@ export interface VmDirectory {
   readonly memory: string;
   /** Files that are being saved for a template. */
   readonly save: string;
+  /** Disks that are being restored from a backup. */
+  readonly restore: string;
   /** Which snapshots the disks contain, and what is left to do to them. */
   readonly snapshots: string;
   /** Describes the owner of the disks. */
@@ -65,6 +67,7 @@ export function vmDirectoryOf(vmsDir: string, vmId: string): VmDirectory {
     suspension: join(root, "suspended.json"),
     memory: join(root, "memory"),
     save: join(root, "save"),
+    restore: join(root, "restore"),
     snapshots: join(root, "snapshots.json"),
     description: join(root, "vm.json"),
     copyDescription: join(root, "copy.json"),

@@ -5,6 +5,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
 import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import { FIRST_VERSION_WITH_DISK_THREAD } from "../monitor/nbd-server.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import { requireTscFrequency } from "../host/host-tsc.ts";
@@ -96,6 +97,7 @@ function planMachine(
     firmware: image.disk?.firmware ?? "bios",
     disks,
     diskAccess,
+    hasDiskThread: Number.parseInt(host.capabilities.hypervisorVersion, 10) >= FIRST_VERSION_WITH_DISK_THREAD,
     network: network.network,
     devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),

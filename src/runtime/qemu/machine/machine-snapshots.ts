@@ -12,6 +12,8 @@ export interface MachineSnapshots {
   /** All disks at one moment. If the guest has the QEMU guest agent, its file systems are complete on them. */
   take(tag: string): Promise<SnapshotGuest>;
   discard(tag: string): Promise<void>;
+  /** Does `work`. Resolves with whether the QEMU guest agent kept the file systems frozen meanwhile. */
+  whileFrozen(work: () => Promise<void>): Promise<boolean>;
   /** An earlier daemon may have crashed while the guest's file systems were frozen. */
   thaw(): Promise<void>;
 }
@@ -35,16 +37,21 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
     return devices.some((device) => device.label === QEMU_AGENT_CHANNEL && device["frontend-open"]);
   }
 
+  async function whileFrozen(work: () => Promise<void>): Promise<boolean> {
+    if (await hasAgent()) return whileFileSystemsFrozen(agent, work, lifetime);
+    await work();
+    return false;
+  }
+
   return {
+    whileFrozen,
     async take(tag) {
       const actions = note.diskNodes.map((device) => ({
         type: "blockdev-snapshot-internal-sync",
         data: { device, name: tag },
       }));
       const takeAll = async (): Promise<void> => void (await execute("transaction", { actions }));
-      if (await hasAgent()) return (await whileFileSystemsFrozen(agent, takeAll, lifetime)) ? "frozen" : "running";
-      await takeAll();
-      return "running";
+      return (await whileFrozen(takeAll)) ? "frozen" : "running";
     },
     async discard(tag) {
       const nodes = await query(execute, "query-named-block-nodes", { flat: true });

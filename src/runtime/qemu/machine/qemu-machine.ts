@@ -17,7 +17,9 @@ import { readUptimeSeconds } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { createMachineEvents } from "../../machine-events.ts";
 import type { Machine } from "../../runtime.ts";
+import { createMachineBackups, type MachineBackups } from "../backup/machine-backups.ts";
 import { hasRoom } from "../disks/vm-disks.ts";
+import { whileFrozenByAgent } from "../guest/freeze-file-systems.ts";
 import { createAgentLink } from "../guest/agent-link.ts";
 import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
 import { bestReadiness, readReadiness } from "../guest/guest-readiness.ts";
@@ -75,6 +77,7 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
    */
   halt(work: HaltedWork): Promise<void>;
   readonly snapshots: MachineSnapshots;
+  readonly backups: MachineBackups;
   /** Sends a command to the monitor. */
   readonly execute: Execute;
   /** Aborted when the guest has ended, or when the daemon stops. */
@@ -123,6 +126,27 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
   const network = note.isInPrivateNetwork ? options.privateNetworks : undefined;
   const connections =
     network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
+
+  const guest = withoutAgent;
+  const snapshots = createMachineSnapshots(shared);
+  const backups = createMachineBackups({
+    ...shared,
+    disks: () => note.disks.map((name, index) => ({ name, node: note.diskNodes[index] ?? "" })),
+    // A guest that is halted cannot answer.
+    whileFrozen: (work) =>
+      pause.isHalted ? work().then(() => false) : whileFrozenByAgent(guest, snapshots, work, lifetime),
+    thaw: snapshots.thaw,
+    whileHalted: pause.whileHalted,
+  });
+  const migration = createGuestMigration({
+    ...shared,
+    connections,
+    pause,
+    readiness: readinessOf(() => state),
+    begin,
+    warn,
+  });
+  const diskCopy = createDiskMirror({ ...shared, diskCount: note.disks.length });
 
   /** The only function that changes the state. */
   function dispatch(input: MachineInput): void {
@@ -199,17 +223,17 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     end: (exit) => dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) }),
     letGo: () => dispatch({ kind: "let_go" }),
 
-    snapshots: createMachineSnapshots(shared),
-    migration: createGuestMigration({
-      ...shared,
-      connections,
-      pause,
-      readiness: readinessOf(() => state),
-      begin,
-      warn,
-    }),
-    diskCopy: createDiskMirror({ ...shared, diskCount: note.disks.length }),
-    guest: withoutAgent,
+    snapshots,
+    backups,
+    migration: {
+      ...migration,
+      get state() {
+        return migration.state;
+      },
+      send: (...args) => backups.without("a move", () => migration.send(...args)),
+    },
+    diskCopy: { ...diskCopy, begin: (...args) => backups.without("a new copy", () => diskCopy.begin(...args)) },
+    guest,
     pause: pause.pause,
     resume: pause.resume,
     shutdown: end.shutdown,

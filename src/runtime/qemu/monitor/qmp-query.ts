@@ -13,6 +13,16 @@ export const imageInfo = z.object({
   snapshots: z.optional(z.array(z.object({ name: z.string() }))),
 });
 
+/** A block node, and the one that has its data. */
+const blockTree = z.object({
+  "node-name": text,
+  get parent() {
+    return z.optional(blockTree);
+  },
+});
+
+export type BlockTree = z.output<typeof blockTree>;
+
 const replies = {
   "human-monitor-command": z.string(),
   "query-block": z.array(
@@ -22,13 +32,16 @@ const replies = {
       inserted: z.optional(z.object({ "node-name": text, iops: count, bps: count })),
     }),
   ),
+  "query-block-exports": z.array(z.object({ id: z.string() })),
   "query-blockstats": z.array(
     z.object({
-      "node-name": text,
+      ...blockTree.shape,
+      qdev: text,
       stats: z.optional(z.object({ rd_bytes: count, wr_bytes: count, rd_operations: count, wr_operations: count })),
     }),
   ),
   "query-chardev": z.array(z.object({ label: z.string(), "frontend-open": z.boolean() })),
+  "query-iothreads": z.array(z.object({ id: z.string() })),
   "query-jobs": z.array(z.object({ id: z.string(), status: z.string(), error: text })),
   "query-migrate": z.object({
     status: text,
@@ -36,7 +49,13 @@ const replies = {
     "cpu-throttle-percentage": count,
     ram: z.optional(z.object({ "dirty-sync-count": count, remaining: count })),
   }),
-  "query-named-block-nodes": z.array(z.object({ "node-name": z.string(), image: z.optional(imageInfo) })),
+  "query-named-block-nodes": z.array(
+    z.object({
+      "node-name": z.string(),
+      image: z.optional(imageInfo),
+      "dirty-bitmaps": z.optional(z.array(z.object({ name: text }))),
+    }),
+  ),
   "query-status": z.object({ status: z.string() }),
   "query-version": z.object({ qemu: z.object({ major: z.number() }) }),
   "x-query-virtio-status": z.object({ started: z.boolean() }),

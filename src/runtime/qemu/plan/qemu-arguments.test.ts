@@ -138,7 +138,7 @@ describe("QEMU's command line", () => {
 
   it("boots from the first disk if there is no kernel", () => {
     const disks = ["root", "data"].map((name) => ({ name, fileName: name, format: "raw", base: undefined }) as const);
-    const devices = valuesOf(planQemuArguments({ ...plan, kernel: undefined, disks }), "-device");
+    const devices = valuesOf(planQemuArguments({ ...plan, kernel: undefined, disks, hasDiskThread: true }), "-device");
     assert.deepEqual(
       devices.filter((device) => device.startsWith("virtio-blk")),
       [

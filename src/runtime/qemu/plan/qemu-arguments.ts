@@ -46,6 +46,8 @@ export interface QemuPlan {
   readonly disks: readonly QemuDisk[];
   /** Undefined: as QEMU does by default. */
   readonly diskAccess?: DiskAccess | undefined;
+  /** The disks have an I/O thread. */
+  readonly hasDiskThread?: boolean;
   readonly network: QemuNetwork | undefined;
   /** Undefined: none of them. */
   readonly devices?: GuestDevices | undefined;
@@ -149,7 +151,7 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...option("-device", "pvpanic-pci"),
     ...option("-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"),
     ...networkArguments(plan),
-    ...(plan.disks.length === 0 ? [] : option("-object", `iothread,id=${DISK_THREAD}`)),
+    ...(plan.hasDiskThread === true && plan.disks.length > 0 ? option("-object", `iothread,id=${DISK_THREAD}`) : []),
     ...plan.disks.flatMap((disk, index) => diskArguments(plan, disk, index)),
     ...seedArguments(plan),
     ...deviceArguments(plan.devices ?? noDevices),
@@ -279,13 +281,14 @@ function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] 
       ? {}
       : { ...diskTables, backing: disk.base === undefined ? null : baseNode(plan, disk.base.format) }),
   };
+  const thread = plan.hasDiskThread === true ? `,iothread=${DISK_THREAD}` : "";
   const boot = plan.kernel === undefined && index === 0 ? ",bootindex=0" : "";
   return [
     "-blockdev",
     JSON.stringify(node),
     "-device",
     // After a failed write, the guest is halted until the write can be repeated; see disk-fault.ts.
-    `virtio-blk-pci,drive=${id},id=${id},serial=${disk.name},werror=stop,iothread=${DISK_THREAD}${boot}`,
+    `virtio-blk-pci,drive=${id},id=${id},serial=${disk.name},werror=stop${thread}${boot}`,
   ];
 }
 
@@ -337,10 +340,15 @@ export function copiedDiskNode(index: number): string {
   return `${diskNode(index)}-copied`;
 }
 
+/** Node above a disk's own, and above that of its copy, while a backup reads it. QEMU then reports this one. */
+export function backupFilterNode(node: string): string {
+  return `${node}-backup`;
+}
+
 /** Whether QEMU reports the disk with this index and name, or a filter above it. */
 export function isDiskNode(node: unknown, index: number, name: string): boolean {
   const own = [diskNode(index), `${name}${VOLUME_SUFFIX}`];
-  return own.some((each) => node === each || node === `${each}-copied`);
+  return own.some((each) => node === each || node === `${each}-copied` || node === backupFilterNode(each));
 }
 
 /** All VMs of the image share its pages in the host's cache. */

@@ -1,0 +1,15 @@
+/** What holds the disks of a VM at one moment: its QEMU, or a server of their own. */
+import { BlixardError } from "#base/errors.ts";
+import type { DiskReading } from "../../disk-backups.ts";
+
+/** Disposing of it never rejects, and may be repeated. */
+export interface HeldDisks
+  extends Pick<DiskReading, "timeMs" | "guest" | "parts" | "hint" | "commit">, AsyncDisposable {
+  /** Why the disks were taken away. Undefined: they were not. */
+  readonly lost: () => BlixardError | undefined;
+}
+
+/** @param reason for example "a snapshot" */
+export function gaveWayTo(reason: string): BlixardError {
+  return new BlixardError("BACKUP_INTERRUPTED", `reading the VM's disks gave way to ${reason}`, { hint: "Try again." });
+}

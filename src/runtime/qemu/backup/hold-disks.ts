@@ -1,0 +1,130 @@
+/**
+ * Holds the disks of a running guest at one moment. Before the guest overwrites something, QEMU copies it to a scratch
+ * file. If that fails, the view breaks and the guest's write succeeds.
+ *
+ *   device ─► filter (copy-before-write) ─► what the device had: the disk, or a mirror above it
+ *               ▲  └─► scratch file
+ *   export ─► view (snapshot-access)
+ *
+ * All state is in QEMU, and is found by its names. So `releaseDisks` also removes what an earlier daemon left.
+ */
+import { join } from "node:path";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { pause, succeeds } from "#base/waiting.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
+import { type BlockTree, query } from "../monitor/qmp-query.ts";
+import { backupFilterNode } from "../plan/qemu-arguments.ts";
+import type { GuestUser } from "../host/confinement.ts";
+import { createScratchFile, SCRATCH_FOLDER } from "./scratch-space.ts";
+
+export interface RunningDisk {
+  readonly name: string;
+  /** The block node of its qcow2 file. */
+  readonly node: string;
+}
+
+export interface HeldDisk extends RunningDisk {
+  readonly sizeBytes: number;
+  /** Path of its device in QEMU. */
+  readonly device: string;
+}
+
+const scratchNode = (node: string): string => `${node}-scratch`;
+const viewNode = (node: string): string => `${node}-view`;
+const exportId = (node: string): string => `backup-${node}`;
+/** After this, the view breaks, and the guest's write goes on. */
+const COPY_TIMEOUT_SECONDS = 10;
+const EXPORT_POLL_MS = 5;
+const EXPORT_POLLS = 2_000;
+
+/** Adds the filters, which have no effect yet. */
+export async function prepareDisks(
+  execute: Execute,
+  disks: readonly RunningDisk[],
+  place: { readonly directory: string; readonly user: GuestUser | undefined },
+): Promise<readonly HeldDisk[]> {
+  const nodes = await query(execute, "query-named-block-nodes", { flat: true });
+  const devices = await query(execute, "query-blockstats");
+  const held: HeldDisk[] = [];
+  for (const { name, node } of disks) {
+    const sizeBytes = nodes.find((each) => each["node-name"] === node)?.image?.["virtual-size"];
+    const top = devices.find((each) => contains(each, node));
+    if (sizeBytes === undefined || top?.qdev === undefined) {
+      throw new BlixardError("VM_STATE_CONFLICT", `disk ${name} is not attached to the guest`);
+    }
+    await createScratchFile(place, node, sizeBytes);
+    // The guest's flushes need not wait for it, because it is worthless after a crash.
+    const file = { driver: "file", filename: join(SCRATCH_FOLDER, node), cache: { "no-flush": true } };
+    await execute("blockdev-add", { ...file, "node-name": scratchNode(node), discard: "unmap" });
+    await execute("blockdev-add", {
+      driver: "copy-before-write",
+      "node-name": backupFilterNode(node),
+      file: top["node-name"],
+      target: scratchNode(node),
+      discard: "unmap",
+      "on-cbw-error": "break-snapshot",
+      "cbw-timeout": COPY_TIMEOUT_SECONDS,
+    });
+    held.push({ name, node, sizeBytes, device: top.qdev });
+  }
+  return held;
+}
+
+function contains(tree: BlockTree | undefined, node: string): boolean {
+  return tree !== undefined && (tree["node-name"] === node || contains(tree.parent, node));
+}
+
+/** This is the moment of each disk. With several disks, the guest must be halted. */
+export async function holdDisks(execute: Execute, disks: readonly HeldDisk[]): Promise<void> {
+  for (const { device, node } of disks) {
+    await execute("qom-set", { path: device, property: "drive", value: backupFilterNode(node) });
+  }
+}
+
+/** @param bitmap of the disk's node, which the export offers too. It must not record any more */
+export async function exportDisk(
+  execute: Execute,
+  node: string,
+  name: string,
+  bitmap: string | undefined,
+): Promise<void> {
+  await execute("blockdev-add", {
+    driver: "snapshot-access",
+    "node-name": viewNode(node),
+    file: backupFilterNode(node),
+  });
+  await execute("block-export-add", {
+    type: "nbd",
+    id: exportId(node),
+    "node-name": viewNode(node),
+    name,
+    ...(bitmap === undefined ? {} : { bitmaps: [{ node, name: bitmap }] }),
+  });
+}
+
+/** Undoes as much as was done. Readers lose their connections. */
+export async function releaseDisks(execute: Execute, disks: readonly RunningDisk[], clock: Clock): Promise<void> {
+  const names = (await query(execute, "query-named-block-nodes", { flat: true })).map((node) => node["node-name"]);
+  const remove = async (node: string): Promise<void> => {
+    if (names.includes(node)) await execute("blockdev-del", { "node-name": node });
+  };
+  for (const { node } of disks.filter((disk) => names.includes(scratchNode(disk.node)))) {
+    await removeExport(execute, exportId(node), clock);
+    await remove(viewNode(node));
+    // A mirror below the filter may have ended meanwhile.
+    const top = (await query(execute, "query-blockstats")).find((each) => each["node-name"] === backupFilterNode(node));
+    if (top !== undefined)
+      await execute("qom-set", { path: top.qdev, property: "drive", value: top.parent?.["node-name"] });
+    await remove(backupFilterNode(node));
+    await remove(scratchNode(node));
+  }
+}
+
+async function removeExport(execute: Execute, id: string, clock: Clock): Promise<void> {
+  await succeeds(execute("block-export-del", { id, mode: "hard" }));
+  for (let polls = 0; (await query(execute, "query-block-exports")).some((each) => each.id === id); polls++) {
+    if (polls === EXPORT_POLLS) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the export of a disk does not end");
+    await pause(clock, EXPORT_POLL_MS);
+  }
+}
