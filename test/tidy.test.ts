@@ -42,7 +42,17 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   image: ["model", "process", ...SIGNALS],
   backup: ["model", "process", "nbd", "telemetry/system-clock.ts"],
   trust: ["model", "process"],
-  agent: ["model", "kinds", "runtime", "network/network-plane.ts", "image", "backup/archive.ts", ...SIGNALS, "gen/api"],
+  agent: [
+    "model",
+    "kinds",
+    "trace",
+    "runtime",
+    "network/network-plane.ts",
+    "image",
+    "backup/archive.ts",
+    ...SIGNALS,
+    "gen/api",
+  ],
   control: [
     "model",
     "kinds",

@@ -24,11 +24,14 @@ import { createHeartbeats } from "./node/heartbeat.ts";
 import type { ImageSource } from "./image-source.ts";
 import { createLogCourier, type LogCourier } from "./log/log-courier.ts";
 import { readVmLog } from "./log/read-log.ts";
-import type { Machines } from "./machines.ts";
+import type { Guests, Machines } from "./machines.ts";
 import { createLaunchGate } from "./node/launch-gate.ts";
 import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
+import { readHostTotals } from "./usage/host-totals.ts";
+import { createUsageRecorder, type UsageRecorder } from "./usage/usage-recorder.ts";
+import { runGuestCommand } from "./vm/guest-command.ts";
 import type { VmEnvironment } from "./vm/vm-environment.ts";
 import { changeVmSnapshots } from "./vm/vm-snapshots.ts";
 import type { VmSupervisor } from "./vm/vm-supervisor.ts";
@@ -61,7 +64,7 @@ export interface AgentOptions {
   readonly services?: NodeServices;
 }
 
-export interface Agent extends Machines {
+export interface Agent extends Machines, Guests {
   /**
    * Resolves when machines of an earlier daemon are supervised and the first assignments have been applied.
    * @throws BlixardError when the runtime or the control plane cannot be used; the reason of `signal`
@@ -72,6 +75,8 @@ export interface Agent extends Machines {
   /** VMs of this node and their allocated resources. */
   readonly vms: readonly AgentVm[];
   readonly lastHeartbeat: Heartbeat | undefined;
+  /** It measures only when it is called. */
+  readonly usage: UsageRecorder;
   /**
    * Resolves when there is a machine for the guest that another node will send.
    * @throws BlixardError VM_NOT_ON_NODE if this node does not expect it (yet); what the launch throws
@@ -242,6 +247,13 @@ export function createAgent(options: AgentOptions): Agent {
     appendLog: logs.receive,
     openConsole: async (vmId, signal) => requireMachine(vmId).console(signal),
     openSsh: async (vmId, signal) => requireActiveMachine(vmId).ssh(signal),
+    async runCommand(vmId, command, signal) {
+      const { vmName, project } = requireVm(vmId);
+      const { guest } = requireActiveMachine(vmId);
+      return runGuestCommand(environment.vmTelemetry, { vmId, vmName, project, guest }, command, signal);
+    },
+    files: (vmId, user) => requireActiveMachine(vmId).guest.files(user),
+    usage: createUsageRecorder({ vms: () => vms.list(), readHost: readHostTotals, clock }),
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),
     async openChannel(vmId, fromNodeId, channel) {
       const { assignment, machine } = requireVm(vmId);

@@ -2,8 +2,10 @@
  * What the API needs from the node of a VM. The agent implements it for the VMs of its own node, and
  * `peer/cluster-machines.ts` for those of any node. Every method throws VM_NOT_ON_NODE if the VM is not there.
  */
+import type { NodeUsage, UsagePoint, VmUsage } from "#model/usage.ts";
 import type { EarlierStay, LogPosition } from "#model/vm/vm-log.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import type { GuestCommand, GuestFiles, GuestProcess } from "#runtime/guest-channel.ts";
 import type { GuestSave, MachineConsole } from "#runtime/runtime.ts";
 
 export interface Machines {
@@ -41,4 +43,20 @@ export interface LogChunk {
   readonly end?: LogPosition | undefined;
   /** This node has not handed over the output that belongs here. */
   readonly missingNodeId?: string | undefined;
+}
+
+/** Commands and files in the guests of one node. Both throw VM_NOT_ON_NODE, VM_STATE_CONFLICT, and as `GuestChannel`. */
+export interface Guests {
+  /** The command gets a span in the active trace, and that span as TRACEPARENT. */
+  runCommand(vmId: string, command: GuestCommand, signal: AbortSignal): Promise<GuestProcess>;
+  files(vmId: string, user: string | undefined): GuestFiles;
+}
+
+/** What one node has measured. Histories are oldest first, without the steps that have no figures. */
+export interface UsageReader {
+  /** Without the VMs that have no guest here, or whose hypervisor hangs. */
+  currentVms(vmIds: ReadonlySet<string>, signal: AbortSignal): Promise<readonly VmUsage[]>;
+  vmHistory(vmId: string, historyMs: number): readonly UsagePoint[];
+  currentNode(): NodeUsage;
+  nodeHistory(historyMs: number): readonly UsagePoint[];
 }

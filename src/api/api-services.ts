@@ -5,19 +5,23 @@
 import type { DescService } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
+import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
+import { NodeUsageService } from "#gen/api/blixard/node/v1/usage_pb.ts";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { forwardCalls, type ForwardCallsOptions } from "#peer/forward-calls.ts";
@@ -35,6 +39,12 @@ import {
 } from "./handlers/connection-handler.ts";
 import { type ControlPlaneHandlerOptions, createControlPlaneHandler } from "./handlers/control-plane-handler.ts";
 import { createExplainHandler } from "./handlers/explain-handler.ts";
+import {
+  createGuestHandler,
+  createNodeGuestHandler,
+  type GuestHandlerOptions,
+  type NodeGuestHandlerOptions,
+} from "./handlers/guest/guest-handler.ts";
 import { createImageHandler, type ImageHandlerOptions } from "./handlers/image-handler.ts";
 import { createMachineHandler, type MachineHandlerOptions } from "./handlers/machine-handler.ts";
 import { createMembershipHandler, type MembershipHandlerOptions } from "./handlers/membership-handler.ts";
@@ -48,12 +58,15 @@ import {
   type TelemetryHandlerOptions,
 } from "./handlers/telemetry-handler.ts";
 import { createTemplateHandler, type TemplateHandlerOptions } from "./handlers/template-handler.ts";
+import { createNodeUsageHandler, createUsageHandler, type NodeUsageHandlerOptions } from "./handlers/usage-handler.ts";
 import { createVmHandler, type VmHandlerOptions } from "./handlers/vm-handler.ts";
 import type { ServedService } from "./routes.ts";
 
 export interface ApiServicesOptions
   extends
     VmHandlerOptions,
+    Omit<GuestHandlerOptions, "cache">,
+    NodeUsageHandlerOptions,
     Omit<ImageHandlerOptions, "manifests">,
     Omit<TemplateHandlerOptions, "manifests">,
     ClusterHandlerOptions,
@@ -81,8 +94,10 @@ export interface AgentServicesOptions
   extends
     NodeTelemetryHandlerOptions,
     NodeNetworkHandlerOptions,
+    NodeGuestHandlerOptions,
+    NodeUsageHandlerOptions,
     Pick<ForwardCallsOptions, "peers" | "servers">,
-    Pick<MachineHandlerOptions, "images" | "nodeId" | "clock" | "diagnose"> {
+    Pick<MachineHandlerOptions, "images" | "diagnose"> {
   readonly localMachines: MachineHandlerOptions["machines"];
 }
 
@@ -103,6 +118,8 @@ function service<S extends DescService>(
 
 export const apiServices: readonly ApiService[] = [
   service(VmService, createVmHandler),
+  service(GuestService, createGuestHandler),
+  service(UsageService, createUsageHandler),
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
   ...allKinds.map((kind) => service(kind.service, (options) => createObjectHandler(kind, options))),
@@ -121,6 +138,8 @@ export const apiServices: readonly ApiService[] = [
     (options) => createMachineHandler({ ...options, machines: options.localMachines }),
     (options) => createMachineHandler({ ...options, machines: options.localMachines, controlLoops: () => [] }),
   ),
+  service(NodeGuestService, createNodeGuestHandler, createNodeGuestHandler),
+  service(NodeUsageService, createNodeUsageHandler, createNodeUsageHandler),
   service(NodeNetworkService, createNodeNetworkHandler, createNodeNetworkHandler),
   service(TelemetryService, createTelemetryHandler, createNodeTelemetryHandler),
 ];

@@ -2,11 +2,20 @@
  * Interfaces that the handlers need from the rest of the node. The composition root passes the agent, the image store,
  * the recorder etc., which match structurally.
  */
+import type { DescService } from "@bufbuild/protobuf";
+import type { Client } from "@connectrpc/connect";
 import type { MemberReport } from "#model/cluster/consensus.ts";
 import type { DiskFirmware, ImageManifest, ImageReference, SavedGuest } from "#model/image/image.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestSave, GuestState } from "#runtime/runtime.ts";
+
+/**
+ * Returns a client for another node.
+ * @param until as in `PeerConnections.transport`
+ * @throws BlixardError NODE_UNREACHABLE
+ */
+export type NodeClients = <S extends DescService>(service: S, nodeId: string, until?: AbortSignal) => Client<S>;
 
 /** Receives the guests and logs that other nodes send to this one. */
 export interface GuestReceiver {

@@ -29,6 +29,10 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         summary: "Lists VMs, then prints every change.",
         load: async () => (await import("./commands/vm/watch.ts")).vmWatch,
       },
+      top: {
+        summary: "Shows the VMs that use the most.",
+        load: async () => (await import("./commands/vm/top.ts")).vmTop,
+      },
       start: { summary: "Starts a VM.", load: async () => (await import("./commands/vm/start.ts")).vmStart },
       stop: {
         summary: "Stops a VM gracefully, or by force after a timeout.",
@@ -202,6 +206,10 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
       },
       list: { summary: "Lists nodes.", load: async () => (await import("./commands/node/list.ts")).nodeList },
       get: { summary: "Shows a node.", load: async () => (await import("./commands/node/get.ts")).nodeGet },
+      top: {
+        summary: "Shows the nodes that use the most.",
+        load: async () => (await import("./commands/node/top.ts")).nodeTop,
+      },
       cordon: {
         summary: "Stops placing new VMs on a node.",
         load: async () => (await import("./commands/node/cordon.ts")).nodeCordon,

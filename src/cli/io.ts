@@ -16,6 +16,9 @@ export interface OutputStream {
   readonly isTerminal: boolean;
   /** Width of the terminal. 80 if there is none, or if it is unknown. */
   readonly columns: number;
+  /** Height of the terminal, if it is known. */
+  readonly rows?: number | undefined;
+  onResize?(listener: () => void): Disposable;
   /** Resolves when more can be written. @throws OutputClosedError if the reader has closed the output */
   write(data: string | Uint8Array): Promise<void>;
 }
@@ -183,6 +186,13 @@ function outputStream(stream: NodeJS.WriteStream & { readonly fd: number }): Out
     get columns() {
       // Serial consoles, among others, report a width of 0.
       return stream.columns || DEFAULT_COLUMNS;
+    },
+    get rows() {
+      return stream.rows || undefined;
+    },
+    onResize(listener) {
+      stream.on("resize", listener);
+      return { [Symbol.dispose]: () => void stream.off("resize", listener) };
     },
     async write(data) {
       if (failure !== undefined) throw failure;

@@ -44,6 +44,8 @@ export async function startApi(
       servers: link.servers,
       nodeId: identity.nodeId,
       localMachines: agent,
+      guests: agent,
+      usage: agent.usage,
       localPlane: networks,
       images,
       doctor,

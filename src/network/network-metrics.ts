@@ -5,7 +5,6 @@ import {
   networkSynced,
   networkUpdateFailures,
   vmNetworkDrops,
-  vmNetworkIo,
 } from "#gen/telemetry/metrics.ts";
 import type { Observer, Telemetry } from "#telemetry/port.ts";
 import { tapNameOf } from "./guest-interface.ts";
@@ -29,7 +28,7 @@ export function observeNetworks(
   const failures = metrics.bind(networkUpdateFailures, {});
   const group = metrics.observeGroup({
     name: "networks",
-    metrics: [vmNetworkIo, vmNetworkDrops, networkRuleHits, networkPathState, networkSynced],
+    metrics: [vmNetworkDrops, networkRuleHits, networkPathState, networkSynced],
     intervalMs,
     timeoutMs: 2 * intervalMs,
     collect(observer) {
@@ -59,12 +58,8 @@ function observeNetwork(observer: Observer, { view, open, problem, reading }: Ke
   const drops = (["spoofed", "limited", "refused"] as const).map((set) => [set, dropsOf(reading, set)] as const);
   for (const { id, name, address } of open.router.locals.values()) {
     const tapName = tapNameOf(id);
-    const tap = reading.links.get(tapName);
-    if (tap === undefined) continue;
+    if (!reading.links.has(tapName)) continue;
     const vm = { "blixard.vm.id": id, "blixard.vm.name": name, "blixard.project.name": view.network.project };
-    // What the tap sends, the guest receives.
-    observer.observe(vmNetworkIo, tap.sentBytes, { ...vm, "network.io.direction": "receive" });
-    observer.observe(vmNetworkIo, tap.receivedBytes, { ...vm, "network.io.direction": "transmit" });
     for (const [reason, counts] of drops) {
       const count = counts.get(reason === "refused" ? address : tapName) ?? 0;
       observer.observe(vmNetworkDrops, count, { ...vm, "blixard.network.drop_reason": reason });

@@ -1,9 +1,17 @@
 /**
  * On nodes that are not servers, the API forwards each call unchanged to a server, with the name of the caller, and
- * returns the response. If the server fails before it responds, unary calls go to the next one.
+ * returns the response. If the server fails before it responds, unary calls go to the next one, unless they are
+ * unrepeatable.
  */
-import type { DescMethod, DescService, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import {
+  type DescMethod,
+  type DescService,
+  getOption,
+  type MessageInitShape,
+  type MessageShape,
+} from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
+import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { readDataTime, writeDataTime } from "#wire/data-time.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
@@ -28,16 +36,20 @@ type Message = MessageShape<DescMethod["input"]>;
 
 function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
   const { peers, servers, headersOf } = options;
+  const { role, slow, unrepeatable } = getOption(method, rules);
+  const isLong = role !== CallerRole.NODE && (slow || method.methodKind !== "unary");
+  const transportTo = (server: string, { signal }: HandlerContext) =>
+    peers.transport(server, isLong ? signal : undefined);
   if (method.methodKind === "unary") {
     const unary = method as DescMethod & { readonly methodKind: "unary" };
     return async (input: Message, context: HandlerContext): Promise<MessageInitShape<DescMethod["output"]>> => {
       const request = toRepeatableRequest(method.input, input);
       // A single server gets a second chance: the connection to it may just have closed.
-      for (let remaining = Math.max(2, servers.all.length); ;) {
+      for (let remaining = unrepeatable ? 1 : Math.max(2, servers.all.length); ;) {
         const server = servers.current;
-        const timeoutMs = context.timeoutMs();
+        const timeoutMs = context.timeoutMs() ?? (slow ? 0 : undefined);
         try {
-          const transport = peers.transport(server);
+          const transport = transportTo(server, context);
           const answer = await transport.unary(unary, context.signal, timeoutMs, headersOf(context), request);
           writeDataTime(context.responseHeader, readDataTime(answer.header));
           return answer.message;
@@ -58,7 +70,7 @@ function forwardMethod(method: DescMethod, options: ForwardCallsOptions) {
     const isWatch = method.name.startsWith("Watch");
     const signal = isWatch ? AbortSignal.any([context.signal, servers.untilGivenUp(server)]) : context.signal;
     try {
-      const transport = peers.transport(server);
+      const transport = transportTo(server, context);
       const streaming = method as DescMethod & { readonly methodKind: "bidi_streaming" };
       const { message, header } = await transport.stream(streaming, signal, 0, headersOf(context), messages);
       writeDataTime(context.responseHeader, readDataTime(header));

@@ -1,6 +1,6 @@
 /**
  * Connections to the API of other nodes, over HTTP/2 with mutual TLS. There is one per address, opened by the first
- * call. Pings detect a lost peer within seconds, even while a stream is idle. Callers handle errors.
+ * call, and more for the long calls of users. Pings detect a lost peer within seconds, even while a stream is idle. Callers handle errors.
  */
 import { X509Certificate } from "node:crypto";
 import type { Http2Session } from "node:http2";
@@ -29,9 +29,14 @@ export interface PeerConnectionsOptions {
 }
 
 export interface PeerConnections {
-  /** @param address `host:port`. @throws BlixardError INVALID_ARGUMENT */
-  transport(address: string): Transport;
-  client<S extends DescService>(service: S, address: string): Client<S>;
+  /**
+   * @param address `host:port`
+   * @param until for one long call of a user, which has ended when this is aborted. Such calls have connections of their
+   * own: a connection carries only so many calls, and heartbeats must not wait behind them
+   * @throws BlixardError INVALID_ARGUMENT
+   */
+  transport(address: string, until?: AbortSignal): Transport;
+  client<S extends DescService>(service: S, address: string, until?: AbortSignal): Client<S>;
   /** Opens a separate connection for another protocol (ALPN). It may still be connecting. */
   openTunnel(node: { readonly id: string; readonly address: string }, protocol: string): PeerTunnel;
   close(): void;
@@ -48,10 +53,13 @@ const CONNECT_TIMEOUT_MS = 2_000;
 const PING_INTERVAL_MS = 2_000;
 const UNARY_TIMEOUT_MS = 10_000;
 const MAXIMUM_MESSAGE_BYTES = 64 * 1024 * 1024;
+/** A node accepts 128 on one connection. The others would wait without an error. */
+const CALLS_PER_CONNECTION = 64;
 const WINDOW_BYTES = 4 * 1024 * 1024;
 
 export function createPeerConnections(options: PeerConnectionsOptions): PeerConnections {
   const peers = new Map<string, { readonly transport: Transport; readonly session: PeerSession }>();
+  const pools = new Map<string, (ReturnType<typeof open> & { calls: number })[]>();
 
   function open(text: string) {
     const address = requireAddress(text);
@@ -69,10 +77,19 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
     return { transport, session };
   }
 
-  const peerAt = (address: string) => peers.getOrInsertComputed(address, open);
+  function transportTo(address: string, until: AbortSignal | undefined): Transport {
+    if (until === undefined || until.aborted) return peers.getOrInsertComputed(address, open).transport;
+    const pool = pools.getOrInsert(address, []);
+    const connection = pool.find(({ calls }) => calls < CALLS_PER_CONNECTION) ?? { ...open(address), calls: 0 };
+    if (!pool.includes(connection)) pool.push(connection);
+    connection.calls++;
+    until.addEventListener("abort", () => connection.calls--, { once: true });
+    return connection.transport;
+  }
+
   return {
-    transport: (address) => peerAt(address).transport,
-    client: (service, address) => createClient(service, peerAt(address).transport),
+    transport: transportTo,
+    client: (service, address, until) => createClient(service, transportTo(address, until)),
     openTunnel({ id, address }, protocol) {
       const raw = connectTcp({ ...requireAddress(address), allowHalfOpen: true, noDelay: true });
       raw.on("error", () => undefined);
@@ -82,8 +99,9 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       return { encrypted, raw };
     },
     close() {
-      for (const { session } of peers.values()) session.abort();
+      for (const { session } of [...peers.values(), ...[...pools.values()].flat()]) session.abort();
       peers.clear();
+      pools.clear();
     },
   };
 }

@@ -112,6 +112,8 @@ export interface GuestFigures {
   readonly memory: { readonly totalBytes: number; readonly availableBytes: number };
   /** Those on disks, each once, at most 16. Paths are as commands see them. */
   readonly fileSystems: readonly GuestFileSystem[];
+  /** Totals of its network cards. Absent: unknown. */
+  readonly network?: { readonly receivedBytes: number; readonly sentBytes: number } | undefined;
 }
 
 export interface GuestFileSystem {

@@ -218,6 +218,8 @@ export interface Machine {
   /** Takes effect at once. Idempotent. If this host cannot enforce the CPU limit, it resolves with the reason. */
   setLimits(limits: VmLimits): Promise<string | undefined>;
   usage(): Promise<MachineUsage>;
+  /** `cpuThrottledSeconds` alone, which is cheap enough to read every second. Absent: the driver has no limits. */
+  readonly throttledSeconds?: () => Promise<number | undefined>;
   /** Attaches to the serial console. Several clients may be attached. */
   console(signal: AbortSignal): Promise<MachineConsole>;
   /**
@@ -311,8 +313,12 @@ export interface MachineUsage {
   /** CPU time of the hypervisor process by mode. */
   readonly cpuSeconds: { readonly user: number; readonly system: number };
   readonly memoryResidentBytes: number;
-  /** Reported by the guest's agent. */
-  readonly guestMemory: { readonly totalBytes: number; readonly availableBytes: number } | undefined;
+  /** Time in which its virtual CPUs could have run, but waited for a CPU of the host. Undefined: unknown. */
+  readonly cpuWaitSeconds?: number | undefined;
+  /** Time in which its CPU limit held it back. Undefined: this host cannot limit it. */
+  readonly cpuThrottledSeconds?: number | undefined;
+  /** As the guest sees the direction. Undefined without a tap interface. */
+  readonly network?: { readonly receivedBytes: number; readonly sentBytes: number } | undefined;
   readonly disks: readonly DiskUsage[];
 }
 
@@ -322,6 +328,9 @@ export interface DiskUsage {
   readonly writtenBytes: number;
   readonly readOperations: number;
   readonly writeOperations: number;
+  /** Time that all these operations took together. */
+  readonly readSeconds: number;
+  readonly writeSeconds: number;
 }
 
 export interface MachineConsole extends AsyncDisposable {

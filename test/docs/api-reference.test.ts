@@ -7,11 +7,13 @@ import type { DescService } from "@bufbuild/protobuf";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { OrphanService } from "#gen/api/blixard/v1/orphan_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
+import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
@@ -20,6 +22,8 @@ const document = readFileSync(resolve(import.meta.dirname, "../../docs/reference
 
 const services = [
   VmService,
+  GuestService,
+  UsageService,
   ImageService,
   TemplateService,
   ...allKinds.map((kind) => kind.service),

@@ -107,7 +107,7 @@ test("commands run in the demo image without a key, and files are copied there",
   const run = (...words: string[]) => node.cli(["vm", ...words]);
   const result = await run("exec", "traced", "--", "sh", "-c", "hostname; exit 7");
   assert.deepEqual(result, { exitCode: 7, stdout: "traced\n", stderr: "" });
-  const echo = (bytes: number) => run("exec", "traced", "--", "echo", "x".repeat(bytes - "echo ".length));
+  const echo = (bytes: number) => run("exec", "traced", "--ssh", "--", "echo", "x".repeat(bytes - "echo ".length));
   assert.equal((await echo(9000)).stdout.length, 8996);
   assert.match((await echo(9001)).stderr, /the command has 9001 bytes, and traced takes at most 9000/);
   const file = join(node.directory, "notes");

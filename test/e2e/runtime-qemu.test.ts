@@ -12,7 +12,7 @@ import { connectGuardian } from "#guardian/guardian-client.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive, readIdentity } from "#process/identity.ts";
 import { planChannels, planQemuArguments, type QemuPlan } from "#runtime/qemu/plan/qemu-arguments.ts";
-import type { Machine, MachineUsage } from "#runtime/runtime.ts";
+import type { Machine } from "#runtime/runtime.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import {
   exitOf,
@@ -26,14 +26,6 @@ import {
   useQemuScenes,
 } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-
-/** On a busy machine, the agent may answer too late for the first call. */
-function usageWithGuestMemory(machine: Machine): Promise<MachineUsage> {
-  return waitFor("the usage with the guest's memory", async () => {
-    const usage = await machine.usage();
-    return usage.guestMemory !== undefined && usage;
-  });
-}
 
 describe("the QEMU runtime", () => {
   const bench = useQemuScenes();
@@ -76,9 +68,9 @@ describe("the QEMU runtime", () => {
     );
 
     // Its usage.
-    const usage = await usageWithGuestMemory(machine);
+    const usage = await machine.usage();
     assert.ok(usage.cpuSeconds.user > 0.2 && usage.memoryResidentBytes > 30e6 && usage.uptimeSeconds > 0.5);
-    assert.ok((usage.guestMemory?.totalBytes ?? 0) > 80e6);
+    assert.ok((usage.cpuWaitSeconds ?? 0) > 0);
     assert.deepEqual(
       usage.disks.map((disk) => disk.name),
       ["scratch"],
@@ -123,7 +115,7 @@ describe("the QEMU runtime", () => {
     const readyAgain = await nextEvent(again.events[Symbol.asyncIterator]());
     assert.ok(readyAgain.kind === "ready" && readyAgain.boot?.bootId === ready.boot.bootId);
     assert.ok((await again.usage()).uptimeSeconds > usage.uptimeSeconds);
-    assert.ok((await again.usage()).guestMemory !== undefined, "the guest's agent answers the new daemon");
+    assert.ok((await again.guest.figures(context.signal)).memory.totalBytes > 80e6, "its agent answers the new daemon");
 
     // Readers of the log get output until the end of the guest.
     const following = new AbortController();

@@ -24,7 +24,7 @@ after(async () => {
   await node?.[Symbol.asyncDispose]();
 });
 
-const exec = (...words: string[]) => node.cli(["vm", "exec", "web", "-i", key.path, "--", ...words]);
+const exec = (...words: string[]) => node.cli(["vm", "exec", "web", "--ssh", "-i", key.path, "--", ...words]);
 
 test("a VM with an SSH key is running when its user can log in, and has its name and user data", async () => {
   const userData = join(node.directory, "user-data");
@@ -120,7 +120,7 @@ test("files and folders are copied unchanged in both directions", async () => {
   const content = Buffer.from(Array.from({ length: 300_000 }, (_, index) => (index * index) % 251));
   await writeFile(join(site, "page"), content);
   const copy = async (...paths: string[]): Promise<void> => {
-    const result = await node.cli(["vm", "cp", "-i", key.path, ...paths]);
+    const result = await node.cli(["vm", "cp", "--ssh", "-i", key.path, ...paths]);
     assert.equal(result.exitCode, 0, result.stderr);
   };
   await copy(site, "web:copy");
@@ -134,7 +134,7 @@ test("files and folders are copied unchanged in both directions", async () => {
 
 test("after a login, a command in a guest that answers late has its output and its exit code", async () => {
   using login = await logInSlowly(node);
-  const result = await login.cli(["vm", "exec", "web", "-i", key.path, "--", "sh", "-c", "echo ran; exit 7"]);
+  const result = await login.cli(["vm", "exec", "web", "--ssh", "-i", key.path, "--", "sh", "-c", "echo ran; exit 7"]);
   assert.deepEqual([result.stdout, result.exitCode], ["ran\n", 7], result.stderr);
 });
 

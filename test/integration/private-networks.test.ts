@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import fc from "fast-check";
-import { networkPathState, networkRuleHits, vmNetworkDrops, vmNetworkIo } from "#gen/telemetry/metrics.ts";
+import { networkPathState, networkRuleHits, vmNetworkDrops } from "#gen/telemetry/metrics.ts";
 import type { NetworkRule } from "#model/network/network.ts";
 import { planConnection } from "#model/network/plan-connection.ts";
 import { parseLabelTerm } from "#model/vm/label-term.ts";
@@ -98,7 +98,6 @@ function testBorders(): void {
     assert.equal(await db.call("udp", at(web)), "web sees 10.9.0.12");
     assert.deepEqual((await ipIn(one.machine.path, "link show")).match(/(?<=^\d+: )\w+/gm), ["lo", "lan"]);
     assert.match(await ipIn(one.machine.path, "route show"), /^192\.0\.2\.0\/24 dev lan[^\n]*\n$/);
-    await waitFor("its bytes are counted", async () => (await metric(one, vmNetworkIo, "web", "transmit")) > 0);
   });
 
   it("is sealed from the host, and from a network with the same range", async () => {

@@ -14,8 +14,15 @@ import {
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { createApiServices } from "#api/api-services.ts";
 import type { LogLevelControl } from "#api/handlers/log-level-handler.ts";
-import type { Machines } from "#agent/machines.ts";
-import type { CardinalityReader, ConsensusReader, GuestReceiver, TelemetryDoctor, TraceReader } from "#api/ports.ts";
+import type { Guests, Machines, UsageReader } from "#agent/machines.ts";
+import type {
+  CardinalityReader,
+  ConsensusReader,
+  GuestReceiver,
+  NodeClients,
+  TelemetryDoctor,
+  TraceReader,
+} from "#api/ports.ts";
 import { type Access, createAccess } from "#control/access/access.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "#control/access/certificate-issuer.ts";
 import { roleOfKey } from "#control/access/role-of-key.ts";
@@ -96,6 +103,9 @@ export interface ApiFixtureOptions {
   readonly store?: MemoryKeyValueStore;
   readonly limits?: Partial<ApiLimits>;
   readonly machines?: Machines;
+  readonly guests?: Guests;
+  readonly usage?: UsageReader;
+  readonly nodeClient?: NodeClients;
   readonly planes?: NodePlanes;
   readonly propagators?: readonly PropagatorName[];
   readonly doctor?: TelemetryDoctor;
@@ -116,6 +126,24 @@ export const noMachines: Machines & GuestReceiver = {
   changeSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   appendLog: async () => [],
   receiveGuest: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
+};
+
+export const noGuests: Guests = {
+  runCommand: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
+  files() {
+    throw new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node");
+  },
+};
+
+export const noUsage: UsageReader = {
+  currentVms: async () => [],
+  vmHistory: () => [],
+  currentNode: () => ({ cpus: 2, memoryLimitBytes: 2 ** 30, runningVms: 0, usage: { timeMs: 0 } }),
+  nodeHistory: () => [],
+};
+
+const noNodes: NodeClients = () => {
+  throw new BlixardError("NODE_UNREACHABLE", "there are no other nodes");
 };
 
 export const noPlane = {
@@ -332,6 +360,9 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     imagesAt: async () => [],
     maximumVmsPerNode: 1000,
     machines,
+    guests: options.guests ?? noGuests,
+    usage: options.usage ?? noUsage,
+    nodeClient: options.nodeClient ?? noNodes,
     planes: options.planes ?? noPlane,
     localPlane: noPlane,
     localMachines: { ...noMachines, ...machines },

@@ -84,6 +84,7 @@ class FullLife {
 
   async #useOneVm(): Promise<void> {
     await this.#cli("vm create one --image demo --publish 0:80 --disk name=data,size=16MiB --wait");
+    await this.#cli("vm exec one -- true");
     for (const verb of ["pause", "resume", "suspend", "resume", "stop"]) await this.#cli(`vm ${verb} one --wait`);
     await this.#cli("vm snapshot create one refused");
     // Nobody waits for the first of the two boots, which would be slow without KVM.

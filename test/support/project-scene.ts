@@ -20,9 +20,11 @@ import {
   type ApiFixtureOptions,
   noDiagnosis,
   noDoctor,
+  noGuests,
   noMachines,
   noPlane,
   noSeries,
+  noUsage,
   startApi,
 } from "./api-server.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
@@ -121,6 +123,8 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           ...link,
           nodeId: own.nodeId,
           localMachines: noMachines,
+          guests: noGuests,
+          usage: noUsage,
           localPlane: noPlane,
           images: api.images,
           doctor: noDoctor,

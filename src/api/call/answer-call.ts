@@ -60,7 +60,7 @@ export async function answerCall(
         : describeRefusal(call, await handler({ ...universal, signal: call.abort.signal, body }));
     const sizer = createMessageSizer(framing, (bytes) => measurement.responseSize(bytes));
     await writeResponse(result, response, {
-      stallTimeoutMs: limits.responseStallTimeoutMs,
+      stallTimeoutMs: call.rules.slow ? limits.uploadTimeoutMs : limits.responseStallTimeoutMs,
       onBytes: (bytes) => sizer.add(bytes),
     });
     sizer.end();

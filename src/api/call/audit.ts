@@ -4,6 +4,7 @@
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { StreamRequest, UnaryRequest } from "@connectrpc/connect";
+import type { Command } from "#gen/api/blixard/v1/guest_pb.ts";
 import { LogLevel, type CreateTraceRuleRequest, type SetLogLevelRequest } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import type { CreateVmSnapshotRequest } from "#gen/api/blixard/v1/vm_pb.ts";
 import { audit } from "#gen/telemetry/events.ts";
@@ -28,10 +29,15 @@ export interface CallAudit {
 /** Calls that change nothing are not logged. */
 export function beginAudit(logger: Logger, call: Call | undefined, request: CallRequest): CallAudit {
   if (call?.rules.audited !== true) return { request, accepted: () => undefined };
+  // A command has its effect even if its call fails later.
+  if (!request.stream && call.rules.unrepeatable) {
+    recordAudit(logger, call, request.message);
+    return { request, accepted: () => undefined };
+  }
   if (!request.stream) return { request, accepted: () => recordAudit(logger, call, request.message) };
   let first: MessageShape<DescMessage> | undefined;
-  // A bidirectional stream counts as accepted when it begins.
-  const atOnce = request.method.methodKind === "bidi_streaming";
+  // These streams count as accepted when they begin.
+  const atOnce = request.method.methodKind === "bidi_streaming" || call.rules.unrepeatable;
   const messages = observeFirst(request.message, (message) => {
     first = message;
     if (atOnce) recordAudit(logger, call, message);
@@ -107,6 +113,13 @@ function detailOf(request: MessageShape<DescMessage>): string | undefined {
     case "blixard.v1.RestoreVmSnapshotRequest":
     case "blixard.v1.DeleteVmSnapshotRequest":
       return textOf((request as CreateVmSnapshotRequest).name);
+    case "blixard.v1.ExecRequest":
+    case "blixard.v1.RunCommandRequest":
+      // Only the program, because its arguments may contain secrets.
+      return textOf((fieldsOf(request)["command"] as Command | undefined)?.arguments[0]);
+    case "blixard.v1.ReadFilesRequest":
+    case "blixard.v1.WriteFilesRequest":
+      return textOf(fieldsOf(request)["path"]);
     default:
       return undefined;
   }

@@ -21,9 +21,10 @@ export interface CallShareLimits {
 export interface CallShares {
   /**
    * Reserves a slot for a call. Dispose of the result to release it.
+   * @param isForGuest a server passes on a command or a file of one of its users. These must not displace its own calls
    * @throws BlixardError TOO_MANY_REQUESTS
    */
-  enter(caller: Caller, isStream: boolean): Disposable;
+  enter(caller: Caller, isStream: boolean, isForGuest?: boolean): Disposable;
 }
 
 interface Share extends CallShareLimits {
@@ -46,9 +47,9 @@ export function createCallShares(limits: CallShareLimits): CallShares {
   }
 
   return {
-    enter(caller, isStream) {
+    enter(caller, isStream, isForGuest = false) {
       const keys: string[] = [];
-      for (const { name, maximumCalls, maximumStreamingCalls } of sharesOf(caller, limits)) {
+      for (const { name, maximumCalls, maximumStreamingCalls } of sharesOf(caller, limits, isForGuest)) {
         const kinds: [string, number][] = [[`calls of ${name}`, maximumCalls]];
         if (isStream) kinds.push([`streams of ${name}`, maximumStreamingCalls]);
         for (const [key, maximum] of kinds) {
@@ -62,13 +63,14 @@ export function createCallShares(limits: CallShareLimits): CallShares {
   };
 }
 
-function sharesOf({ listener, principal }: Caller, limits: CallShareLimits): readonly Share[] {
+function sharesOf({ listener, principal }: Caller, limits: CallShareLimits, isForGuest: boolean): readonly Share[] {
   if (listener === "unix") return [{ name: "the unix socket", ...limits }];
   if (principal.kind === "anonymous") {
     return [{ name: "callers without credentials", ...partOf(limits, STRANGERS_PART) }];
   }
   const name = describePrincipal(principal);
-  if (principal.kind === "node") return [{ name, ...nodeShare }];
+  if (principal.kind === "node")
+    return [isForGuest ? { name: `the users of ${name}`, ...limits } : { name, ...nodeShare }];
   const all = { name: "TCP", ...limits };
   return principal.kind === "user" ? [all, { name, ...partOf(limits, USER_PART) }] : [all];
 }

@@ -7,6 +7,7 @@ import type { UniversalHandler } from "@connectrpc/connect/protocol";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { createTurnQueue } from "#base/turns.ts";
+import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
 import { maySee } from "#model/access/principal.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
@@ -77,7 +78,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   function findPlace(caller: Caller, method: DescMethod | undefined): Disposable | Refusal {
     if (draining) return { reason: "shutting_down", error: shuttingDown() };
     try {
-      return shares.enter(caller, isStream(method));
+      return shares.enter(caller, isStream(method), method?.parent === NodeGuestService);
     } catch (error) {
       return { reason: "overload", error: toBlixardError(error) };
     }
@@ -183,12 +184,14 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       draining = true;
       for (const call of active.keys()) {
         const kind = call.method?.methodKind;
-        if (kind === "server_streaming" || kind === "bidi_streaming") call.abort.abort(shuttingDown());
+        if (kind === "server_streaming" || kind === "bidi_streaming" || call.rules.unrepeatable)
+          call.abort.abort(shuttingDown());
       }
     },
     recheckCallers() {
       for (const call of active.keys()) {
-        const refusal = call.refusal === undefined && isStream(call.method) ? call.recheck() : undefined;
+        const lasts = isStream(call.method) || call.rules.unrepeatable;
+        const refusal = call.refusal === undefined && lasts ? call.recheck() : undefined;
         if (refusal !== undefined) call.abort.abort(refusal.error);
       }
     },

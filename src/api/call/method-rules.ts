@@ -12,6 +12,8 @@ export interface CallRules {
   readonly traced: boolean;
   /** It may take as long as an upload. */
   readonly slow: boolean;
+  /** Each call has its effect again, even one that fails. */
+  readonly unrepeatable: boolean;
 }
 
 const requiredRoles: Readonly<Record<number, RequiredRole>> = {
@@ -36,6 +38,7 @@ export const foreignRules: CallRules = {
   audited: false,
   traced: true,
   slow: false,
+  unrepeatable: false,
 };
 /** Load balancers and service managers send no credentials. */
 const PUBLIC_FOREIGN_SERVICES: ReadonlySet<string> = new Set(["grpc.health.v1.Health"]);
@@ -46,7 +49,7 @@ export function rulesOf(method: DescMethod): CallRules {
   if (!service.startsWith("blixard.")) {
     return PUBLIC_FOREIGN_SERVICES.has(service) ? { ...foreignRules, requiredRole: "public" } : foreignRules;
   }
-  const { role, scope, audited, untraced, slow } = getOption(method, rulesOption);
+  const { role, scope, audited, untraced, slow, unrepeatable } = getOption(method, rulesOption);
   const namesProject = method.input.fields.some(({ name }) => name === "project");
   return {
     requiredRole: requiredRoles[role] ?? "node",
@@ -55,5 +58,6 @@ export function rulesOf(method: DescMethod): CallRules {
     audited,
     traced: !untraced,
     slow,
+    unrepeatable,
   };
 }

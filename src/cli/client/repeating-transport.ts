@@ -2,7 +2,9 @@
  * Repeats calls whose connection broke. A cluster has other servers, so commands should not notice when one restarts.
  * Streams cannot be repeated here, but after a broken one, the next call begins on a new connection.
  */
+import { getOption } from "@bufbuild/protobuf";
 import type { Transport } from "@connectrpc/connect";
+import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
 import { isInterrupted } from "#wire/rpc-error.ts";
 
@@ -39,6 +41,7 @@ export function createRepeatingTransport(
           return await used.transport.unary(method, until ?? signal, timeoutMs, header, request, contextValues);
         } catch (error) {
           if ((until ?? signal)?.aborted === true || attempt === MAXIMUM_ATTEMPTS || !isInterrupted(error)) throw error;
+          if (getOption(method, rules).unrepeatable) throw error;
           until ??= endOfRepetitions(signal, timeoutMs ?? defaultTimeoutMs, closed);
           // Another call may have connected again in the meantime.
           const next = current === used ? await used.reconnect(until) : current;

@@ -52,7 +52,7 @@ exit $code
 `;
 
 export function sendFolder(paths: CopyPaths, options: readonly string[]): Successor {
-  const name = nameOf(paths.source);
+  const name = nameOfCopy(paths.source);
   const guest = [
     `command -v tar >/dev/null || exit ${USE_SCP}`,
     `target=${guestPath(paths)}`,
@@ -70,7 +70,7 @@ export function receiveFolder(paths: CopyPaths, options: readonly string[]): Suc
     "echo folder",
     'exec tar -C "$source" -cf - .',
   ];
-  return runScript(RECEIVE, guest, nameOf(paths.path), paths, options);
+  return runScript(RECEIVE, guest, nameOfCopy(paths.path), paths, options);
 }
 
 function runScript(
@@ -86,7 +86,7 @@ function runScript(
 }
 
 /** Name of the copy below an existing folder. */
-function nameOf(path: string): string {
+export function nameOfCopy(path: string): string {
   const name = posix.basename(path);
   return ["", "..", "~"].includes(name) ? "." : name;
 }

@@ -1,6 +1,6 @@
 /**
- * Runs the system's ssh and scp, connected to a guest through the node. Shared by `vm ssh`, `vm exec` and `vm cp`. ssh
- * handles terminals, pipes, signals and exit codes.
+ * Runs the system's ssh and scp, connected to a guest through the node. For `vm ssh`, and for `vm exec` and `vm cp`
+ * without the guest's agent. ssh handles terminals, pipes, signals and exit codes.
  *
  *   ssh ── ProxyCommand: blixard vm ssh-proxy ── API ── node ── the VM's own channel ── sshd
  *
@@ -12,7 +12,7 @@ import { create } from "@bufbuild/protobuf";
 import { type ConnectVmSshRequest, ConnectVmSshRequestSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { quoteForShell } from "#base/shell-words.ts";
-import { anyText, option } from "../command.ts";
+import { anyText, flag, option } from "../command.ts";
 import { usageError } from "../usage-error.ts";
 import type { CommandContext } from "../context.ts";
 import { connectionOptions } from "../node-options.ts";
@@ -26,6 +26,20 @@ export const sshOptions = {
     complete: "file",
   }),
   ...connectionOptions,
+};
+
+/** For commands that prefer the guest's agent. */
+export const agentOrSshOptions = {
+  ssh: flag("Use SSH even if the guest has Blixard's agent."),
+  ...sshOptions,
+  user: option(
+    "NAME",
+    "User in the guest (default: that of a container image, or else that of `blixard vm ssh`).",
+    anyText,
+    {
+      short: "u",
+    },
+  ),
 };
 
 type SshOptionValues = { readonly [Name in keyof typeof sshOptions]: string | undefined };

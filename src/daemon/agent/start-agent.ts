@@ -6,9 +6,11 @@ import { createAgent, type Agent } from "#agent/agent.ts";
 import type { AgentRegistration } from "#agent/control-plane.ts";
 import { observeNode } from "#agent/node/node-metrics.ts";
 import { measureNodeResources, type MeasuredResources } from "#agent/node/node-resources.ts";
-import { observeVmUsage } from "#agent/vm/vm-usage-metrics.ts";
+import { observeVmUsage } from "#agent/usage/vm-usage-metrics.ts";
+import { repeatUntilStopped, succeeds } from "#base/waiting.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
+import { recentUsage } from "#model/usage.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
 import { measureDiskUsage } from "#process/disk-usage.ts";
 import { readDirectoryIdentity } from "#process/directory-identity.ts";
@@ -148,14 +150,23 @@ interface ObservedNode {
 }
 
 function observe(
-  { clock, telemetry, identity }: StartEnvironment,
+  { clock, telemetry, identity, config }: StartEnvironment,
   { agent, resources, capabilities, link }: ObservedNode,
   lifecycle: Lifecycle,
 ): void {
   const groups = new DisposableStack();
   const vms = (): Agent["vms"] => agent.vms;
   groups.use(observePeers(telemetry, identity.nodeId, link.mesh));
-  groups.use(observeVmUsage({ vms, clock, telemetry }));
+  groups.use(observeVmUsage({ vms, recorder: agent.usage, clock, telemetry }));
+  // Usually the collection of these metrics measures the usage.
+  if (!config.observability.metrics.enabled) {
+    const measuring = repeatUntilStopped(clock, async (signal) => {
+      await succeeds(agent.usage.measure(signal));
+      return recentUsage.stepMs;
+    });
+    measuring.start();
+    groups.defer(() => void measuring.stop());
+  }
   groups.use(
     observeNode({
       resources,

@@ -45,6 +45,7 @@ import { createStatusRepository } from "#store/repositories/status-repository.ts
 import type { StoreView } from "#store/cache/store-view.ts";
 import { createTraceRuleRepository } from "#store/repositories/trace-rule-repository.ts";
 import { createVmRepository } from "#store/repositories/vm-repository.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { Clock } from "#base/clock.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import { createTurns } from "#base/turns.ts";
@@ -223,6 +224,13 @@ function createServices(
     imagesAt: (address, signal) => readKeptImages(peers, address, signal),
     maximumVmsPerNode: config.node.maxVms,
     localMachines: agent,
+    guests: agent,
+    usage: agent.usage,
+    nodeClient(service, id, until) {
+      const address = addressOf(id);
+      if (address !== undefined) return peers.client(service, address, until);
+      throw new BlixardError("NODE_UNREACHABLE", `${id} has no address for other nodes`);
+    },
     localPlane: node.networks,
     planes: createClusterNetworks({ nodeId, local: node.networks, peers, addressOf }),
     machines: createClusterMachines({

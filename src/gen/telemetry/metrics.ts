@@ -177,23 +177,6 @@ export const imageStorageUsage = {
   },
 } as const;
 
-/** Bytes that the guest received and sent in its private network, since it started on this node. */
-export const vmNetworkIo = {
-  name: "blixard.vm.network.io",
-  prometheusName: "blixard_vm_network_io_bytes_total",
-  instrument: "counter",
-  unit: "By",
-  valueType: "int",
-  brief: "Bytes that the guest received and sent in its private network, since it started on this node.",
-  attributes: {
-    "blixard.vm.id": { type: "string", requirement: "required" },
-    "blixard.vm.name": { type: "string", requirement: "required" },
-    "blixard.project.name": { type: "string", requirement: "required" },
-    "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
-  },
-  seriesLimit: 50000,
-} as const;
-
 /** Packets from or to the guest that its private network dropped. It returns to 0 after an hour without a drop. */
 export const vmNetworkDrops = {
   name: "blixard.vm.network.drops",
@@ -1823,6 +1806,54 @@ export const vmCpuTime = {
   seriesLimit: 50000,
 } as const;
 
+/** Time in which the VM's virtual CPUs could have run, but waited for a CPU of the host. Guests call it steal time. */
+export const vmCpuWaitTime = {
+  name: "blixard.vm.cpu.wait_time",
+  prometheusName: "blixard_vm_cpu_wait_time_seconds_total",
+  instrument: "counter",
+  unit: "s",
+  valueType: "double",
+  brief: "Time in which the VM's virtual CPUs could have run, but waited for a CPU of the host. Guests call it steal time.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Time in which the VM's CPU limit held it back. Only on hosts that can enforce the limit. */
+export const vmCpuThrottledTime = {
+  name: "blixard.vm.cpu.throttled_time",
+  prometheusName: "blixard_vm_cpu_throttled_time_seconds_total",
+  instrument: "counter",
+  unit: "s",
+  valueType: "double",
+  brief: "Time in which the VM's CPU limit held it back. Only on hosts that can enforce the limit.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Load average of one minute, as the guest's agent reports it. */
+export const vmCpuLoad1m = {
+  name: "blixard.vm.cpu.load_1m",
+  prometheusName: "blixard_vm_cpu_load_1m",
+  instrument: "gauge",
+  unit: "{thread}",
+  valueType: "int",
+  brief: "Load average of one minute, as the guest's agent reports it.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
 /** Virtual CPUs the VM may use. */
 export const vmVcpuLimit = {
   name: "blixard.vm.vcpu.limit",
@@ -1904,6 +1935,59 @@ export const vmDiskOperations = {
     "blixard.project.name": { type: "string", requirement: "required" },
     "blixard.vm.disk_name": { type: "string", requirement: "required" },
     "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Time that the guest's reads and writes took together. Divided by `blixard.vm.disk.operations`, it is their latency. */
+export const vmDiskOperationTime = {
+  name: "blixard.vm.disk.operation_time",
+  prometheusName: "blixard_vm_disk_operation_time_seconds_total",
+  instrument: "counter",
+  unit: "s",
+  valueType: "double",
+  brief: "Time that the guest's reads and writes took together. Divided by `blixard.vm.disk.operations`, it is their latency.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.vm.disk_name": { type: "string", requirement: "required" },
+    "disk.io.direction": { type: "string", requirement: "required", values: attributes["disk.io.direction"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Space in the guest's file systems, as its agent reports it. At most 32 mount points for each run of a guest. */
+export const vmFilesystemUsage = {
+  name: "blixard.vm.filesystem.usage",
+  prometheusName: "blixard_vm_filesystem_usage_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "Space in the guest's file systems, as its agent reports it. At most 32 mount points for each run of a guest.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "system.filesystem.mountpoint": { type: "string", requirement: "required" },
+    "system.filesystem.state": { type: "string", requirement: "required", values: attributes["system.filesystem.state"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Bytes that the guest received and sent. The host counts them in private networks and bridges; in a user network, the guest's agent does. */
+export const vmNetworkIo = {
+  name: "blixard.vm.network.io",
+  prometheusName: "blixard_vm_network_io_bytes_total",
+  instrument: "counter",
+  unit: "By",
+  valueType: "int",
+  brief: "Bytes that the guest received and sent. The host counts them in private networks and bridges; in a user network, the guest's agent does.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "network.io.direction": { type: "string", requirement: "required", values: attributes["network.io.direction"].values },
   },
   seriesLimit: 50000,
 } as const;

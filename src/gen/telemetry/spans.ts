@@ -509,6 +509,23 @@ export const vmSnapshot = {
   },
 } as const;
 
+/** A user's command runs in a guest. The command gets this span as `TRACEPARENT`. */
+export const vmExec = {
+  name: "vm.exec",
+  kind: "internal",
+  brief: "A user's command runs in a guest. The command gets this span as `TRACEPARENT`.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "process.executable.name": { type: "string", requirement: "recommended" },
+    "process.exit.code": { type: "int", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** The node sends a running guest to another node. */
 export const vmMigrate = {
   name: "vm.migrate",

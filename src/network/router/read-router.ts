@@ -26,17 +26,13 @@ interface TableReading {
 interface LinkReading {
   readonly isUp: boolean;
   readonly alias: string | undefined;
-  readonly receivedBytes: number;
-  readonly sentBytes: number;
 }
 
-const bytesSchema = z.object({ bytes: z.number() });
 const linksSchema = z.array(
   z.object({
     ifname: z.string(),
     flags: z.array(z.string()),
     ifalias: z.optional(z.string()),
-    stats64: z.object({ rx: bytesSchema, tx: bytesSchema }),
   }),
 );
 const optionalText = z.optional(z.string());
@@ -61,14 +57,14 @@ const refuse = (tool: string) => (problem: string) =>
 
 /** @throws BlixardError TOOL_FAILED */
 export async function readLinks(tools: NetworkTools): Promise<RouterReading["links"]> {
-  return parseLinks(await tools.run("ip", ["-json", "-statistics", "link", "show"]));
+  return parseLinks(await tools.run("ip", ["-json", "link", "show"]));
 }
 
 function parseLinks(json: string): RouterReading["links"] {
   return new Map(
-    parseJson(linksSchema, json, refuse("ip")).map(({ ifname, flags, ifalias, stats64: { rx, tx } }) => [
+    parseJson(linksSchema, json, refuse("ip")).map(({ ifname, flags, ifalias }) => [
       ifname,
-      { isUp: flags.includes("UP"), alias: ifalias, receivedBytes: rx.bytes, sentBytes: tx.bytes },
+      { isUp: flags.includes("UP"), alias: ifalias },
     ]),
   );
 }
@@ -77,10 +73,7 @@ function parseLinks(json: string): RouterReading["links"] {
 export async function readRouter(tools: NetworkTools): Promise<RouterReading> {
   // Without "table all", a namespace that never had a route is an error.
   const commands = `link show\nroute show table all proto ${ROUTE_PROTOCOL}\n`;
-  const [output, table] = await Promise.all([
-    tools.run("ip", ["-json", "-statistics", "-batch", "-"], commands),
-    readTable(tools),
-  ]);
+  const [output, table] = await Promise.all([tools.run("ip", ["-json", "-batch", "-"], commands), readTable(tools)]);
   const [links = "", routes = ""] = output.split("\n");
   return {
     ...table,

@@ -383,7 +383,6 @@ class SimulatedMachine implements Machine {
       uptimeSeconds: (this.#clock.now() - this.startTimeMs) / 1000,
       cpuSeconds: { user: 0, system: 0 },
       memoryResidentBytes: 0,
-      guestMemory: undefined,
       disks: [],
     };
   }

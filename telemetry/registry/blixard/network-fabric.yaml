@@ -26,21 +26,6 @@ groups:
             - { id: small_mtu, value: small_mtu, brief: Only small packets., stability: development }
             - { id: blocked, value: blocked, brief: Nothing., stability: development }
 
-  - id: metric.blixard.vm.network.io
-    type: metric
-    metric_name: blixard.vm.network.io
-    stability: development
-    brief: Bytes that the guest received and sent in its private network, since it started on this node.
-    instrument: counter
-    unit: By
-    annotations:
-      blixard: { per_vm: true }
-    attributes:
-      - { ref: blixard.vm.id, requirement_level: required }
-      - { ref: blixard.vm.name, requirement_level: required }
-      - { ref: blixard.project.name, requirement_level: required }
-      - { ref: network.io.direction, requirement_level: required }
-
   - id: metric.blixard.vm.network.drops
     type: metric
     metric_name: blixard.vm.network.drops

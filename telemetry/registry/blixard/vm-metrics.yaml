@@ -256,6 +256,48 @@ groups:
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: cpu.mode, requirement_level: required }
 
+  - id: metric.blixard.vm.cpu.wait_time
+    type: metric
+    metric_name: blixard.vm.cpu.wait_time
+    stability: development
+    brief: Time in which the VM's virtual CPUs could have run, but waited for a CPU of the host. Guests call it steal time.
+    instrument: counter
+    unit: s
+    annotations:
+      blixard: { per_vm: true }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+
+  - id: metric.blixard.vm.cpu.throttled_time
+    type: metric
+    metric_name: blixard.vm.cpu.throttled_time
+    stability: development
+    brief: Time in which the VM's CPU limit held it back. Only on hosts that can enforce the limit.
+    instrument: counter
+    unit: s
+    annotations:
+      blixard: { per_vm: true }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+
+  - id: metric.blixard.vm.cpu.load_1m
+    type: metric
+    metric_name: blixard.vm.cpu.load_1m
+    stability: development
+    brief: Load average of one minute, as the guest's agent reports it.
+    instrument: gauge
+    unit: "{thread}"
+    annotations:
+      blixard: { per_vm: true }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+
   - id: metric.blixard.vm.vcpu.limit
     type: metric
     metric_name: blixard.vm.vcpu.limit
@@ -330,6 +372,53 @@ groups:
       - { ref: blixard.project.name, requirement_level: required }
       - { ref: blixard.vm.disk_name, requirement_level: required }
       - { ref: disk.io.direction, requirement_level: required }
+
+  - id: metric.blixard.vm.disk.operation_time
+    type: metric
+    metric_name: blixard.vm.disk.operation_time
+    stability: development
+    brief: Time that the guest's reads and writes took together. Divided by `blixard.vm.disk.operations`, it is their latency.
+    instrument: counter
+    unit: s
+    annotations:
+      blixard: { per_vm: true }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: blixard.vm.disk_name, requirement_level: required }
+      - { ref: disk.io.direction, requirement_level: required }
+
+  - id: metric.blixard.vm.filesystem.usage
+    type: metric
+    metric_name: blixard.vm.filesystem.usage
+    stability: development
+    brief: Space in the guest's file systems, as its agent reports it. At most 32 mount points for each run of a guest.
+    instrument: updowncounter
+    unit: By
+    annotations:
+      blixard: { per_vm: true }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: system.filesystem.mountpoint, requirement_level: required }
+      - { ref: system.filesystem.state, requirement_level: required }
+
+  - id: metric.blixard.vm.network.io
+    type: metric
+    metric_name: blixard.vm.network.io
+    stability: development
+    brief: Bytes that the guest received and sent. The host counts them in private networks and bridges; in a user network, the guest's agent does.
+    instrument: counter
+    unit: By
+    annotations:
+      blixard: { per_vm: true }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+      - { ref: network.io.direction, requirement_level: required }
 
   - id: metric.blixard.vm.usage.age
     type: metric

@@ -194,6 +194,23 @@ groups:
       - ref: blixard.error.code
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
+  - id: span.blixard.vm.exec
+    type: span
+    span_kind: internal
+    stability: development
+    brief: A user's command runs in a guest. The command gets this span as `TRACEPARENT`.
+    annotations:
+      blixard: { span_name: vm.exec }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: process.executable.name
+      - ref: process.exit.code
+      - ref: blixard.error.code
+      - { ref: error.type, requirement_level: { conditionally_required: if the command did not start or was cut off } }
+
   - id: span.blixard.vm.migrate
     type: span
     span_kind: internal

@@ -13,7 +13,6 @@ const usage: MachineUsage = {
   uptimeSeconds: 1,
   cpuSeconds: { user: 1, system: 1 },
   memoryResidentBytes: 1,
-  guestMemory: undefined,
   disks: [],
 };
 

@@ -3,14 +3,16 @@ import { existsSync, statSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { defineCommand, flag } from "../../command.ts";
+import { copyByAgent } from "../../vm/copy-by-agent.ts";
+import { lacksAgent } from "../../vm/vm-exec.ts";
 import { receiveFolder, sendFolder } from "../../vm/copy-folder.ts";
 import type { Successor } from "../../io.ts";
 import { usageError } from "../../usage-error.ts";
-import { connectSshTo, type CopyPath, parseCopyPath, sshOptions } from "../../vm/vm-ssh.ts";
+import { agentOrSshOptions, connectSshTo, type CopyPath, parseCopyPath } from "../../vm/vm-ssh.ts";
 
 export const vmCp = defineCommand({
   description:
-    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts from the user's home directory. Folders are copied with all they contain. It needs what `blixard vm ssh` needs.",
+    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts where `blixard vm exec` does. Folders are copied with all they contain; links in them stay links. A file is replaced only when all its content has arrived. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
   arguments: {
     paths: {
       description: "What to copy, and last where to. Several files or folders are copied into an existing folder.",
@@ -18,7 +20,7 @@ export const vmCp = defineCommand({
       complete: "file",
     },
   },
-  options: { recursive: flag("Has no effect: folders are always copied whole.", { short: "r" }), ...sshOptions },
+  options: { recursive: flag("Has no effect: folders are always copied whole.", { short: "r" }), ...agentOrSshOptions },
   examples: [
     { command: "blixard vm cp ./site web:/srv/www", explanation: "Copy a folder into the guest" },
     { command: "blixard vm cp web:/var/log/syslog .", explanation: "Copy a file out of the guest" },
@@ -31,6 +33,15 @@ export const vmCp = defineCommand({
       return usageError("there is nothing to copy, or no place for it", "Write what to copy, and then where to.");
     const vm = chooseVm(sources, target);
     const folders = target.vm === undefined ? [] : sources.filter(isFolder);
+    if (!options.ssh) {
+      const direction = target.vm === undefined ? "out" : "in";
+      const ends = { sources: sources.map(({ path }) => path), target: target.path };
+      try {
+        return await copyByAgent(context, { vm, user: options.user ?? "", direction, ...ends });
+      } catch (error) {
+        if (!lacksAgent(error)) throw error;
+      }
+    }
     const ssh = await connectSshTo(vm, options, context);
     // Below a folder that does not exist, nothing can be created.
     const into = sources.length === 1 ? target : { ...target, path: `${target.path || "."}/.` };

@@ -1,32 +1,67 @@
 /** `blixard vm exec` */
-import { quoteForShell } from "#base/shell-words.ts";
-import { defineCommand, flag } from "../../command.ts";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { quoteWordsForShell } from "#base/shell-words.ts";
+import { anyText, defineCommand, flag, option, repeatedByKey } from "../../command.ts";
+import { reportFailure } from "../../run-command.ts";
 import { usageError } from "../../usage-error.ts";
-import { connectSshTo, sshOptions } from "../../vm/vm-ssh.ts";
+import { durationMs, keyValue } from "../../values.ts";
+import { execInGuest } from "../../vm/vm-exec.ts";
+import { agentOrSshOptions, connectSshTo } from "../../vm/vm-ssh.ts";
 import { vmArgument } from "./vm-operation.ts";
+
+/** Those of timeout(1) and of ssh, because commands use the small numbers themselves. */
+const TIMED_OUT = 124;
+const CONNECTION_LOST = 255;
 
 export const vmExec = defineCommand({
   description:
-    "The guest gets the words exactly as they are given; no shell interprets them. The exit code is the command's, or 255 when the connection fails or a signal ends the command. A command may have 128 KiB; in container images and the demo image, 9,000 bytes. It needs what `blixard vm ssh` needs.",
+    "The guest gets the words exactly as they are given; no shell interprets them. The exit code is the command's: 128 plus the signal if one ends it, 124 after --timeout, and 255 if the connection is lost. When `blixard vm exec` ends early, the command and all that it has started are killed. The command gets this trace in TRACEPARENT. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
   arguments: {
     vm: vmArgument,
     command: { description: "The command and its arguments, after `--`.", variadic: true, forGuest: true },
   },
   options: {
     tty: flag("Give the command a terminal, for programs such as top.", { short: "t" }),
-    ...sshOptions,
+    env: repeatedByKey("NAME=VALUE", "Environment variable for the command.", keyValue, { short: "e" }),
+    workdir: option(
+      "DIRECTORY",
+      "Working directory (default: that of a container image, or the user's home).",
+      anyText,
+      {
+        short: "w",
+      },
+    ),
+    timeout: option("DURATION", "Kill the command after this time (default: no limit).", durationMs),
+    ...agentOrSshOptions,
   },
   examples: [
     { command: "blixard vm exec web -- systemctl status nginx", explanation: "Run a command in the guest" },
     { command: "blixard vm exec web -- tee notes.txt <notes.txt", explanation: "Pass standard input to a command" },
+    { command: "blixard vm exec web -t -u root -- sh", explanation: "Open a shell as root" },
   ],
-  run: async (context, { vm, command }, { tty, ...options }) => {
+  run: async (context, { vm, command }, { tty, env, workdir, timeout, ssh, ...options }) => {
     if (command.length === 0) usageError("there is no command to run", "Write it after `--`.");
-    const terminal = tty ? ["-t"] : ["-T"];
-    const words = command.map(quoteForShell).join(" ");
-    return {
-      program: "ssh",
-      args: [...terminal, ...(await connectSshTo(vm, options, context, words)), "--", vm, words],
-    };
+    if (!ssh) {
+      const wanted = {
+        arguments: [...command],
+        environment: Object.fromEntries(env.map(({ key, value }) => [key, value])),
+        user: options.user ?? "",
+        directory: workdir ?? "",
+        ...(timeout ? { timeout: durationFromMs(timeout) } : {}),
+      };
+      const outcome = await execInGuest(context, vm, wanted, tty);
+      if (outcome.kind === "exited") return outcome.code;
+      if (outcome.kind === "failed") {
+        const exitCode = outcome.error.code === "DEADLINE_EXCEEDED" ? TIMED_OUT : CONNECTION_LOST;
+        return reportFailure(outcome.error, "table", context.io, exitCode);
+      }
+    }
+    const variables = env.length === 0 ? [] : ["env", ...env.map(({ key, value }) => `${key}=${value}`)];
+    const line = [...(workdir === undefined ? [] : [["cd", "--", workdir]]), [...variables, ...command]]
+      .map(quoteWordsForShell)
+      .join(" && ");
+    const args = [tty ? "-t" : "-T", ...(await connectSshTo(vm, options, context, line)), "--", vm, line];
+    if (!timeout) return { program: "ssh", args };
+    return { program: "timeout", args: ["--foreground", String(timeout / 1000), "ssh", ...args] };
   },
 });

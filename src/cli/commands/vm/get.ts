@@ -1,7 +1,9 @@
 /** `blixard vm get` */
 import { create } from "@bufbuild/protobuf";
+import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { GetVmRequestSchema, GetVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { usageProperties } from "#view/usage-texts.ts";
 import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { vmArgument } from "./vm-operation.ts";
@@ -9,7 +11,7 @@ import { vmDetails } from "./vm-view.ts";
 
 export const vmGet = defineCommand({
   description:
-    "For a pending VM, shows why each node was rejected. After an exit, shows the cause and the last output of the hypervisor.",
+    "For a running VM, shows what it uses; `blixard vm top -o json` has these figures for programs. For a pending VM, shows why each node was rejected. After an exit, shows the cause and the last output of the hypervisor.",
   arguments: { vm: vmArgument },
   options: { ...nodeOptions },
   examples: [
@@ -22,6 +24,11 @@ export const vmGet = defineCommand({
     const response = await vms.getVm(create(GetVmRequestSchema, { vm: name }), { signal });
     const { vm } = response;
     if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
-    await printer.message(GetVmResponseSchema, response, (layout) => vmDetails(vm, io.now(), layout));
+    const hasUsage = printer.format === "table" && vm.status?.startTime !== undefined;
+    // The details matter most when something is wrong, so they do not depend on the figures.
+    const usage = hasUsage
+      ? await (await node.client(UsageService)).getVmUsage({ vm: vm.id }, { signal }).then(usageProperties, () => [])
+      : [];
+    await printer.message(GetVmResponseSchema, response, (layout) => vmDetails(vm, io.now(), layout, usage));
   },
 });

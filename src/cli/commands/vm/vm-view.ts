@@ -64,7 +64,12 @@ export function vmTable(
   return renderTable(withProjectColumn(vmColumns(nowMs), allProjects), vms, layout);
 }
 
-export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly string[] {
+export function vmDetails(
+  vm: Vm,
+  nowMs: number,
+  layout: TableLayout,
+  usage: readonly (readonly [string, string])[] = [],
+): readonly string[] {
   const { status } = vm;
   const exit = status?.lastExit;
   const properties: readonly (readonly [string, string])[] = [
@@ -83,6 +88,7 @@ export function vmDetails(vm: Vm, nowMs: number, layout: TableLayout): readonly 
     ["Node", status?.nodeId ?? ""],
     ["Runs under", joined(status?.driver ?? "", status?.accelerator === "none" ? "" : (status?.accelerator ?? ""))],
     ...specProperties(vm),
+    ...usage,
     ["Address", vm.address],
     ["Checks", checksText(vm)],
     ["Ports", portsText(portsOf(vm))],

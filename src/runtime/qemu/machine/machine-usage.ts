@@ -1,8 +1,13 @@
-/** Resource usage of a machine: on the host from /proc, of its disks from QEMU, in the guest from its agent. */
+/** Resource usage of a machine: on the host from /proc and its control group, of its disks from QEMU. */
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import { CGROUP_ROOT } from "#guardian/control-groups.ts";
+import { tapNameOf } from "#network/guest-interface.ts";
 import { readProcessStat } from "#process/identity.ts";
 import type { DiskUsage, MachineUsage } from "../../runtime.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
 import { isDiskNode } from "../plan/qemu-arguments.ts";
 import { type QmpReply, query } from "../monitor/qmp-query.ts";
 
@@ -10,20 +15,59 @@ import { type QmpReply, query } from "../monitor/qmp-query.ts";
 const TICKS_PER_SECOND = 100;
 const PAGE_BYTES = 4096;
 
+interface MeasuredMachine {
+  readonly vmId: string;
+  /** Undefined: it has ended. */
+  readonly pid: number | undefined;
+  readonly note: Pick<InstanceNote, "disks" | "tapName" | "isInPrivateNetwork">;
+  readonly execute: Execute;
+}
+
 /** @throws BlixardError HYPERVISOR_UNRESPONSIVE if the process has ended */
-export async function readMachineUsage(
-  pid: number | undefined,
-  disks: readonly string[],
-  execute: Execute,
-): Promise<Pick<MachineUsage, "cpuSeconds" | "memoryResidentBytes" | "disks">> {
-  const blockStats = disks.length === 0 ? [] : await query(execute, "query-blockstats");
+export async function readMachineUsage(machine: MeasuredMachine): Promise<Omit<MachineUsage, "uptimeSeconds">> {
+  const { pid, note, execute } = machine;
+  const blockStats = note.disks.length === 0 ? [] : await query(execute, "query-blockstats");
   const stat = pid === undefined ? undefined : readProcessStat(pid);
   if (stat === undefined) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the hypervisor is gone");
   return {
     cpuSeconds: { user: stat.userTicks / TICKS_PER_SECOND, system: stat.systemTicks / TICKS_PER_SECOND },
+    cpuWaitSeconds: await readWaitSeconds(machine),
+    cpuThrottledSeconds: await readThrottledSeconds(pid),
     memoryResidentBytes: stat.residentPages * PAGE_BYTES,
-    disks: usageOfDisks(blockStats, disks),
+    network: await readNetwork(machine),
+    disks: usageOfDisks(blockStats, note.disks),
   };
+}
+
+/** Undefined unless the guest has a control group of its own that can limit it. Source: admin-guide/cgroup-v2. */
+export async function readThrottledSeconds(pid: number | undefined): Promise<number | undefined> {
+  const [, group] = /^0::(.*\/blixard-guests\/.*)$/m.exec(await readText(`/proc/${pid}/cgroup`)) ?? [];
+  if (group === undefined) return undefined;
+  const [, micros] = /^throttled_usec (\d+)$/m.exec(await readText(join(CGROUP_ROOT, group, "cpu.stat"))) ?? [];
+  return micros === undefined ? undefined : Number(micros) / 1e6;
+}
+
+/** Only of the virtual CPUs: other threads come and go, and take their totals along. Source: scheduler/sched-stats. */
+async function readWaitSeconds({ pid, execute }: MeasuredMachine): Promise<number | undefined> {
+  const threadIds = new Set((await query(execute, "query-cpus-fast")).map((cpu) => cpu["thread-id"]));
+  const lines = await Promise.all([...threadIds].map((id) => readText(`/proc/${pid}/task/${id}/schedstat`)));
+  const nanos = lines.reduce((sum, line) => sum + Number(line.split(" ")[1]), 0);
+  return Number.isNaN(nanos) ? undefined : nanos / 1e9;
+}
+
+/** What the tap sends, the guest receives. */
+async function readNetwork({ vmId, pid, note }: MeasuredMachine): Promise<MachineUsage["network"]> {
+  if (note.tapName === undefined && !note.isInPrivateNetwork) return undefined;
+  // The hypervisor runs in the namespace of its tap.
+  const interfaces = await readText(`/proc/${pid}/net/dev`);
+  const [, sent, received] =
+    new RegExp(String.raw`\b${tapNameOf(vmId)}: *(\d+)(?: +\d+){7} +(\d+)`).exec(interfaces) ?? [];
+  return sent === undefined ? undefined : { receivedBytes: Number(received), sentBytes: Number(sent) };
+}
+
+/** Empty if it cannot be read. */
+function readText(path: string): Promise<string> {
+  return readFile(path, "utf8").catch(() => "");
 }
 
 /** CPU time of the hypervisor. 0 if it has ended. */
@@ -48,6 +92,8 @@ function usageOfDisks(blocks: QmpReply<"query-blockstats">, names: readonly stri
       writtenBytes: stats.wr_bytes ?? 0,
       readOperations: stats.rd_operations ?? 0,
       writeOperations: stats.wr_operations ?? 0,
+      readSeconds: (stats.rd_total_time_ns ?? 0) / 1e9,
+      writeSeconds: (stats.wr_total_time_ns ?? 0) / 1e9,
     };
   });
 }

@@ -56,7 +56,7 @@ import {
   planAdoption,
   stepMachine,
 } from "./machine-state.ts";
-import { readMachineUsage } from "./machine-usage.ts";
+import { readMachineUsage, readThrottledSeconds } from "./machine-usage.ts";
 import { openConsole } from "./vm-console.ts";
 
 export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
@@ -240,12 +240,10 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     kill: end.kill,
     setLimits: async (limits) => applyLimits({ instanceId, note, execute, guardian: await client() }, limits),
     async usage() {
-      const [guestMemory, usage] = await Promise.all([
-        agent.memory(),
-        readMachineUsage(state.life === "ended" ? undefined : report.identity?.pid, note.disks, execute),
-      ]);
-      return { ...usage, uptimeSeconds: ageSecondsOf(report), guestMemory };
+      const pid = state.life === "ended" ? undefined : report.identity?.pid;
+      return { ...(await readMachineUsage({ vmId, pid, note, execute })), uptimeSeconds: ageSecondsOf(report) };
     },
+    throttledSeconds: () => readThrottledSeconds(report.identity?.pid),
     ssh: createGuestSsh({ isSupported: note.hasSsh, openChannel, clock }).connect,
     async console(signal) {
       return openConsole({ client: await client(), vmId, instanceId, logDir: directory.root, signal });

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { assertWrongTypesRefused } from "#test/support/wrong-types.ts";
 import { readMachineUsage } from "../machine/machine-usage.ts";
+import { parseInstanceNote } from "../plan/instance-note.ts";
 import { query } from "./qmp-query.ts";
 
 test("a reply of QEMU with a wrong type is an error that names the command and the field", async () => {
@@ -14,7 +15,13 @@ test("a reply of QEMU with a wrong type is an error that names the command and t
 test("no reply of QEMU makes a VM's usage anything but numbers", async () => {
   const stats = { rd_bytes: 1, wr_bytes: 2, rd_operations: 3, wr_operations: 4 };
   await assertWrongTypesRefused([{ "node-name": "disk0", stats }], "HYPERVISOR_FAILED", async (json) => {
-    const { disks } = await readMachineUsage(process.pid, ["root"], async () => JSON.parse(json || "null"));
+    const execute = async (command: string) => (command === "query-blockstats" ? JSON.parse(json || "null") : []);
+    const { disks } = await readMachineUsage({
+      vmId: "a",
+      pid: process.pid,
+      note: parseInstanceNote({ disks: ["root"] }),
+      execute,
+    });
     for (const { name: _name, ...counts } of disks) assert.ok(Object.values(counts).every(Number.isInteger));
   });
 });

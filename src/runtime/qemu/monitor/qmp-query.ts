@@ -37,10 +37,20 @@ const replies = {
     z.object({
       ...blockTree.shape,
       qdev: text,
-      stats: z.optional(z.object({ rd_bytes: count, wr_bytes: count, rd_operations: count, wr_operations: count })),
+      stats: z.optional(
+        z.object({
+          rd_bytes: count,
+          wr_bytes: count,
+          rd_operations: count,
+          wr_operations: count,
+          rd_total_time_ns: count,
+          wr_total_time_ns: count,
+        }),
+      ),
     }),
   ),
   "query-chardev": z.array(z.object({ label: z.string(), "frontend-open": z.boolean() })),
+  "query-cpus-fast": z.array(z.object({ "thread-id": z.number() })),
   "query-iothreads": z.array(z.object({ id: z.string() })),
   "query-jobs": z.array(z.object({ id: z.string(), status: z.string(), error: text })),
   "query-migrate": z.object({

@@ -13,14 +13,14 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/guest.proto.
  */
 export const file_blixard_v1_guest: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2d1ZXN0LnByb3RvEgpibGl4YXJkLnYxItgBCgdDb21tYW5kEhEKCWFyZ3VtZW50cxgBIAMoCRI5CgtlbnZpcm9ubWVudBgCIAMoCzIkLmJsaXhhcmQudjEuQ29tbWFuZC5FbnZpcm9ubWVudEVudHJ5EgwKBHVzZXIYAyABKAkSEQoJZGlyZWN0b3J5GAQgASgJEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24aMgoQRW52aXJvbm1lbnRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIi0KDFRlcm1pbmFsU2l6ZRIPCgdjb2x1bW5zGAEgASgNEgwKBHJvd3MYAiABKA0iKwoLQ29tbWFuZEV4aXQSDAoEY29kZRgBIAEoDRIOCgZzaWduYWwYAiABKAkitwEKC0V4ZWNSZXF1ZXN0EiYKBXN0YXJ0GAEgASgLMhUuYmxpeGFyZC52MS5FeGVjU3RhcnRIABIPCgVzdGRpbhgCIAEoDEgAEhUKC2Nsb3NlX3N0ZGluGAMgASgISAASEAoGc2lnbmFsGAQgASgJSAASKgoGcmVzaXplGAUgASgLMhguYmxpeGFyZC52MS5UZXJtaW5hbFNpemVIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiaQoJRXhlY1N0YXJ0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSKgoIdGVybWluYWwYAyABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZSKQAQoMRXhlY1Jlc3BvbnNlEioKB3N0YXJ0ZWQYASABKAsyFy5ibGl4YXJkLnYxLkV4ZWNTdGFydGVkSAASEAoGc3Rkb3V0GAIgASgMSAASEAoGc3RkZXJyGAMgASgMSAASJwoEZXhpdBgEIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXRIAEIHCgVldmVudCINCgtFeGVjU3RhcnRlZCJlChFSdW5Db21tYW5kUmVxdWVzdBIKCgJ2bRgBIAEoCRIkCgdjb21tYW5kGAIgASgLMhMuYmxpeGFyZC52MS5Db21tYW5kEg0KBXN0ZGluGAMgASgMEg8KB3Byb2plY3QYDyABKAkibgoSUnVuQ29tbWFuZFJlc3BvbnNlEiUKBGV4aXQYASABKAsyFy5ibGl4YXJkLnYxLkNvbW1hbmRFeGl0Eg4KBnN0ZG91dBgCIAEoDBIOCgZzdGRlcnIYAyABKAwSEQoJdHJ1bmNhdGVkGAQgASgIIq4BCglGaWxlRW50cnkSDAoEcGF0aBgBIAEoCRIiCgRraW5kGAIgASgOMhQuYmxpeGFyZC52MS5GaWxlS2luZBIRCgRtb2RlGAMgASgNSACIAQESDgoGdGFyZ2V0GAQgASgJEhIKCnNpemVfYnl0ZXMYBSABKAQSLwoLbW9kaWZ5X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgcKBV9tb2RlIoIBChBSZWFkRmlsZXNSZXF1ZXN0EgoKAnZtGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEdXNlchgDIAEoCRISCgVkZXB0aBgEIAEoDUgAiAEBEhcKD3dpdGhvdXRfY29udGVudBgFIAEoCBIPCgdwcm9qZWN0GA8gASgJQggKBl9kZXB0aCJnChFSZWFkRmlsZXNSZXNwb25zZRImCgVlbnRyeRgBIAEoCzIVLmJsaXhhcmQudjEuRmlsZUVudHJ5SAASDgoEZGF0YRgCIAEoDEgAEhEKB2ZhaWx1cmUYAyABKAlIAEIHCgVldmVudCKsAQoRV3JpdGVGaWxlc1JlcXVlc3QSLAoFc3RhcnQYASABKAsyGy5ibGl4YXJkLnYxLldyaXRlRmlsZXNTdGFydEgAEiYKBWVudHJ5GAIgASgLMhUuYmxpeGFyZC52MS5GaWxlRW50cnlIABIOCgRkYXRhGAMgASgMSAASFQoLZW5kX29mX2ZpbGUYBCABKAhIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiOQoPV3JpdGVGaWxlc1N0YXJ0EgoKAnZtGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEdXNlchgDIAEoCSIUChJXcml0ZUZpbGVzUmVzcG9uc2UqewoIRmlsZUtpbmQSGQoVRklMRV9LSU5EX1VOU1BFQ0lGSUVEEAASEgoORklMRV9LSU5EX0ZJTEUQARIXChNGSUxFX0tJTkRfRElSRUNUT1JZEAISEgoORklMRV9LSU5EX0xJTksQAxITCg9GSUxFX0tJTkRfT1RIRVIQBDLiAgoMR3Vlc3RTZXJ2aWNlEkcKBEV4ZWMSFy5ibGl4YXJkLnYxLkV4ZWNSZXF1ZXN0GhguYmxpeGFyZC52MS5FeGVjUmVzcG9uc2UiCPrKGAQIAxABKAEwARJaCgpSdW5Db21tYW5kEh0uYmxpeGFyZC52MS5SdW5Db21tYW5kUmVxdWVzdBoeLmJsaXhhcmQudjEuUnVuQ29tbWFuZFJlc3BvbnNlIg36yhgJCAMQASAB8AYBElQKCVJlYWRGaWxlcxIcLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVxdWVzdBodLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVzcG9uc2UiCPrKGAQIAxABMAESVwoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSII+soYBAgDEAEoAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2d1ZXN0LnByb3RvEgpibGl4YXJkLnYxItgBCgdDb21tYW5kEhEKCWFyZ3VtZW50cxgBIAMoCRI5CgtlbnZpcm9ubWVudBgCIAMoCzIkLmJsaXhhcmQudjEuQ29tbWFuZC5FbnZpcm9ubWVudEVudHJ5EgwKBHVzZXIYAyABKAkSEQoJZGlyZWN0b3J5GAQgASgJEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24aMgoQRW52aXJvbm1lbnRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIi0KDFRlcm1pbmFsU2l6ZRIPCgdjb2x1bW5zGAEgASgNEgwKBHJvd3MYAiABKA0iKwoLQ29tbWFuZEV4aXQSDAoEY29kZRgBIAEoDRIOCgZzaWduYWwYAiABKAkitwEKC0V4ZWNSZXF1ZXN0EiYKBXN0YXJ0GAEgASgLMhUuYmxpeGFyZC52MS5FeGVjU3RhcnRIABIPCgVzdGRpbhgCIAEoDEgAEhUKC2Nsb3NlX3N0ZGluGAMgASgISAASEAoGc2lnbmFsGAQgASgJSAASKgoGcmVzaXplGAUgASgLMhguYmxpeGFyZC52MS5UZXJtaW5hbFNpemVIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiaQoJRXhlY1N0YXJ0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSKgoIdGVybWluYWwYAyABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZSKQAQoMRXhlY1Jlc3BvbnNlEioKB3N0YXJ0ZWQYASABKAsyFy5ibGl4YXJkLnYxLkV4ZWNTdGFydGVkSAASEAoGc3Rkb3V0GAIgASgMSAASEAoGc3RkZXJyGAMgASgMSAASJwoEZXhpdBgEIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXRIAEIHCgVldmVudCINCgtFeGVjU3RhcnRlZCJlChFSdW5Db21tYW5kUmVxdWVzdBIKCgJ2bRgBIAEoCRIkCgdjb21tYW5kGAIgASgLMhMuYmxpeGFyZC52MS5Db21tYW5kEg0KBXN0ZGluGAMgASgMEg8KB3Byb2plY3QYDyABKAkibgoSUnVuQ29tbWFuZFJlc3BvbnNlEiUKBGV4aXQYASABKAsyFy5ibGl4YXJkLnYxLkNvbW1hbmRFeGl0Eg4KBnN0ZG91dBgCIAEoDBIOCgZzdGRlcnIYAyABKAwSEQoJdHJ1bmNhdGVkGAQgASgIIq4BCglGaWxlRW50cnkSDAoEcGF0aBgBIAEoCRIiCgRraW5kGAIgASgOMhQuYmxpeGFyZC52MS5GaWxlS2luZBIRCgRtb2RlGAMgASgNSACIAQESDgoGdGFyZ2V0GAQgASgJEhIKCnNpemVfYnl0ZXMYBSABKAQSLwoLbW9kaWZ5X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgcKBV9tb2RlIoIBChBSZWFkRmlsZXNSZXF1ZXN0EgoKAnZtGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEdXNlchgDIAEoCRISCgVkZXB0aBgEIAEoDUgAiAEBEhcKD3dpdGhvdXRfY29udGVudBgFIAEoCBIPCgdwcm9qZWN0GA8gASgJQggKBl9kZXB0aCKAAQoRUmVhZEZpbGVzUmVzcG9uc2USJgoFZW50cnkYASABKAsyFS5ibGl4YXJkLnYxLkZpbGVFbnRyeUgAEg4KBGRhdGEYAiABKAxIABIqCgdmYWlsdXJlGAMgASgLMhcuYmxpeGFyZC52MS5GaWxlRmFpbHVyZUgAQgcKBWV2ZW50IiwKC0ZpbGVGYWlsdXJlEgwKBHBhdGgYASABKAkSDwoHbWVzc2FnZRgCIAEoCSKsAQoRV3JpdGVGaWxlc1JlcXVlc3QSLAoFc3RhcnQYASABKAsyGy5ibGl4YXJkLnYxLldyaXRlRmlsZXNTdGFydEgAEiYKBWVudHJ5GAIgASgLMhUuYmxpeGFyZC52MS5GaWxlRW50cnlIABIOCgRkYXRhGAMgASgMSAASFQoLZW5kX29mX2ZpbGUYBCABKAhIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiOQoPV3JpdGVGaWxlc1N0YXJ0EgoKAnZtGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEdXNlchgDIAEoCSIUChJXcml0ZUZpbGVzUmVzcG9uc2UqewoIRmlsZUtpbmQSGQoVRklMRV9LSU5EX1VOU1BFQ0lGSUVEEAASEgoORklMRV9LSU5EX0ZJTEUQARIXChNGSUxFX0tJTkRfRElSRUNUT1JZEAISEgoORklMRV9LSU5EX0xJTksQAxITCg9GSUxFX0tJTkRfT1RIRVIQBDLpAgoMR3Vlc3RTZXJ2aWNlEkkKBEV4ZWMSFy5ibGl4YXJkLnYxLkV4ZWNSZXF1ZXN0GhguYmxpeGFyZC52MS5FeGVjUmVzcG9uc2UiCvrKGAYIAxABIAEoATABEloKClJ1bkNvbW1hbmQSHS5ibGl4YXJkLnYxLlJ1bkNvbW1hbmRSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SdW5Db21tYW5kUmVzcG9uc2UiDfrKGAkIAxABIAHwBgESVgoJUmVhZEZpbGVzEhwuYmxpeGFyZC52MS5SZWFkRmlsZXNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5SZWFkRmlsZXNSZXNwb25zZSIK+soYBggDEAEgATABEloKCldyaXRlRmlsZXMSHS5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5Xcml0ZUZpbGVzUmVzcG9uc2UiC/rKGAcIAxAB8AYBKAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Command
  */
 export type Command = Message<"blixard.v1.Command"> & {
   /**
-   * The program and its arguments. No shell reads them. At most 1,024 words; with the environment at most 120 KiB.
+   * The program and its arguments. No shell reads them. At most 4,096 words; with the environment at most 120 KiB.
    *
    * @generated from field: repeated string arguments = 1;
    */
@@ -143,7 +143,7 @@ export type ExecRequest = Message<"blixard.v1.ExecRequest"> & {
     case: "closeStdin";
   } | {
     /**
-     * Sends a signal to the command, such as "SIGINT".
+     * Sends a signal to the command, such as "SIGINT". It waits behind input that the command does not read.
      *
      * @generated from field: string signal = 4;
      */
@@ -463,11 +463,11 @@ export type ReadFilesResponse = Message<"blixard.v1.ReadFilesResponse"> & {
     case: "data";
   } | {
     /**
-     * Why the last entry is incomplete, such as "permission denied". The call goes on with the next one.
+     * An entry below the path of the call is incomplete. The call goes on with the next one.
      *
-     * @generated from field: string failure = 3;
+     * @generated from field: blixard.v1.FileFailure failure = 3;
      */
-    value: string;
+    value: FileFailure;
     case: "failure";
   } | { case: undefined; value?: undefined };
 };
@@ -478,6 +478,30 @@ export type ReadFilesResponse = Message<"blixard.v1.ReadFilesResponse"> & {
  */
 export const ReadFilesResponseSchema: GenMessage<ReadFilesResponse> = /*@__PURE__*/
   messageDesc(file_blixard_v1_guest, 11);
+
+/**
+ * @generated from message blixard.v1.FileFailure
+ */
+export type FileFailure = Message<"blixard.v1.FileFailure"> & {
+  /**
+   * @generated from field: string path = 1;
+   */
+  path: string;
+
+  /**
+   * Such as "permission denied".
+   *
+   * @generated from field: string message = 2;
+   */
+  message: string;
+};
+
+/**
+ * Describes the message blixard.v1.FileFailure.
+ * Use `create(FileFailureSchema)` to create a new message.
+ */
+export const FileFailureSchema: GenMessage<FileFailure> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_guest, 12);
 
 /**
  * @generated from message blixard.v1.WriteFilesRequest
@@ -531,7 +555,7 @@ export type WriteFilesRequest = Message<"blixard.v1.WriteFilesRequest"> & {
  * Use `create(WriteFilesRequestSchema)` to create a new message.
  */
 export const WriteFilesRequestSchema: GenMessage<WriteFilesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 12);
+  messageDesc(file_blixard_v1_guest, 13);
 
 /**
  * @generated from message blixard.v1.WriteFilesStart
@@ -564,7 +588,7 @@ export type WriteFilesStart = Message<"blixard.v1.WriteFilesStart"> & {
  * Use `create(WriteFilesStartSchema)` to create a new message.
  */
 export const WriteFilesStartSchema: GenMessage<WriteFilesStart> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 13);
+  messageDesc(file_blixard_v1_guest, 14);
 
 /**
  * @generated from message blixard.v1.WriteFilesResponse
@@ -577,7 +601,7 @@ export type WriteFilesResponse = Message<"blixard.v1.WriteFilesResponse"> & {
  * Use `create(WriteFilesResponseSchema)` to create a new message.
  */
 export const WriteFilesResponseSchema: GenMessage<WriteFilesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 14);
+  messageDesc(file_blixard_v1_guest, 15);
 
 /**
  * @generated from enum blixard.v1.FileKind

@@ -42,7 +42,7 @@ export type MethodRules = Message<"blixard.v1.MethodRules"> & {
   untraced: boolean;
 
   /**
-   * The call may take as long as an upload.
+   * The call may take as long as an upload. If it has a stream of responses, the caller may stop reading for as long.
    *
    * @generated from field: bool slow = 4;
    */
@@ -56,7 +56,8 @@ export type MethodRules = Message<"blixard.v1.MethodRules"> & {
   scope: MethodScope;
 
   /**
-   * Each call has its effect again, so nodes and clients never send it a second time.
+   * Each call has its effect again, even one that fails. Nodes and clients never send it a second time, it is audited
+   * when it begins, and it ends when its caller loses access.
    *
    * @generated from field: bool unrepeatable = 110;
    */

@@ -23,7 +23,7 @@ export const file_blixard_v1_usage: GenFile = /*@__PURE__*/
  */
 export type Usage = Message<"blixard.v1.Usage"> & {
   /**
-   * End of the interval.
+   * When it was measured. In a history: when the step begins.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
@@ -298,7 +298,7 @@ export const GetVmUsageRequestSchema: GenMessage<GetVmUsageRequest> = /*@__PURE_
  */
 export type GetVmUsageResponse = Message<"blixard.v1.GetVmUsageResponse"> & {
   /**
-   * Absent while no guest runs.
+   * Absent while no guest runs, or its node does not answer.
    *
    * @generated from field: blixard.v1.VmUsage current = 1;
    */

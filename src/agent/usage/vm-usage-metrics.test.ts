@@ -1,30 +1,67 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { vmCpuTime, vmDiskIo, vmDiskOperations, vmMemoryUsage, vmUptime, vmUsageAge } from "#gen/telemetry/metrics.ts";
-import type { MachineUsage } from "#runtime/runtime.ts";
+import {
+  vmCpuTime,
+  vmCpuWaitTime,
+  vmDiskIo,
+  vmDiskOperations,
+  vmDiskOperationTime,
+  vmFilesystemUsage,
+  vmMemoryUsage,
+  vmNetworkIo,
+  vmUptime,
+  vmUsageAge,
+} from "#gen/telemetry/metrics.ts";
+import type { Clock } from "#base/clock.ts";
+import type { GuestFigures } from "#runtime/guest-channel.ts";
+import type { Machine, MachineUsage } from "#runtime/runtime.ts";
 import type { Metrics, Observer } from "#telemetry/port.ts";
 import { aMachine, anAssignment } from "#test/support/agent-fixtures.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
 import type { AgentVm } from "../agent.ts";
+import { readHostTotals } from "./host-totals.ts";
+import { createUsageRecorder } from "./usage-recorder.ts";
 import { observeVmUsage } from "./vm-usage-metrics.ts";
 
 const usage = (cpu: number): MachineUsage => ({
   uptimeSeconds: 1,
   cpuSeconds: { user: cpu, system: 1 },
   memoryResidentBytes: 4096,
-  guestMemory: { totalBytes: 1000, availableBytes: 400 },
-  disks: [{ name: "root", readBytes: 1, writtenBytes: 2, readOperations: 3, writeOperations: 4 }],
+  cpuWaitSeconds: 2,
+  disks: [
+    {
+      name: "root",
+      readBytes: 1,
+      writtenBytes: 2,
+      readOperations: 3,
+      writeOperations: 4,
+      readSeconds: 0,
+      writeSeconds: 0.5,
+    },
+  ],
 });
+
+const figures: GuestFigures = {
+  load: [1.5, 0, 0],
+  memory: { totalBytes: 1000, availableBytes: 400 },
+  fileSystems: [{ mountPoint: "/", device: "vda", type: "ext4", totalBytes: 100, usedBytes: 30, availableBytes: 60 }],
+  network: { receivedBytes: 7, sentBytes: 8 },
+};
+
+function withFigures(machine: Machine): Machine {
+  machine.guest.figures = async () => figures;
+  return machine;
+}
 
 const vm = (vmId: string, ask: () => Promise<MachineUsage>): AgentVm => ({
   vmId,
   project: "default",
   vmName: vmId,
-  status: aStatus({ vmId }),
+  status: aStatus({ vmId, state: "running" }),
   assignment: anAssignment({ vmId }),
-  machine: aMachine({ vmId, usage: ask }),
+  machine: withFigures(aMachine({ vmId, usage: ask })),
 });
 const series = (vmId: string) => ({
   "blixard.project.name": "default",
@@ -32,17 +69,21 @@ const series = (vmId: string) => ({
   "blixard.vm.name": vmId,
 });
 
+function recording(vms: readonly AgentVm[], clock: Clock) {
+  return { vms: () => vms, clock, recorder: createUsageRecorder({ vms: () => vms, readHost: readHostTotals, clock }) };
+}
+
 function createBench(vms: AgentVm[]) {
   const clock = createManualClock();
   const telemetry = createMemoryTelemetry();
-  const group = observeVmUsage({ vms: () => vms, clock, telemetry, vmTimeoutMs: 100 });
+  const group = observeVmUsage({ ...recording(vms, clock), telemetry });
   return {
     clock,
     telemetry,
     group,
     async collect() {
       const collected = telemetry.collect();
-      await clock.advance(200);
+      await clock.advance(2500);
       await collected;
     },
   };
@@ -59,6 +100,11 @@ describe("usage metrics of VMs", () => {
     );
     const written = { ...series("a"), "blixard.vm.disk_name": "root", "disk.io.direction": "write" } as const;
     assert.equal(bench.telemetry.value(vmDiskIo, written), 2);
+    assert.equal(bench.telemetry.value(vmDiskOperationTime, written), 0.5);
+    assert.equal(bench.telemetry.value(vmCpuWaitTime, series("a")), 2);
+    assert.equal(bench.telemetry.value(vmNetworkIo, { ...series("a"), "network.io.direction": "transmit" }), 8);
+    const reserved = { "system.filesystem.mountpoint": "/", "system.filesystem.state": "reserved" } as const;
+    assert.equal(bench.telemetry.value(vmFilesystemUsage, { ...series("a"), ...reserved }), 10);
     assert.ok((bench.telemetry.value(vmUptime, series("a")) ?? 0) >= 1000);
   });
 
@@ -74,7 +120,7 @@ describe("usage metrics of VMs", () => {
     await bench.collect();
     assert.equal(bench.telemetry.value(vmCpuTime, { ...series("a"), "cpu.mode": "user" }), 5, "the last value stays");
     assert.ok((bench.telemetry.value(vmUsageAge, series("a")) ?? 0) >= 10);
-    assert.ok((bench.telemetry.value(vmUsageAge, series("b")) ?? 9) < 1);
+    assert.ok((bench.telemetry.value(vmUsageAge, series("b")) ?? 9) < 3);
   });
 
   test("count since the guest started, which may have been before the node did", async () => {
@@ -93,7 +139,7 @@ describe("usage metrics of VMs", () => {
       },
     };
     const running = vm("a", async () => usage(5));
-    observeVmUsage({ vms: () => [running], clock: createManualClock(), telemetry: { ...telemetry, metrics } });
+    observeVmUsage({ ...recording([running], createManualClock()), telemetry: { ...telemetry, metrics } });
     await collected;
     for (const total of [vmCpuTime, vmDiskIo, vmDiskOperations]) {
       assert.equal(starts.get(total.name), running.machine?.startTimeMs);

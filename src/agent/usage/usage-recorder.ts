@@ -1,0 +1,222 @@
+/**
+ * Measures what this node and its VMs use, and keeps the last hours. Metrics, the API and the guests' telemetry share
+ * one reading. Each VM has its own deadline, so a hypervisor or a guest that hangs delays no other.
+ *
+ *   measure ─► totals of each machine and guest ─► figures since the last reading ─► rings
+ */
+import type { Clock } from "#base/clock.ts";
+import { createSlots } from "#base/slots.ts";
+import { atMost, withDeadline } from "#base/waiting.ts";
+import { type NodeUsage, olderUsage, recentUsage, type UsagePoint, type VmUsage } from "#model/usage.ts";
+import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
+import type { GuestFigures } from "#runtime/guest-channel.ts";
+import type { Machine } from "#runtime/runtime.ts";
+import type { UsageReader } from "../machines.ts";
+import { type HostTotals, nodeUsageBetween, type VmTotals, vmUsageBetween } from "./usage-rates.ts";
+import { UsageRing } from "./usage-ring.ts";
+
+export interface MeasuredVm {
+  readonly vmId: string;
+  readonly vmName: string;
+  readonly project: string;
+  readonly status: VmStatus;
+  readonly assignment: VmAssignment | undefined;
+  readonly machine: Machine | undefined;
+}
+
+export interface UsageRecorderOptions {
+  readonly vms: () => readonly MeasuredVm[];
+  readonly readHost: () => HostTotals;
+  readonly clock: Clock;
+}
+
+export interface VmReading extends VmTotals {
+  readonly vm: MeasuredVm;
+  readonly timeMs: number;
+}
+
+export interface UsageRecorder extends UsageReader {
+  /** Call it once in each step of `recentUsage`. */
+  measure(signal: AbortSignal): Promise<void>;
+  /** Of the guest that runs now. */
+  lastReading(vm: MeasuredVm): VmReading | undefined;
+  onReading(listener: (reading: VmReading) => void): Disposable;
+}
+
+/** What is known of one run of a guest. */
+interface Run {
+  last?: VmReading & { readonly monotonicMs: number; readonly point: UsagePoint };
+  /** A hypervisor or guest that hangs is asked again only after it has answered. */
+  measuring?: Promise<void> | undefined;
+  isAskingGuest?: boolean;
+  guest?: GuestFigures | undefined;
+  /** Of all readings. */
+  readonly mountPoints: Set<string>;
+}
+
+const CONCURRENT_QUESTIONS = 16;
+const VM_TIMEOUT_MS = 2000;
+/** A later answer of a guest belongs to the next reading. */
+const GUEST_WAIT_MS = 250;
+const GUEST_TIMEOUT_MS = 20_000;
+/** Rates over a shorter time would be mostly noise. */
+const MINIMUM_INTERVAL_MS = 1000;
+/** The figures of a hypervisor that hangs are shown as current for this long. */
+const CURRENT_MS = 3 * recentUsage.stepMs;
+/** A node keeps the history of VMs that have left it, because a server puts the parts together. */
+const MAXIMUM_ABSENT_VMS = 256;
+/** A guest chooses these names, and each one is a series of metrics. */
+const MAXIMUM_MOUNT_POINTS = 32;
+const MOUNT_POINT = /^\/[^\p{C}]{0,127}$/u;
+
+export function createUsageRecorder({ vms, readHost, clock }: UsageRecorderOptions): UsageRecorder {
+  const runs = new WeakMap<Machine, Run>();
+  /** By the ID of the VM. The one that was measured longest ago is first. */
+  const histories = new Map<string, { readonly ring: UsageRing; readonly timeMs: number }>();
+  const listeners = new Set<(reading: VmReading) => void>();
+  const questions = createSlots(CONCURRENT_QUESTIONS);
+  const nodeRing = new UsageRing();
+  let host: { readonly totals: HostTotals; readonly monotonicMs: number; readonly current: NodeUsage } | undefined;
+
+  const assigned = (): readonly MeasuredVm[] => vms().filter((vm) => vm.assignment !== undefined);
+  const runOf = (machine: Machine): Run => runs.getOrInsertComputed(machine, () => ({ mountPoints: new Set() }));
+
+  async function askGuest(machine: Machine, run: Run): Promise<void> {
+    if (run.isAskingGuest === true) return;
+    run.isAskingGuest = true;
+    const answered = withDeadline(clock, GUEST_TIMEOUT_MS, undefined, (signal) => machine.guest.figures(signal))
+      .then((figures) => withKnownMountPoints(figures, run.mountPoints))
+      // Many guests have no agent.
+      .catch(() => undefined)
+      .then((guest) => void Object.assign(run, { guest, isAskingGuest: false }));
+    await atMost(clock, GUEST_WAIT_MS, answered);
+  }
+
+  async function read(vm: MeasuredVm, machine: Machine, run: Run): Promise<void> {
+    if (vm.status.state === "running") await askGuest(machine, run);
+    else run.guest = undefined;
+    const totals = { usage: await machine.usage(), guest: run.guest };
+    const [timeMs, monotonicMs] = [clock.now(), clock.monotonicMs()];
+    const intervalMs = run.last === undefined ? timeMs - machine.startTimeMs : monotonicMs - run.last.monotonicMs;
+    const before = run.last ?? (intervalMs <= CURRENT_MS ? totalsAtStart(totals) : undefined);
+    const point = { ...vmUsageBetween(before, totals, intervalMs / 1000), timeMs };
+    run.last = { ...totals, vm, timeMs, monotonicMs, point };
+    const ring = histories.get(vm.vmId)?.ring ?? new UsageRing();
+    ring.add(point, before === undefined ? 0 : intervalMs);
+    histories.delete(vm.vmId);
+    histories.set(vm.vmId, { ring, timeMs });
+    for (const listener of listeners) listener(run.last);
+  }
+
+  async function measureVms(selected: readonly MeasuredVm[], signal: AbortSignal): Promise<void> {
+    await Promise.all(
+      selected.map(async (vm) => {
+        const { machine } = vm;
+        if (machine === undefined) return;
+        const run = runOf(machine);
+        await questions.run(signal, async () => {
+          if (clock.monotonicMs() - (run.last?.monotonicMs ?? -Infinity) < MINIMUM_INTERVAL_MS) return;
+          run.measuring ??= read(vm, machine, run)
+            // The machine has ended or does not answer, which the age of its reading shows.
+            .catch(() => undefined)
+            .finally(() => (run.measuring = undefined));
+          await atMost(clock, VM_TIMEOUT_MS, run.measuring);
+        });
+      }),
+    );
+  }
+
+  function currentOf({ vmId, vmName: name, project, assignment, machine }: MeasuredVm): VmUsage[] {
+    const last = machine && runs.get(machine)?.last;
+    if (assignment === undefined || last === undefined || clock.monotonicMs() - last.monotonicMs > CURRENT_MS)
+      return [];
+    const { vcpus, memoryBytes: memoryLimitBytes } = assignment.spec;
+    const fileSystems = (last.guest?.fileSystems ?? []).map(({ mountPoint, totalBytes: sizeBytes, usedBytes }) => ({
+      mountPoint,
+      sizeBytes,
+      usedBytes,
+    }));
+    return [{ vmId, name, project, vcpus, memoryLimitBytes, usage: last.point, fileSystems }];
+  }
+
+  function measureNode(): NodeUsage {
+    const totals = readHost();
+    const monotonicMs = clock.monotonicMs();
+    const intervalMs = monotonicMs - (host?.monotonicMs ?? monotonicMs);
+    const running = vms()
+      .flatMap(currentOf)
+      .map(({ usage }) => usage);
+    const usage = { ...nodeUsageBetween(host?.totals, totals, intervalMs / 1000, running), timeMs: clock.now() };
+    nodeRing.add(usage, intervalMs);
+    const current = { cpus: totals.cpus, memoryLimitBytes: totals.memoryLimitBytes, runningVms: running.length, usage };
+    host = { totals, monotonicMs, current };
+    return current;
+  }
+
+  function forgetAbsentVms(): void {
+    const present = new Set(assigned().map(({ vmId }) => vmId));
+    const absent = [...histories].filter(([vmId]) => !present.has(vmId));
+    for (const [index, [vmId, { timeMs }]] of absent.entries()) {
+      if (index < absent.length - MAXIMUM_ABSENT_VMS || clock.now() - timeMs > olderUsage.keptMs)
+        histories.delete(vmId);
+    }
+  }
+
+  return {
+    async measure(signal) {
+      await measureVms(assigned(), signal);
+      measureNode();
+      forgetAbsentVms();
+    },
+    lastReading: ({ machine }) => machine && runs.get(machine)?.last,
+    onReading(listener) {
+      listeners.add(listener);
+      return { [Symbol.dispose]: () => void listeners.delete(listener) };
+    },
+    async currentVms(vmIds, signal) {
+      const selected = assigned().filter(({ vmId }) => vmIds.has(vmId));
+      // A VM that has just started should not be missing until the next measurement.
+      const unmeasured = selected.filter(({ machine }) => machine !== undefined && !runs.has(machine));
+      await atMost(
+        clock,
+        2 * GUEST_WAIT_MS,
+        measureVms(unmeasured, signal).catch(() => undefined),
+      );
+      return selected.flatMap(currentOf);
+    },
+    vmHistory: (vmId, historyMs) => histories.get(vmId)?.ring.read(historyMs, clock.now()) ?? [],
+    currentNode: () => host?.current ?? measureNode(),
+    nodeHistory: (historyMs) => nodeRing.read(historyMs, clock.now()),
+  };
+}
+
+/** The host's totals begin with the hypervisor. Those of the guest may come from a template or from another node. */
+function totalsAtStart({ usage }: VmTotals): VmTotals {
+  const disk = {
+    readBytes: 0,
+    writtenBytes: 0,
+    readOperations: 0,
+    writeOperations: 0,
+    readSeconds: 0,
+    writeSeconds: 0,
+  };
+  return {
+    usage: {
+      ...usage,
+      cpuSeconds: { user: 0, system: 0 },
+      cpuWaitSeconds: 0,
+      cpuThrottledSeconds: 0,
+      network: usage.network && { receivedBytes: 0, sentBytes: 0 },
+      disks: usage.disks.map(({ name }) => ({ name, ...disk })),
+    },
+    guest: undefined,
+  };
+}
+
+/** Adds new mount points to `known` while there is room. */
+function withKnownMountPoints(figures: GuestFigures, known: Set<string>): GuestFigures {
+  for (const { mountPoint } of figures.fileSystems) {
+    if (known.size < MAXIMUM_MOUNT_POINTS && MOUNT_POINT.test(mountPoint)) known.add(mountPoint);
+  }
+  return { ...figures, fileSystems: figures.fileSystems.filter(({ mountPoint }) => known.has(mountPoint)) };
+}

@@ -1,0 +1,40 @@
+/** Runs a user's command in a guest, as part of the caller's trace. */
+import { posix } from "node:path";
+import { vmExec } from "#gen/telemetry/spans.ts";
+import { exitCodeOf } from "#model/vm/guest-command.ts";
+import type { GuestChannel, GuestCommand, GuestProcess, GuestProcessExit } from "#runtime/guest-channel.ts";
+import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import type { VmTelemetry } from "./vm-telemetry.ts";
+
+const MAXIMUM_NAME_LENGTH = 64;
+
+/** The span lasts as long as the command, and is the parent of the command's own spans. */
+export async function runGuestCommand(
+  { telemetry, identify }: VmTelemetry,
+  vm: Parameters<VmTelemetry["identify"]>[0] & { readonly guest: GuestChannel },
+  command: GuestCommand,
+  signal: AbortSignal,
+): Promise<GuestProcess> {
+  // Arguments may contain secrets.
+  const program = posix.basename(command.argv[0] ?? "").slice(0, MAXIMUM_NAME_LENGTH);
+  const span = telemetry.tracing.startSpan(vmExec, {
+    attributes: { ...identify(vm), "process.executable.name": program },
+  });
+  const succeed = (exit: GuestProcessExit): void => {
+    span.setAttributes({ "process.exit.code": exitCodeOf(exit) });
+    span.end();
+  };
+  const fail = (error: unknown): void => {
+    span.setError(signal.aborted ? signal.reason : error);
+    span.end();
+  };
+  try {
+    const environment = { TRACEPARENT: formatTraceparent(span.context), ...command.environment };
+    const process = await vm.guest.run({ ...command, environment }, signal);
+    process.exit.then(succeed, fail);
+    return process;
+  } catch (error) {
+    fail(error);
+    throw error;
+  }
+}

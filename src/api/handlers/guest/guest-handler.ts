@@ -1,0 +1,149 @@
+/**
+ * GuestService finds the VM, and passes the call to NodeGuestService on its node. That node checks the messages and
+ * enforces the timeout, so both hold whichever way a call takes.
+ */
+import { create } from "@bufbuild/protobuf";
+import type { ServiceImpl } from "@connectrpc/connect";
+import type { Guests } from "#agent/machines.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
+import {
+  type ExecRequest,
+  ExecRequestSchema,
+  type ExecResponse,
+  type GuestService,
+  type ReadFilesRequest,
+  type ReadFilesResponse,
+  type RunCommandRequest,
+  type WriteFilesRequest,
+} from "#gen/api/blixard/v1/guest_pb.ts";
+import { vmHasNoNode } from "#model/not-found.ts";
+import { MAXIMUM_GUEST_DATA_BYTES } from "#model/vm/guest-command.ts";
+import { findVm } from "#store/cache/find.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
+import type { NodeClients } from "../../ports.ts";
+import { execCommand } from "./exec-command.ts";
+import { limitData, readStart } from "./guest-requests.ts";
+import { readFiles, writeFiles } from "./transfer-files.ts";
+
+export interface NodeGuestHandlerOptions {
+  /** Those on this node. */
+  readonly guests: Guests;
+  readonly clock: Clock;
+}
+
+export interface GuestHandlerOptions extends NodeGuestHandlerOptions {
+  readonly cache: Pick<WatchCache, "snapshot">;
+  readonly nodeId: string;
+  readonly nodeClient: NodeClients;
+}
+
+interface CallContext {
+  /** Aborted when the call ends, in whatever way. */
+  readonly signal: AbortSignal;
+}
+
+/** Both the handler of this node and the client of another one fit. */
+interface GuestCalls {
+  exec(requests: AsyncIterable<ExecRequest>, context: CallContext): AsyncIterable<ExecResponse>;
+  readFiles(request: ReadFilesRequest, context: CallContext): AsyncIterable<ReadFilesResponse>;
+  writeFiles(requests: AsyncIterable<WriteFilesRequest>, context: CallContext): Promise<object>;
+}
+
+export function createNodeGuestHandler(options: NodeGuestHandlerOptions): GuestCalls {
+  return {
+    exec: (requests, { signal }) => execCommand(options, requests, signal),
+    readFiles: (request, { signal }) => readFiles(options.guests, request, signal),
+    writeFiles: (requests, { signal }) => writeFiles(options.guests, requests, signal).then(() => ({})),
+  };
+}
+
+export function createGuestHandler(options: GuestHandlerOptions): ServiceImpl<typeof GuestService> {
+  const local = createNodeGuestHandler(options);
+
+  function locate(vm: string, project: string, signal: AbortSignal) {
+    const { intent, placement } = findVm(options.cache.snapshot(), vm, project);
+    if (placement?.nodeId === undefined) throw vmHasNoNode(intent.name);
+    const isHere = placement.nodeId === options.nodeId;
+    const calls: GuestCalls = isHere ? local : options.nodeClient(NodeGuestService, placement.nodeId, signal);
+    return { vmId: intent.id, calls, context: { signal, timeoutMs: 0 } };
+  }
+
+  async function* exec(requests: AsyncIterable<ExecRequest>, { signal }: CallContext): AsyncGenerator<ExecResponse> {
+    const { first, start, rest } = await readStart(requests);
+    const { vmId, calls, context } = locate(start.vm, first.project, signal);
+    const message = { case: "start", value: { ...start, vm: vmId } } as const;
+    yield* withOwnErrors(calls.exec(prepend({ ...first, message }, rest), context));
+  }
+
+  return {
+    exec,
+    runCommand: (request, context) => collectOutput(exec(requestsOf(request), context)),
+    async *readFiles(request, { signal }) {
+      const { vmId, calls, context } = locate(request.vm, request.project, signal);
+      yield* withOwnErrors(calls.readFiles({ ...request, vm: vmId }, context));
+    },
+    async writeFiles(requests, { signal }) {
+      const { first, start, rest } = await readStart(requests);
+      const { vmId, calls, context } = locate(start.vm, first.project, signal);
+      const message = { case: "start", value: { ...start, vm: vmId } } as const;
+      await translateRpcErrors(() => calls.writeFiles(prepend({ ...first, message }, rest), context));
+      return {};
+    },
+  };
+}
+
+async function* requestsOf({ vm, project, command, stdin }: RunCommandRequest): AsyncGenerator<ExecRequest> {
+  limitData(stdin, "stdin");
+  yield create(ExecRequestSchema, { project, message: { case: "start", value: { vm, ...(command && { command }) } } });
+  if (stdin.length > 0) yield create(ExecRequestSchema, { message: { case: "stdin", value: stdin } });
+}
+
+async function collectOutput(responses: AsyncIterable<ExecResponse>) {
+  const outputs = { stdout: new LimitedOutput(), stderr: new LimitedOutput() };
+  for await (const { event } of responses) {
+    if (event.case === "stdout" || event.case === "stderr") outputs[event.case].add(event.value);
+    if (event.case !== "exit") continue;
+    const { stdout, stderr } = outputs;
+    const truncated = stdout.isTruncated || stderr.isTruncated;
+    return { exit: event.value, stdout: stdout.bytes, stderr: stderr.bytes, truncated };
+  }
+  throw new BlixardError("INTERNAL", "the node of the VM did not say how the command has ended");
+}
+
+/** One buffer, because a million pieces of one byte would need a hundred times their size. */
+class LimitedOutput {
+  isTruncated = false;
+  #buffer = Buffer.alloc(0);
+  #length = 0;
+
+  get bytes(): Uint8Array {
+    return this.#buffer.subarray(0, this.#length);
+  }
+
+  add(data: Uint8Array): void {
+    const kept = data.subarray(0, MAXIMUM_GUEST_DATA_BYTES - this.#length);
+    this.isTruncated ||= kept.length < data.length;
+    const length = this.#length + kept.length;
+    if (length > this.#buffer.length) {
+      this.#buffer = Buffer.concat([this.#buffer], Math.min(2 * length, MAXIMUM_GUEST_DATA_BYTES));
+    }
+    this.#buffer.set(kept, this.#length);
+    this.#length = length;
+  }
+}
+
+async function* prepend<T>(first: T, rest: AsyncIterable<T>): AsyncGenerator<T> {
+  yield first;
+  yield* rest;
+}
+
+async function* withOwnErrors<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
+  try {
+    yield* messages;
+  } catch (error) {
+    throw fromRpcError(error);
+  }
+}

@@ -1,0 +1,266 @@
+/**
+ * UsageService asks the nodes, because only they keep figures. A list asks each node for its highest VMs, and only for
+ * those that can still make the list, so the answers stay small in a cluster of any size.
+ */
+import { create } from "@bufbuild/protobuf";
+import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
+import type { ServiceImpl } from "@connectrpc/connect";
+import type { UsageReader } from "#agent/machines.ts";
+import type { Clock } from "#base/clock.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { createTurns, flatMapInTurns } from "#base/turns.ts";
+import { NodeUsageService, type RankVmsRequest } from "#gen/api/blixard/node/v1/usage_pb.ts";
+import {
+  type GetNodeUsageResponse,
+  GetNodeUsageResponseSchema,
+  type GetVmUsageResponse,
+  GetVmUsageResponseSchema,
+  type NodeUsage,
+  type Usage as UsageMessage,
+  UsageOrder,
+  UsageSchema,
+  type UsageService,
+  type VmUsage as VmUsageMessage,
+  VmUsageSchema,
+} from "#gen/api/blixard/v1/usage_pb.ts";
+import { selectProjects } from "#model/access/principal.ts";
+import { invalid, parseNodeId } from "#model/names.ts";
+import { nodeNotFound } from "#model/not-found.ts";
+import {
+  olderUsage,
+  sumOfKnown,
+  type Usage,
+  type UsageFigure,
+  type UsagePoint,
+  usageResolutionFor,
+  usageStepTimes,
+  type VmUsage,
+} from "#model/usage.ts";
+import { findVm } from "#store/cache/find.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { durationToMessage, timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
+import { translateRpcErrors } from "#wire/rpc-error.ts";
+import { principalOf } from "../call/call.ts";
+import type { NodeClients } from "../ports.ts";
+
+export interface NodeUsageHandlerOptions {
+  /** Of this node. */
+  readonly usage: UsageReader;
+  readonly nodeId: string;
+}
+
+export interface UsageHandlerOptions extends NodeUsageHandlerOptions {
+  readonly cache: Pick<WatchCache, "snapshot">;
+  readonly nodeClient: NodeClients;
+  readonly clock: Clock;
+}
+
+interface CallContext {
+  readonly signal: AbortSignal;
+}
+
+interface HistoryRequest {
+  readonly history?: Duration | undefined;
+}
+
+type RankRequest = Pick<RankVmsRequest, "vmIds" | "order" | "limit" | "minimum">;
+
+/** Both the handler of this node and the client of another one fit. */
+interface UsageCalls {
+  getVmUsage(request: HistoryRequest & { readonly vm: string }, context: CallContext): Promise<GetVmUsageResponse>;
+  rankVms(request: RankRequest, context: CallContext): Promise<{ vms: VmUsageMessage[]; total: number }>;
+  getNodeUsage(request: HistoryRequest, context: CallContext): Promise<GetNodeUsageResponse>;
+}
+
+const DEFAULT_LIMIT = 20;
+const MAXIMUM_LIMIT = 1000;
+const NODE_TIMEOUT_MS = 2000;
+/** Nodes that have not been asked by then count as silent. */
+const LIST_TIMEOUT_MS = 10_000;
+const CONCURRENT_CALLS = 32;
+const MAXIMUM_NODES_OF_HISTORY = 8;
+
+const figuresByOrder: Readonly<Record<number, readonly UsageFigure[]>> = {
+  [UsageOrder.UNSPECIFIED]: ["cpu"],
+  [UsageOrder.CPU]: ["cpu"],
+  [UsageOrder.MEMORY]: ["memoryBytes"],
+  [UsageOrder.DISK]: ["diskReadBytesPerSecond", "diskWriteBytesPerSecond"],
+  [UsageOrder.NETWORK]: ["networkReceiveBytesPerSecond", "networkTransmitBytesPerSecond"],
+  [UsageOrder.WAIT]: ["cpuWait"],
+};
+
+export function createNodeUsageHandler({ usage, nodeId }: NodeUsageHandlerOptions): UsageCalls {
+  const toMessage = (vm: VmUsage): VmUsageMessage =>
+    create(VmUsageSchema, { ...vm, nodeId, usage: pointToMessage(vm.usage) });
+  return {
+    async getVmUsage(request, { signal }) {
+      const [vm] = await usage.currentVms(new Set([request.vm]), signal);
+      const history = { points: usage.vmHistory(request.vm, parseHistoryMs(request)).map(pointToMessage) };
+      const present = vm && { current: toMessage(vm), fileSystems: [...vm.fileSystems] };
+      return create(GetVmUsageResponseSchema, { ...present, history });
+    },
+    async rankVms({ vmIds, minimum, ...request }, { signal }) {
+      const ranking = createRanking<VmUsage>(request, ({ name }) => name);
+      const all = await usage.currentVms(new Set(vmIds), signal);
+      ranking.add(all.filter((vm) => ranking.valueOf(vm) >= minimum));
+      return { vms: ranking.items().map(toMessage), total: all.length };
+    },
+    async getNodeUsage(request) {
+      const node = usage.currentNode();
+      return create(GetNodeUsageResponseSchema, {
+        current: { ...node, nodeId, usage: pointToMessage(node.usage) },
+        history: { points: usage.nodeHistory(parseHistoryMs(request)).map(pointToMessage) },
+      });
+    },
+  };
+}
+
+export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<typeof UsageService> {
+  const { cache, clock } = options;
+  const local = createNodeUsageHandler(options);
+  const isAlive = (nodeId: string): boolean => nodeId === options.nodeId || cache.snapshot().heartbeats.has(nodeId);
+
+  function ask<T>(nodeId: string, signal: AbortSignal, call: (calls: UsageCalls, context: CallContext) => Promise<T>) {
+    const context = { signal, timeoutMs: NODE_TIMEOUT_MS };
+    return translateRpcErrors(() =>
+      call(nodeId === options.nodeId ? local : options.nodeClient(NodeUsageService, nodeId), context),
+    );
+  }
+
+  /** Resolves with the nodes that did not answer. */
+  async function askAll(
+    nodeIds: readonly string[],
+    signal: AbortSignal,
+    call: (calls: UsageCalls, context: CallContext, nodeId: string) => Promise<void>,
+  ): Promise<string[]> {
+    const endMs = clock.monotonicMs() + LIST_TIMEOUT_MS;
+    const silent = new Set(nodeIds);
+    await forEachConcurrently(nodeIds.filter(isAlive), CONCURRENT_CALLS, async (nodeId) => {
+      signal.throwIfAborted();
+      if (clock.monotonicMs() > endMs) return;
+      await ask(nodeId, signal, (calls, context) => call(calls, context, nodeId)).then(
+        () => silent.delete(nodeId),
+        () => undefined,
+      );
+    });
+    return [...silent].toSorted();
+  }
+
+  /** One point for each step. Of two points for the same step, the later one in the list counts. */
+  function historyOf(request: HistoryRequest, points: readonly UsageMessage[]) {
+    const historyMs = parseHistoryMs(request);
+    if (historyMs === 0) return {};
+    const byTime = new Map(points.map((point) => [timeFromMessage(point.time), point]));
+    const all = usageStepTimes(historyMs, clock.now()).map(
+      (timeMs) => byTime.get(timeMs) ?? pointToMessage({ timeMs }),
+    );
+    return { history: { step: durationToMessage(usageResolutionFor(historyMs).stepMs), points: all } };
+  }
+
+  return {
+    async getVmUsage(request, { signal }) {
+      const { intent, placement } = findVm(cache.snapshot(), request.vm, request.project);
+      const events = parseHistoryMs(request) === 0 ? [] : (placement?.history ?? []);
+      const newestFirst = new Set([placement, ...events].flatMap((each) => each?.nodeId ?? []));
+      const nodeIds = [...newestFirst].slice(0, MAXIMUM_NODES_OF_HISTORY);
+      const answers = new Map<string | undefined, GetVmUsageResponse>();
+      await askAll(nodeIds, signal, async (calls, context, nodeId) => {
+        answers.set(nodeId, await calls.getVmUsage({ ...request, vm: intent.id }, context));
+      });
+      const { current, fileSystems = [] } = answers.get(placement?.nodeId) ?? {};
+      const points = nodeIds.toReversed().flatMap((nodeId) => answers.get(nodeId)?.history?.points ?? []);
+      return { ...(current && { current }), fileSystems, ...historyOf(request, points) };
+    },
+    async listVmUsage(request, { signal, values }) {
+      const ranking = createRanking<VmUsageMessage>(request, ({ name }) => name);
+      if (request.vmIds.length > MAXIMUM_LIMIT) {
+        throw invalid("vmIds", "there are too many VMs", `Name at most ${MAXIMUM_LIMIT}.`);
+      }
+      const isSelected = selectProjects(principalOf(values), request);
+      const wanted = new Set(request.vmIds);
+      const candidates =
+        request.nodeId === "" ? [...cache.snapshot().registrations.keys()] : [findNode(request.nodeId)];
+      const selected = await flatMapInTurns(candidates, createTurns(clock, signal), (nodeId) => {
+        const view = cache.snapshot();
+        const vmIds = [...view.vmIdsOnNode(nodeId)].filter((vmId) => {
+          const intent = wanted.size === 0 || wanted.has(vmId) ? view.intents.get(vmId)?.value : undefined;
+          return intent !== undefined && isSelected(intent.project);
+        });
+        return vmIds.length === 0 ? [] : [[nodeId, vmIds] as const];
+      });
+      const vmIdsByNode = new Map(selected);
+      let total = 0;
+      const silentNodeIds = await askAll([...vmIdsByNode.keys()], signal, async (calls, context, nodeId) => {
+        const { order, limit } = request;
+        const vmIds = vmIdsByNode.get(nodeId) ?? [];
+        const answer = await calls.rankVms({ vmIds, order, limit, minimum: ranking.minimum() }, context);
+        ranking.add(answer.vms);
+        total += answer.total;
+      });
+      return { vms: ranking.items(), total, silentNodeIds };
+    },
+    async getNodeUsage(request, { signal }) {
+      parseHistoryMs(request);
+      const answer = await ask(findNode(request.node), signal, (calls, context) =>
+        calls.getNodeUsage(request, context),
+      );
+      return {
+        ...(answer.current && { current: answer.current }),
+        ...historyOf(request, answer.history?.points ?? []),
+      };
+    },
+    async listNodeUsage(request, { signal }) {
+      const ranking = createRanking<NodeUsage>(request, ({ nodeId }) => nodeId);
+      const nodeIds = [...cache.snapshot().registrations.keys()];
+      const silentNodeIds = await askAll(nodeIds, signal, async (calls, context) => {
+        const { current } = await calls.getNodeUsage({}, context);
+        if (current !== undefined) ranking.add([current]);
+      });
+      return { nodes: ranking.items(), total: nodeIds.length - silentNodeIds.length, silentNodeIds };
+    },
+  };
+
+  function findNode(text: string): string {
+    const nodeId = parseNodeId(text, "node");
+    if (!cache.snapshot().registrations.has(nodeId)) throw nodeNotFound(nodeId);
+    return nodeId;
+  }
+}
+
+/** Keeps the highest items. @throws BlixardError INVALID_ARGUMENT */
+function createRanking<T extends { readonly usage?: Usage | undefined }>(
+  request: { readonly order: UsageOrder; readonly limit: number },
+  nameOf: (item: T) => string,
+) {
+  const figures = figuresByOrder[request.order];
+  if (figures === undefined) throw invalid("order", "the order is unknown", "Use one that `UsageOrder` lists.");
+  if (request.limit > MAXIMUM_LIMIT) throw invalid("limit", "the limit is too high", `Use 1 to ${MAXIMUM_LIMIT}.`);
+  const limit = request.limit || DEFAULT_LIMIT;
+  const valueOf = ({ usage }: T): number => sumOfKnown(figures.map((figure) => usage?.[figure])) ?? 0;
+  let ranked: { readonly item: T; readonly value: number }[] = [];
+  return {
+    valueOf,
+    items: () => ranked.map(({ item }) => item),
+    /** What an item needs to get in. A full list takes no more idle VMs, of which there may be very many. */
+    minimum(): number {
+      const last = ranked[limit - 1];
+      return last === undefined ? 0 : Math.max(last.value, Number.MIN_VALUE);
+    },
+    add(items: readonly T[]): void {
+      ranked = [...ranked, ...items.map((item) => ({ item, value: valueOf(item) }))]
+        .toSorted((one, other) => other.value - one.value || (nameOf(one.item) < nameOf(other.item) ? -1 : 1))
+        .slice(0, limit);
+    },
+  };
+}
+
+function parseHistoryMs({ history }: HistoryRequest): number {
+  const historyMs = history === undefined ? 0 : durationMs(history);
+  if (historyMs >= 0 && historyMs <= olderUsage.keptMs) return historyMs;
+  throw invalid("history", "nodes do not keep figures for this long", "Ask for at most 6 hours.");
+}
+
+function pointToMessage({ timeMs, ...figures }: UsagePoint): UsageMessage {
+  const known = Object.entries(figures).filter(([, value]) => value !== undefined);
+  return create(UsageSchema, { ...Object.fromEntries(known), time: timeToMessage(timeMs) });
+}

@@ -1,0 +1,79 @@
+/** `vm cp` through the guest's agent. As with cp, a source goes into the target if that is a folder, or else becomes it. */
+import { statSync } from "node:fs";
+import { join, posix } from "node:path";
+import { BlixardError } from "#base/errors.ts";
+import { FileKind, GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
+import type { CommandContext } from "../context.ts";
+import { exitCodes } from "../failure.ts";
+import { printable } from "../output/text.ts";
+import { nameOfCopy } from "./copy-folder.ts";
+import { downloadFiles } from "./download-files.ts";
+import { uploadFiles } from "./upload-files.ts";
+
+export interface Copy {
+  readonly vm: string;
+  readonly user: string;
+  readonly direction: "in" | "out";
+  readonly sources: readonly string[];
+  readonly target: string;
+}
+
+/** Resolves with the exit code. A file that is missing or may not be read does not keep the others from being copied. */
+export async function copyByAgent({ node, io, signal }: CommandContext, copy: Copy): Promise<number> {
+  const { vm, user, sources, target } = copy;
+  const guests = await node.client(GuestService);
+  let exitCode: number = exitCodes.done;
+
+  async function onFailure(path: string, message: string): Promise<void> {
+    exitCode = exitCodes.yourFault;
+    await io.stderr.write(`${printable(`error: ${path} was not copied: ${message}`)}\n`);
+  }
+
+  /** Undefined: it does not exist. */
+  async function kindInGuest(path: string): Promise<FileKind | undefined> {
+    const responses = guests.readFiles({ vm, user, path, depth: 0, withoutContent: true }, { signal });
+    const [first] = await Array.fromAsync(responses).catch((error: unknown) => {
+      if (fromRpcError(error).code === "GUEST_FILE_NOT_FOUND") return [];
+      throw error;
+    });
+    return first?.event.case === "entry" ? first.event.value.kind : undefined;
+  }
+
+  function requireFolderIfNeeded(isFolder: boolean): void {
+    if (isFolder || sources.length === 1) return;
+    throw new BlixardError("FILE_UNUSABLE", `${target} is not a folder`, {
+      hint: "Copy several files into a folder that exists.",
+    });
+  }
+
+  if (copy.direction === "in") {
+    const kind = await kindInGuest(pathInGuest(target));
+    const isFolder = kind === FileKind.DIRECTORY;
+    requireFolderIfNeeded(isFolder);
+    for (const source of sources) {
+      const path = isFolder ? `${pathInGuest(target).replace(/\/$/, "")}/${nameOfCopy(source)}` : pathInGuest(target);
+      const keepsMode = (isFolder ? await kindInGuest(path) : kind) === FileKind.FILE;
+      await uploadFiles(guests, { vm, user, source, target: path, keepsMode, onFailure, signal });
+    }
+    return exitCode;
+  }
+  const isFolder = statSync(target, { throwIfNoEntry: false })?.isDirectory() === true;
+  requireFolderIfNeeded(isFolder);
+  for (const source of sources) {
+    const responses = guests.readFiles({ vm, user, path: pathInGuest(source) }, { signal, timeoutMs: 0 });
+    const local = isFolder ? join(target, nameOfCopy(source)) : target;
+    await downloadFiles(responses, local, (path, message) => onFailure(posix.join(source, path), message)).catch(
+      async (error: unknown) => {
+        const { code, message } = fromRpcError(error);
+        if (sources.length === 1 || (code !== "GUEST_FILE_NOT_FOUND" && code !== "GUEST_REQUEST_FAILED")) throw error;
+        await onFailure(source, message);
+      },
+    );
+  }
+  return exitCode;
+}
+
+function pathInGuest(path: string): string {
+  return path.replace(/^~(?:\/+|$)/, "") || ".";
+}

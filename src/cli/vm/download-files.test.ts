@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { mkdir, mkdtempDisposable, readdir, readFile, stat, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { FileKind, type ReadFilesResponse, ReadFilesResponseSchema } from "#gen/api/blixard/v1/guest_pb.ts";
+import { downloadFiles } from "./download-files.ts";
+
+type Event = NonNullable<MessageInitShape<typeof ReadFilesResponseSchema>["event"]>;
+
+const folder = (path: string): Event => ({ case: "entry", value: { path, kind: FileKind.DIRECTORY, mode: 0o755 } });
+const link = (path: string, target: string): Event => ({ case: "entry", value: { path, kind: FileKind.LINK, target } });
+const file = (path: string, mode = 0o644): Event[] => [
+  { case: "entry", value: { path, kind: FileKind.FILE, mode } },
+  { case: "data", value: Buffer.from("from the guest") },
+];
+
+/** Resolves with the paths that were left out. */
+async function download(target: string, events: readonly Event[], failure?: Error): Promise<string[]> {
+  async function* responses(): AsyncGenerator<ReadFilesResponse> {
+    for (const event of events) yield create(ReadFilesResponseSchema, { event });
+    if (failure !== undefined) throw failure;
+  }
+  const leftOut: string[] = [];
+  await downloadFiles(responses(), target, async (path) => void leftOut.push(path));
+  return leftOut;
+}
+
+test("a guest writes nothing outside the copy, by names or by links, and sets no special permissions", async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const [copy, outside] = [join(directory.path, "copy"), join(directory.path, "outside")];
+  await Promise.all([mkdir(copy), mkdir(outside)]);
+  await writeFile(join(outside, "kept"), "mine");
+  await symlink(outside, join(copy, "earlier"));
+  const leftOut = await download(copy, [
+    folder(""),
+    ...file("../outside/a"),
+    ...file(join(outside, "b")),
+    link("out", outside),
+    ...file("out/c"),
+    folder("out"),
+    ...file("out/d"),
+    folder("earlier"),
+    ...file("earlier/e"),
+    link("replaced", join(outside, "kept")),
+    ...file("replaced", 0o6755),
+    { case: "entry", value: { path: "device", kind: FileKind.OTHER } },
+  ]);
+  const refused = ["../outside/a", join(outside, "b"), "out/c", "out", "out/d", "earlier", "earlier/e", "device"];
+  assert.deepEqual(leftOut, refused);
+  assert.deepEqual([await readdir(outside), await readFile(join(outside, "kept"), "utf8")], [["kept"], "mine"]);
+  assert.deepEqual((await readdir(copy)).toSorted(), ["earlier", "out", "replaced"]);
+  assert.equal((await stat(join(copy, "replaced"))).mode & 0o7000, 0);
+});
+
+test("a file that does not arrive completely leaves the old one, and a complete one keeps its permissions", async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const target = join(directory.path, "notes");
+  await writeFile(target, "old", { mode: 0o600 });
+  await assert.rejects(download(target, file(""), new Error("cut off")), /cut off/);
+  const failure: Event = { case: "failure", value: { path: "notes", message: "input/output error" } };
+  assert.deepEqual(await download(directory.path, [folder(""), ...file("notes"), failure]), ["notes"]);
+  assert.deepEqual([await readdir(directory.path), await readFile(target, "utf8")], [["notes"], "old"]);
+  await download(target, file(""));
+  assert.deepEqual([await readFile(target, "utf8"), (await stat(target)).mode & 0o777], ["from the guest", 0o600]);
+});

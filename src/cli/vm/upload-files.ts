@@ -1,0 +1,69 @@
+/** Copies a file or a folder of this machine into a guest, in one call. */
+import type { Stats } from "node:fs";
+import { lstat, open, readdir, readlink, stat } from "node:fs/promises";
+import { join } from "node:path";
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import type { Client } from "@connectrpc/connect";
+import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/api/blixard/v1/guest_pb.ts";
+
+export interface Upload {
+  readonly vm: string;
+  readonly user: string;
+  /** On this machine. If it is a link, the link is followed. */
+  readonly source: string;
+  /** In the guest. */
+  readonly target: string;
+  /** A file that is replaced keeps its permissions, as with cp. */
+  readonly keepsMode: boolean;
+  /** Called for each path that is left out. */
+  readonly onFailure: (path: string, message: string) => Promise<void>;
+  readonly signal: AbortSignal;
+}
+
+type Request = MessageInitShape<typeof WriteFilesRequestSchema>;
+
+const PIECE_BYTES = 256 * 1024;
+const PERMISSIONS = 0o777;
+
+export async function uploadFiles(guests: Client<typeof GuestService>, upload: Upload): Promise<void> {
+  const { vm, user, source, target, onFailure, signal } = upload;
+
+  /** Undefined if it fails. */
+  function attempt<T>(path: string, work: Promise<T>): Promise<T | undefined> {
+    return work.catch(async (error: unknown) => {
+      await onFailure(join(source, path), error instanceof Error ? error.message : String(error));
+      return undefined;
+    });
+  }
+
+  async function* send(path: string, facts: Stats | undefined): AsyncGenerator<Request> {
+    if (facts === undefined) return;
+    const local = path === "" ? source : `${source}/${path}`;
+    const mode = facts.mode & PERMISSIONS;
+    if (facts.isDirectory()) {
+      // Its owner must be able to fill it.
+      yield { message: { case: "entry", value: { path, kind: FileKind.DIRECTORY, mode: mode | 0o700 } } };
+      for (const name of (await attempt(path, readdir(local))) ?? []) {
+        const child = join(path, name);
+        yield* send(child, await attempt(child, lstat(`${local}/${name}`)));
+      }
+    } else if (facts.isSymbolicLink()) {
+      yield { message: { case: "entry", value: { path, kind: FileKind.LINK, target: await readlink(local) } } };
+    } else if (facts.isFile() || path === "") {
+      await using file = await attempt(path, open(local));
+      if (file === undefined) return;
+      yield { message: { case: "entry", value: { path, ...(path === "" && upload.keepsMode ? {} : { mode }) } } };
+      for await (const value of file.createReadStream({ highWaterMark: PIECE_BYTES, autoClose: false })) {
+        yield { message: { case: "data", value: value as Buffer } };
+      }
+      yield { message: { case: "endOfFile", value: true } };
+    } else await onFailure(local, "devices, pipes and sockets are not copied");
+  }
+
+  async function* requests(): AsyncGenerator<Request> {
+    yield { message: { case: "start", value: { vm, user, path: target } } };
+    yield* send("", await attempt("", stat(source)));
+  }
+
+  await guests.writeFiles(requests(), { signal, timeoutMs: 0 });
+}
