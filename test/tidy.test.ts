@@ -17,6 +17,7 @@ const PORTS_OF_NODE = [
   "network/network-plane.ts",
   "agent/control-plane.ts",
   "agent/machines.ts",
+  "agent/backups.ts",
 ];
 
 /**
@@ -56,7 +57,9 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   control: [
     "model",
     "kinds",
-    "wire/vm-spec-codec.ts",
+    "wire",
+    "backup/archive.ts",
+    "agent/backups.ts",
     "store",
     "trust",
     "agent/control-plane.ts",

@@ -20,6 +20,7 @@ const subsystems = [
   "image",
   "network",
   "project",
+  "backup",
   "scheduler",
   "telemetry",
 ];

@@ -4,6 +4,7 @@
  */
 import type { DescService } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
+import { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
 import { ControlPlaneService } from "#gen/api/blixard/node/v1/control_plane_pb.ts";
 import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
@@ -12,6 +13,7 @@ import { NodeNetworkService } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { NodeUsageService } from "#gen/api/blixard/node/v1/usage_pb.ts";
 import { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
@@ -30,6 +32,8 @@ import { callKey } from "./call/call.ts";
 import { CALLER_HEADER, formatForwardedCaller } from "./call/forwarded-caller.ts";
 import { type AccessHandlerOptions, createAccessHandler } from "./handlers/access-handler.ts";
 import { type ApplyHandlerOptions, createApplyHandler } from "./handlers/apply-handler.ts";
+import { type BackupHandlerOptions, createBackupHandler } from "./handlers/backup/backup-handler.ts";
+import { createNodeBackupHandler, type NodeBackupHandlerOptions } from "./handlers/backup/node-backup-handler.ts";
 import { createClusterHandler, type ClusterHandlerOptions } from "./handlers/cluster-handler.ts";
 import {
   type ConnectionHandlerOptions,
@@ -75,6 +79,8 @@ export interface ApiServicesOptions
     Omit<ConnectionHandlerOptions, "cache">,
     NodeNetworkHandlerOptions,
     ObjectHandlerOptions,
+    Omit<BackupHandlerOptions, "cache">,
+    NodeBackupHandlerOptions,
     Pick<ApplyHandlerOptions, "applyLocks">,
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
@@ -96,6 +102,7 @@ export interface AgentServicesOptions
     NodeNetworkHandlerOptions,
     NodeGuestHandlerOptions,
     NodeUsageHandlerOptions,
+    NodeBackupHandlerOptions,
     Pick<ForwardCallsOptions, "peers" | "servers">,
     Pick<MachineHandlerOptions, "images" | "diagnose"> {
   readonly localMachines: MachineHandlerOptions["machines"];
@@ -123,6 +130,7 @@ export const apiServices: readonly ApiService[] = [
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
   ...allKinds.map((kind) => service(kind.service, (options) => createObjectHandler(kind, options))),
+  service(BackupService, createBackupHandler),
   service(ApplyService, createApplyHandler),
   service(NodeService, createNodeHandler),
   service(ExplainService, createExplainHandler),
@@ -141,6 +149,7 @@ export const apiServices: readonly ApiService[] = [
   service(NodeGuestService, createNodeGuestHandler, createNodeGuestHandler),
   service(NodeUsageService, createNodeUsageHandler, createNodeUsageHandler),
   service(NodeNetworkService, createNodeNetworkHandler, createNodeNetworkHandler),
+  service(NodeBackupService, createNodeBackupHandler, createNodeBackupHandler),
   service(TelemetryService, createTelemetryHandler, createNodeTelemetryHandler),
 ];
 

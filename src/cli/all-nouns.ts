@@ -1,35 +1,45 @@
 /** The table of commands together with those of all kinds. It loads the kinds, so other commands start without it. */
 import { allKinds } from "#kinds/all-kinds.ts";
-import type { Kind } from "#kinds/kind.ts";
+import { type Kind, nounOf } from "#kinds/kind.ts";
 import { commandTable, kindVerbs, type NounEntry, type VerbEntry } from "./command-table.ts";
 import type { objectCommands } from "./commands/object-commands.ts";
 
-export const allNouns: Readonly<Record<string, NounEntry>> = Object.fromEntries(
-  Object.entries(commandTable).flatMap(([name, noun]) =>
-    name === "explain"
-      ? [...allKinds.map((kind) => [kind.name, nounOf(kind)]), [name, withKinds(noun)]]
-      : [[name, noun]],
-  ),
-);
+export const allNouns: Readonly<Record<string, NounEntry>> = listNouns();
 
-function nounOf(kind: Kind): NounEntry {
+/** Kinds come before `explain`. The commands of a kind with two words join the noun that is its first word. */
+function listNouns(): Record<string, NounEntry> {
+  const nouns: Record<string, NounEntry> = {};
+  for (const [name, noun] of Object.entries(commandTable)) {
+    if (name === "explain") {
+      for (const kind of allKinds.filter((each) => !each.name.includes("-")))
+        nouns[kind.name] = { summary: kind.summary, verbs: verbsOf(kind) };
+    }
+    const groups = allKinds.filter((kind) => kind.name.startsWith(`${name}-`));
+    const grouped = groups.flatMap((kind) =>
+      Object.entries(verbsOf(kind)).map(([word, entry]) => [`${kind.name.slice(name.length + 1)} ${word}`, entry]),
+    );
+    nouns[name] =
+      name === "explain" ? withKinds(noun) : { ...noun, verbs: { ...noun.verbs, ...Object.fromEntries(grouped) } };
+  }
+  return nouns;
+}
+
+function verbsOf(kind: Kind): NounEntry["verbs"] {
+  const noun = nounOf(kind.name);
   return {
-    summary: kind.summary,
-    verbs: {
-      create: verb(kind, "create", `Creates a ${kind.name}.`),
-      list: verb(kind, "list", `Lists ${kind.plural}.`),
-      get: verb(kind, "get", `Shows a ${kind.name}.`),
-      update: verb(kind, "update", `Changes a ${kind.name}.`),
-      delete: verb(kind, "delete", `Deletes a ${kind.name} that nothing uses.`),
-      ...kindVerbs[kind.name],
-    },
+    create: verb(kind, "create", `Creates a ${noun}.`),
+    list: verb(kind, "list", `Lists ${nounOf(kind.plural)}.`),
+    get: verb(kind, "get", `Shows a ${noun}.`),
+    update: verb(kind, "update", `Changes a ${noun}.`),
+    delete: verb(kind, "delete", `Deletes a ${noun} that nothing uses.`),
+    ...kindVerbs[kind.name],
   };
 }
 
 function withKinds(explain: NounEntry): NounEntry {
   const verbs = allKinds.map((kind) => [
     kind.name,
-    verb(kind, "explain", `Shows who created and last changed a ${kind.name}.`),
+    verb(kind, "explain", `Shows who created and last changed a ${nounOf(kind.name)}.`),
   ]);
   return { ...explain, verbs: { ...explain.verbs, ...Object.fromEntries(verbs) } };
 }

@@ -11,9 +11,62 @@ export interface VerbEntry {
 
 export interface NounEntry {
   readonly summary: string;
+  /** Kinds add verbs to it. */
+  readonly hasKinds?: true;
   /** Key is one word or two: `token create`. */
   readonly verbs: Readonly<Record<string, VerbEntry>>;
 }
+
+const backupNoun: NounEntry = {
+  summary: "backups of VMs, their targets and their policies",
+  hasKinds: true,
+  verbs: {
+    create: {
+      summary: "Backs up a VM while it runs.",
+      load: async () => (await import("./commands/backup/change.ts")).backupCreate,
+    },
+    list: {
+      summary: "Lists backups.",
+      load: async () => (await import("./commands/backup/show.ts")).backupList,
+    },
+    get: {
+      summary: "Shows a backup.",
+      load: async () => (await import("./commands/backup/show.ts")).backupGet,
+    },
+    restore: {
+      summary: "Creates a VM from a backup.",
+      load: async () => (await import("./commands/backup/restore.ts")).backupRestore,
+    },
+    verify: {
+      summary: "Checks that a backup can be restored.",
+      load: async () => (await import("./commands/backup/change.ts")).backupVerify,
+    },
+    delete: {
+      summary: "Deletes a backup.",
+      load: async () => (await import("./commands/backup/change.ts")).backupDelete,
+    },
+    prune: {
+      summary: "Deletes expired backups and frees their space.",
+      load: async () => (await import("./commands/backup/change.ts")).backupPrune,
+    },
+    "job list": {
+      summary: "Lists backups, restores and other jobs with their progress.",
+      load: async () => (await import("./commands/backup/jobs.ts")).backupJobList,
+    },
+    "job wait": {
+      summary: "Follows a job to its end.",
+      load: async () => (await import("./commands/backup/jobs.ts")).backupJobWait,
+    },
+    "job cancel": {
+      summary: "Cancels a job.",
+      load: async () => (await import("./commands/backup/jobs.ts")).backupJobCancel,
+    },
+    "key create": {
+      summary: "Writes a new key to a file.",
+      load: async () => (await import("./commands/backup/key-create.ts")).backupKeyCreate,
+    },
+  },
+};
 
 export const commandTable: Readonly<Record<string, NounEntry>> = {
   vm: {
@@ -83,6 +136,10 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         summary: "Deletes older disks of a VM.",
         load: async () => (await import("./commands/vm/disks/older-disks.ts")).vmOlderDisksDelete,
       },
+      export: {
+        summary: "Saves the disks of a VM as qcow2 files on this machine.",
+        load: async () => (await import("./commands/vm/disks/export.ts")).vmExport,
+      },
       delete: {
         summary: "Deletes a VM and its disks.",
         load: async () => (await import("./commands/vm/delete.ts")).vmDelete,
@@ -114,8 +171,10 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
       },
     },
   },
+  backup: backupNoun,
   explain: {
     summary: "why VMs and nodes are as they are",
+    hasKinds: true,
     verbs: {
       vm: {
         summary: "Explains why a VM is on its node, and why it was restarted or moved.",

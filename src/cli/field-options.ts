@@ -1,9 +1,14 @@
 /** The option for a field of a VM or of another kind, derived from its declaration. */
+import { createReadStream } from "node:fs";
+import { resolve } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { BlixardError } from "#base/errors.ts";
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { describeField } from "#model/vm/vm-field-kinds.ts";
 import type { Field } from "#kinds/kind.ts";
 import type { FieldValue } from "#kinds/spec.ts";
 import { anyText, choiceOption, flag, option, type OptionDefinition, repeated } from "./command.ts";
+import type { CliIo } from "./io.ts";
 import { usageError } from "./usage-error.ts";
 import { durationMs, sizeBytes, wholeNumber } from "./values.ts";
 
@@ -20,6 +25,7 @@ export function fieldOption(field: Field): OptionDefinition<FieldValue> {
     case "duration":
       return option(placeholder ?? "DURATION", description, within(field, durationMs, formatDuration), hints);
     case "text":
+      if (field.isFromFile === true) return option("FILE", description, anyText, { complete: "file" });
       return option(placeholder ?? "TEXT", description, anyText, hints);
     case "choice":
       return choiceOption(field.choices, description, placeholder === undefined ? {} : { placeholder });
@@ -33,6 +39,27 @@ export function fieldOption(field: Field): OptionDefinition<FieldValue> {
         words.length > 0 ? words : undefined,
       );
   }
+}
+
+const MAXIMUM_SECRET_BYTES = 4096;
+
+/**
+ * A line of printable ASCII without its line break, as `${file:PATH}` gives it in a file for `apply`. Other content
+ * becomes `base64:` and its encoding.
+ * @throws BlixardError FILE_UNUSABLE, USAGE
+ */
+export async function readSecretFile({ workingDirectory }: CliIo, name: string, path: string): Promise<string> {
+  const stream = createReadStream(resolve(workingDirectory, path), { end: MAXIMUM_SECRET_BYTES });
+  const content = await buffer(stream).catch((cause: unknown) => {
+    const hint = "Check its path and its permissions. `--help` says what it must contain.";
+    throw new BlixardError("FILE_UNUSABLE", `--${name}: ${path} cannot be read`, { cause, hint });
+  });
+  if (content.length === 0 || content.length > MAXIMUM_SECRET_BYTES)
+    usageError(
+      `--${name}: ${path} is ${content.length === 0 ? "empty" : "too large"}`,
+      "Check that it is the right file.",
+    );
+  return /^([ -~]+)(?:\r?\n)?$/.exec(content.toString("latin1"))?.[1] ?? `base64:${content.toString("base64")}`;
 }
 
 /** For commands that change something, where an absent option keeps the value. */

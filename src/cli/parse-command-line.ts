@@ -114,6 +114,8 @@ function createOption(property: string, { short, placeholder, description, repea
     repeatable ? `${description} (may be repeated)` : description,
   );
   option.attributeName = () => property;
+  // `--no-encryption` is a flag like any other.
+  option.negate = false;
   // All values are collected as text; the option's definition converts them together.
   if (placeholder !== undefined)
     option.argParser((text: string, previous: readonly string[] | undefined) => [...(previous ?? []), text]);

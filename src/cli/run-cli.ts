@@ -32,8 +32,8 @@ async function dispatch(argv: readonly string[], io: CliIo): Promise<number> {
   if (first === "__complete") return printCompletions(rest, io);
   const plain = own(plainCommands, first);
   if (plain !== undefined) return runVerb(first, plain, rest, io);
-  // Kinds add verbs to `explain`.
-  const nouns = first !== "explain" && own(commandTable, first) ? commandTable : await loadAllNouns();
+  const isComplete = own(commandTable, first) !== undefined && own(commandTable, first)?.hasKinds !== true;
+  const nouns = isComplete ? commandTable : await loadAllNouns();
   const noun = own(nouns, first);
   if (noun === undefined)
     throw unknownWord("command", first, suggestCommand(first, nouns, Object.keys(plainCommands)), "blixard");

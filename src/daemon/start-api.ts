@@ -18,7 +18,7 @@ import type { Lifecycle } from "./lifecycle.ts";
 import type { StartEnvironment } from "./node-environment.ts";
 import { createCardinalityReader } from "./telemetry/telemetry-inspection.ts";
 
-export interface ApiParts extends Pick<LocalNode, "agent" | "doctor" | "networks"> {
+export interface ApiParts extends Pick<LocalNode, "agent" | "backups" | "doctor" | "networks"> {
   readonly link: ClusterLink;
   readonly images: ImageStore;
 }
@@ -32,13 +32,13 @@ export async function startApi(
   lifecycle: Lifecycle,
 ): Promise<ApiAddresses> {
   const { config, telemetry, clock, runDirectory, identity } = environment;
-  const { link, agent, images, doctor, networks } = parts;
+  const { link, agent, backups, images, doctor, networks } = parts;
   let ownAddress = await planApiAddress(config, undefined);
   const stopping = new AbortController();
   lifecycle.started({ name: "doctor", stop: () => stopping.abort(), stopTimeoutMs: 1_000 });
   const diagnose = createNodeDoctor(config, doctor, stopping.signal);
   const services = (): readonly ServedService[] =>
-    link.server?.services({ agent, doctor, diagnose, networks, ownAddress: () => ownAddress }) ??
+    link.server?.services({ agent, backups, doctor, diagnose, networks, ownAddress: () => ownAddress }) ??
     createAgentServices({
       peers: link.peers,
       servers: link.servers,
@@ -47,6 +47,7 @@ export async function startApi(
       guests: agent,
       usage: agent.usage,
       localPlane: networks,
+      localBackups: backups,
       images,
       doctor,
       diagnose,

@@ -41,6 +41,7 @@ import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
 import { learnClusterId } from "./server/start-store.ts";
 import { keepRole } from "./role/keep-role.ts";
 import { startApi, tokenFileOf } from "./start-api.ts";
+import { startNodeBackups } from "./agent/start-node-backups.ts";
 import { startRuntime } from "./agent/start-runtime.ts";
 
 export interface StartNodeOptions {
@@ -204,10 +205,11 @@ async function startParts(
     (vmId) => link.server?.view().intents.get(vmId)?.value.project ?? agent.vms.find((vm) => vm.vmId === vmId)?.project,
   );
   known.follow({ nodeId, view: () => link.server?.view(), confirmedTimeMs: () => agent.lastHeartbeat?.sentTimeMs });
+  const backups = startNodeBackups(environment, { ...nodeRuntime, agent, images, link }, lifecycle);
   const addresses = await tracing.span(nodeStartListen, { attributes }, () =>
     startApi(
       environment,
-      { link, agent, images, networks: nodeRuntime.networks, doctor: observability.doctor },
+      { link, agent, backups, images, networks: nodeRuntime.networks, doctor: observability.doctor },
       lifecycle,
     ),
   );

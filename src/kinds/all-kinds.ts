@@ -1,4 +1,6 @@
 /** The table of kinds. `kind.ts` says what follows from it. */
+import { backupPolicyKind } from "./backup-policy.ts";
+import { backupTargetKind } from "./backup-target.ts";
 import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./network.ts";
 import { memberKind, peerKind } from "./network-members.ts";
@@ -7,7 +9,14 @@ import { ruleKind } from "./rule.ts";
 import { serviceKind } from "./service.ts";
 
 /** Each kind comes after those that it uses. */
-export const allKinds: readonly Kind[] = [projectKind, networkKind, ruleKind, serviceKind];
+export const allKinds: readonly Kind[] = [
+  projectKind,
+  networkKind,
+  ruleKind,
+  serviceKind,
+  backupTargetKind,
+  backupPolicyKind,
+];
 
 export const derivedKinds: readonly DerivedKind[] = [memberKind, peerKind];
 

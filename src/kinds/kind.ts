@@ -23,6 +23,7 @@ import type {
   TextField,
   WordsField,
 } from "#model/vm/vm-field-kinds.ts";
+import type { BackupView } from "./backup-view.ts";
 
 export interface KindMessage extends Message {
   metadata?: Metadata | undefined;
@@ -96,16 +97,25 @@ export interface KindView {
   /** IDs of placed VMs with published ports whose numbers are fixed. */
   readonly publishingVmIds: ReadonlySet<string>;
   nodes(): readonly Node[];
+  /** In the order of their names, from the first name after `after`. */
+  vmsByName(project: string, after?: string): IteratorObject<Vm>;
+  readonly backups: BackupView;
 }
 
 interface KindRules<T extends KindMessage> {
-  /** One lower-case word: the noun of its commands, and a part of its keys. */
+  /** A part of its keys, and the noun of its commands: one lower-case word, or two with a hyphen (`nounOf`). */
   readonly name: string;
   readonly plural: string;
   /** What the objects are, for the help and the console: a phrase in lower case. */
   readonly summary: string;
   /** The name and the options of a typical `create`, as words. The help and the contract test use it. */
   readonly example: readonly [name: string, ...options: string[]];
+  /** For the help of `create`, instead of `example`. */
+  readonly examples?: readonly { readonly command: string; readonly explanation: string }[];
+  /** A required text field that `create` takes after the name, instead of an option. */
+  readonly argument?: string;
+  /** Adds what `create` takes from its caller's environment variables. */
+  fromEnvironment?(spec: SpecOf<T>, environment: Readonly<Record<string, string | undefined>>): SpecOf<T>;
   readonly schema: GenMessage<T>;
   readonly service: DescService;
   /** Each object is a project, so it belongs to itself. */
@@ -206,6 +216,11 @@ export interface DerivedKind<T extends Message = Message> {
   derive?(vm: Vm, view: KindView): { readonly group: ObjectName; readonly message: T } | undefined;
   /** Instead of `derive`. Called when the node changes. Every node that needs any group gets the result. */
   deriveFromNode?(node: Node): T | undefined;
+}
+
+/** How texts and commands write the name or the plural of a kind: `backup target`. */
+export function nounOf(kindName: string): string {
+  return kindName.replace("-", " ");
 }
 
 /** `kind/project/name`. It identifies an object as long as it exists. */

@@ -2,27 +2,27 @@
 import type { ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import type { Claim, ObjectName } from "./kind.ts";
+import { type Claim, nounOf, type ObjectName } from "./kind.ts";
 import { projectKind } from "./project.ts";
 
 const MAXIMUM_USERS_NAMED = 5;
 
 /** `network web`, or `network web in project shop`. A person who has only the default project never reads the word. */
 export function describeObject(object: ObjectName): string {
-  return `${nounOf(object.kind)} ${object.name}${isPlain(object) ? "" : ` in project ${object.project}`}`;
+  return `${titleOf(object.kind)} ${object.name}${isPlain(object) ? "" : ` in project ${object.project}`}`;
 }
 
 /** The command with this verb for the object's kind and project, in backticks. */
 function commandFor(object: ObjectName, words: string): string {
-  return `\`blixard ${object.kind} ${words}${isPlain(object) ? "" : ` --project ${object.project}`}\``;
+  return `\`blixard ${nounOf(object.kind)} ${words}${isPlain(object) ? "" : ` --project ${object.project}`}\``;
 }
 
 function isPlain({ kind, project }: ObjectName): boolean {
   return kind === projectKind.name || project === DEFAULT_PROJECT;
 }
 
-function nounOf(kind: string): string {
-  return kind === "vm" ? "VM" : kind;
+function titleOf(kind: string): string {
+  return kind === "vm" ? "VM" : nounOf(kind);
 }
 
 export function objectNotFound(object: ObjectName, field = "name"): BlixardError {
@@ -50,7 +50,7 @@ export function objectInUse(object: ObjectName, users: ReadonlyMap<string, Objec
   const named = users
     .values()
     .take(MAXIMUM_USERS_NAMED)
-    .map(({ kind, name }) => `${nounOf(kind)} ${name}`)
+    .map(({ kind, name }) => `${titleOf(kind)} ${name}`)
     .toArray();
   const rest = users.size > named.length ? ` and ${users.size - named.length} more` : "";
   const relation = object.kind === projectKind.name ? "still has" : "is used by";
@@ -61,6 +61,6 @@ export function objectInUse(object: ObjectName, users: ReadonlyMap<string, Objec
 
 /** @param project of the object that wants the value */
 export function valueTaken(claim: Pick<Claim, "description">, holder: ObjectName, project: string): BlixardError {
-  const by = holder.project === project ? ` by ${nounOf(holder.kind)} ${holder.name}` : "";
+  const by = holder.project === project ? ` by ${titleOf(holder.kind)} ${holder.name}` : "";
   return new BlixardError("VALUE_TAKEN", `${claim.description} is already used${by}`, { hint: "Choose another one." });
 }

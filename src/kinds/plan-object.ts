@@ -4,7 +4,7 @@ import { type Change, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { describe, invalid, isObjectId, parseLabels, parseObjectName } from "#model/names.ts";
 import { kindNamed } from "./all-kinds.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { type Kind, type KindMessage, type KindView, nameOf, type ObjectOf } from "./kind.ts";
+import { type Kind, type KindMessage, type KindView, nameOf, nounOf, type ObjectOf } from "./kind.ts";
 import { usesOf } from "./links.ts";
 import { objectChanged, objectInUse, objectNameTaken, objectNotFound } from "./object-errors.ts";
 import { buildSpec, changedFields, isSet, parseSpec, readField } from "./spec.ts";
@@ -49,7 +49,7 @@ export function findObject<T extends KindMessage>(view: KindView, kind: Kind<T>,
   const [name, project] = [target.name, projectOf(kind, target)];
   const found = isObjectId(name)
     ? view.objectById(kind, name)
-    : view.object(kind, project, parseObjectName(kind.name, name));
+    : view.object(kind, project, parseObjectName(nounOf(kind.name), name));
   if (found !== undefined && (kind.isProject || found.metadata.project === project)) return found;
   throw objectNotFound({ kind: kind.name, project, name });
 }
@@ -61,7 +61,7 @@ export function planCreate<T extends KindMessage>(
   input: ObjectInput,
   { id, change }: { readonly id: string; readonly change: Change },
 ): ObjectPlan<T> {
-  const name = parseObjectName(kind.name, input.name);
+  const name = parseObjectName(nounOf(kind.name), input.name);
   const project = projectOf(kind, input);
   const [labels, spec] = [parseLabels(input.labels), parseSpec(kind, input.spec)];
   if (view.object(kind, project, name) !== undefined) throw objectNameTaken({ kind: kind.name, project, name });
@@ -88,8 +88,8 @@ export function planUpdate<T extends KindMessage>(
   if (fixed !== undefined) {
     throw invalid(
       `spec.${fixed.name}`,
-      `"${fixed.field.title}" is decided when a ${kind.name} is created`,
-      `Create another ${kind.name} with this setting.`,
+      `"${fixed.field.title}" is decided when a ${nounOf(kind.name)} is created`,
+      `Create another ${nounOf(kind.name)} with this setting.`,
     );
   }
   const isSame = changed.length === 0 && haveSameLabels(metadata.labels, labels);
@@ -105,7 +105,7 @@ export function planDelete<T extends KindMessage>(view: KindView, kind: Kind<T>,
   const before = findGeneration(view, kind, target);
   const name = nameOf(kind, before);
   if (name.name === kind.builtIn) {
-    throw invalid("name", `the ${kind.name} ${name.name} always exists`, "Delete the objects in it instead.");
+    throw invalid("name", `the ${nounOf(kind.name)} ${name.name} always exists`, "Delete the objects in it instead.");
   }
   const users = view.usersOf(name);
   if (users.size > 0) throw objectInUse(name, users);
@@ -146,7 +146,11 @@ function mergeSpec(kind: Kind, current: Message, { spec, resetFields = [] }: Obj
   const unknown = resetFields.find((name) => !kind.fields.some((field) => field.name === name));
   if (unknown !== undefined) {
     const names = kind.fields.map(({ name }) => name).join(", ");
-    throw invalid("resetFields", `a ${kind.name} has no field ${describe(unknown)}`, `Its fields are ${names}.`);
+    throw invalid(
+      "resetFields",
+      `a ${nounOf(kind.name)} has no field ${describe(unknown)}`,
+      `Its fields are ${names}.`,
+    );
   }
   return buildSpec(kind, (field) => {
     if (isSet(spec, field)) return readField(spec, field);

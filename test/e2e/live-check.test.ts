@@ -31,6 +31,7 @@ const diskFault = { why: "needs a host's disk that is full; test/e2e/guest-state
 const programEnd = { why: "needs the program of a container image; test/e2e/container-image.test.ts" };
 const inNetwork = { why: "needs a private network; test/integration/network-edge.test.ts" };
 const onServers = { why: "needs a private network; test/integration/networks.test.ts" };
+const backups = { why: "needs a backup target; test/e2e/backup.test.ts" };
 const place = { why: "only in a container, or where the firmware says it; src/telemetry/resource", varies: true };
 const mistake = { why: "only when a program measures what is no number; src/telemetry/metrics has the tests" };
 
@@ -78,6 +79,27 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "metric blixard.network.service.member.count": onServers,
   "metric blixard.network.address.utilization": onServers,
   "attribute blixard.service.member.state": onServers,
+  "metric blixard.backup.age": backups,
+  "metric blixard.backup.overdue": backups,
+  "metric blixard.backup.failed": backups,
+  "metric blixard.backup.target.up": backups,
+  "metric blixard.backup.job.duration": backups,
+  "span backup.admit": backups,
+  "span backup.schedule": backups,
+  "span backup.job": backups,
+  "span backup.transfer": backups,
+  "span backup.hold": backups,
+  "span backup.progress": backups,
+  "event blixard.backup.ended": backups,
+  "attribute blixard.backup.id": backups,
+  "attribute blixard.backup.target": backups,
+  "attribute blixard.backup.policy": backups,
+  "attribute blixard.backup.job.id": backups,
+  "attribute blixard.backup.job.kind": backups,
+  "attribute blixard.backup.size": backups,
+  "attribute blixard.backup.done_size": backups,
+  "attribute blixard.backup.read_size": backups,
+  "attribute blixard.backup.added_size": backups,
   "span node.lost": nodeLoss,
   "span vm.migrate": migration,
   "span vm.receive": migration,

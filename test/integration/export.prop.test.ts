@@ -124,7 +124,7 @@ test("an export follows the JSON Schema, changes nothing when it is applied, and
       const transport = createGrpcTransport({ baseUrl, sessionManager });
       const callsFor = (kind: Kind) => callsOf(kind, createClient(kind.service, transport));
 
-      for (const kind of allKinds) await scene.succeed(kind.name, "create", ...kind.example);
+      for (const kind of allKinds) await scene.succeed(...kind.name.split("-"), "create", ...kind.example);
       for (const [index, { kind, labels, values }] of objects.entries()) {
         const example = await callsFor(kind).get({ name: kind.example[0] }, {});
         const spec = buildSpec(kind, (field) => values[field.name] ?? readField(example.spec, field));

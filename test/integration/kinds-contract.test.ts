@@ -11,7 +11,7 @@ import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-no
 import { CallerRole, rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { GetVmResponseSchema, ListVmsResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { type Kind, nameOf, pathOf } from "#kinds/kind.ts";
+import { type Kind, nameOf, nounOf, pathOf } from "#kinds/kind.ts";
 import { usesOf } from "#kinds/links.ts";
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { changedFields, parseSpec } from "#kinds/spec.ts";
@@ -21,6 +21,8 @@ import { runCli } from "#cli/run-cli.ts";
 import { type ApiFixture, startApi } from "#test/support/api-server.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
+
+const wordsOf = (kindName: string): readonly string[] => nounOf(kindName).split(" ");
 
 async function run({ addresses }: ApiFixture, ...argv: readonly string[]) {
   const io = new FakeCliIo({ environment: { BLIXARD_ENDPOINT: `unix:${addresses.unix}` } });
@@ -51,9 +53,10 @@ function refusedWith(code: string): (error: unknown) => boolean {
 async function prepare(context: TestContext, kind: Kind) {
   const api = await startApi(context);
   for (const earlier of allKinds.slice(0, allKinds.indexOf(kind))) {
-    await succeed(api, earlier.name, "create", ...earlier.example);
+    await succeed(api, ...wordsOf(earlier.name), "create", ...earlier.example);
   }
-  const create = (...more: readonly string[]) => succeed(api, kind.name, "create", ...kind.example, ...more);
+  const create = (...more: readonly string[]) =>
+    succeed(api, ...wordsOf(kind.name), "create", ...kind.example, ...more);
   return { api, calls: callsAt(context, api, kind), create, name: kind.example[0] };
 }
 
@@ -76,18 +79,18 @@ for (const kind of allKinds) {
 
     test("a new object is found by its name and its ID, and says who created it", async (context) => {
       const { api, calls, create, name } = await prepare(context, kind);
-      assert.equal(await create("--label", "team=web"), `${kind.name} ${name} is created\n`);
+      assert.equal(await create("--label", "team=web"), `${nounOf(kind.name)} ${name} is created\n`);
       const object = await calls.get({ name }, {});
       const { id, generation, labels, created, updated } = object.metadata;
       assert.deepEqual([generation, labels, created?.caller, updated], [1, { team: "web" }, "owner", created]);
       assert.match(created?.trace?.traceId ?? "", /^[0-9a-f]{32}$/);
       assert.deepEqual(await calls.get({ name: id }, {}), object);
-      assert.match(await succeed(api, kind.name, "get", name), new RegExp(`^ID +${id}$`, "m"));
-      assert.match(await succeed(api, kind.name, "list"), new RegExp(`^${name} .*team=web`, "m"));
-      assert.equal(await succeed(api, kind.name, "list", "-q", "--label", "team=web"), `${name}\n`);
-      assert.equal(await succeed(api, kind.name, "list", "-q", "--label", "team=db"), "");
+      assert.match(await succeed(api, ...wordsOf(kind.name), "get", name), new RegExp(`^ID +${id}$`, "m"));
+      assert.match(await succeed(api, ...wordsOf(kind.name), "list"), new RegExp(`^${name} .*team=web`, "m"));
+      assert.equal(await succeed(api, ...wordsOf(kind.name), "list", "-q", "--label", "team=web"), `${name}\n`);
+      assert.equal(await succeed(api, ...wordsOf(kind.name), "list", "-q", "--label", "team=db"), "");
       assert.match(await succeed(api, "explain", kind.name, name), /owner +created it\n +trace [0-9a-f]{32}/);
-      assert.ok((await succeed(api, "__complete", kind.name, "delete", "")).split("\n").includes(name));
+      assert.ok((await succeed(api, "__complete", ...wordsOf(kind.name), "delete", "")).split("\n").includes(name));
     });
 
     test("a stored spec is complete: sending it again changes nothing", async (context) => {
@@ -103,7 +106,7 @@ for (const kind of allKinds) {
       const { api } = await prepare(context, kind);
       const other = await startApi(context, { store: api.store });
       const results = await Promise.all(
-        [api, other, api, other].map((server) => run(server, kind.name, "create", ...kind.example)),
+        [api, other, api, other].map((server) => run(server, ...wordsOf(kind.name), "create", ...kind.example)),
       );
       const refused = results.filter(({ exitCode }) => exitCode !== 0);
       assert.equal(refused.length, 3);
@@ -127,7 +130,7 @@ for (const kind of allKinds) {
       await assert.rejects(calls.get({ name }, {}), refusedWith("OBJECT_NOT_FOUND"));
       assert.notEqual(idOf(await create("-o", "json")), id);
       await calls.delete({ name, operationId: "third" }, {});
-      await succeed(api, kind.name, "get", name);
+      await succeed(api, ...wordsOf(kind.name), "get", name);
     });
 
     test("concurrent updates lose nothing, and a request for an earlier generation is refused", async (context) => {
@@ -153,12 +156,15 @@ for (const kind of allKinds) {
       await create();
       const { metadata, spec } = await calls.get({ name }, {});
       for (const used of usesOf(kind, metadata.project, spec)) {
-        const { errors } = await run(api, used.kind, "delete", used.name);
-        assert.match(errors, new RegExp(`always exists|${kind.name} ${name}`), pathOf(used));
+        const { errors } = await run(api, ...wordsOf(used.kind), "delete", used.name);
+        assert.match(errors, new RegExp(`always exists|${nounOf(kind.name)} ${name}`), pathOf(used));
       }
-      await succeed(api, kind.name, "delete", name);
+      await succeed(api, ...wordsOf(kind.name), "delete", name);
       assert.deepEqual(await storedKeys(api), before);
-      assert.match((await run(api, kind.name, "delete", name)).errors, new RegExp(`there is no ${kind.name} ${name}`));
+      assert.match(
+        (await run(api, ...wordsOf(kind.name), "delete", name)).errors,
+        new RegExp(`there is no ${nounOf(kind.name)} ${name}`),
+      );
     });
 
     test("a watch sends what exists, then every change", async (context) => {

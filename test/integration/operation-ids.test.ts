@@ -10,6 +10,8 @@ import { type DescMethod, type DescService, getOption } from "@bufbuild/protobuf
 import { Code, ConnectError, createClient, type Client } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { AccessService, file_blixard_v1_access } from "#gen/api/blixard/v1/access_pb.ts";
+import { BackupService, file_blixard_v1_backup } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BackupTargetService } from "#gen/api/blixard/v1/backup_target_pb.ts";
 import { ClusterService, file_blixard_v1_cluster } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { file_blixard_v1_explain } from "#gen/api/blixard/v1/explain_pb.ts";
 import { DiskFormat, file_blixard_v1_image, ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
@@ -32,12 +34,14 @@ import type { Machines } from "#agent/machines.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type ApiFixture, noMachines, startApi } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
+import { theBackup } from "#test/support/no-backups.ts";
 import { anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
 import type { OlderDisks, VmState, VmStatus } from "#model/vm/vm.ts";
 
 const services = [
   ...[file_blixard_v1_access, file_blixard_v1_cluster, file_blixard_v1_explain, file_blixard_v1_image],
   ...[
+    file_blixard_v1_backup,
     file_blixard_v1_node,
     file_blixard_v1_orphan,
     file_blixard_v1_telemetry,
@@ -51,6 +55,7 @@ const exceptions: Readonly<Record<string, string>> = {
   Login: "sent again with the same certificate request it gives the same user",
   RenewLogin: "it stores nothing",
   SaveSnapshot: "it changes nothing",
+  ExportVm: "it changes nothing",
   AttachVmConsole: "a conversation cannot be had twice",
   ConnectVmSsh: "a conversation cannot be had twice",
 };
@@ -101,7 +106,30 @@ async function* importOf(name: string, operationId: string, data = kernels[0]) {
   yield { message: { case: "data" as const, value: data } };
 }
 
+function backupJob(call: (backups: Client<typeof BackupService>, operationId: string) => Promise<unknown>): Change {
+  return {
+    async before(caller) {
+      await createWeb(caller);
+      const spec = { url: "/mnt/backups", noEncryption: true };
+      await caller.client(BackupTargetService).createBackupTarget({ name: "nas", spec });
+    },
+    call: ({ client }, operationId) => call(client(BackupService), operationId),
+    other: ({ client }, operationId) => client(BackupService).pruneBackups({ name: "other", operationId }),
+  };
+}
+
+const backup = { name: theBackup.id };
+
 const changes: Readonly<Record<string, Change>> = {
+  CreateBackup: backupJob((backups, operationId) => backups.createBackup({ vm: "web", operationId })),
+  RestoreBackup: backupJob((backups, operationId) => backups.restoreBackup({ backup, operationId })),
+  VerifyBackup: backupJob((backups, operationId) => backups.verifyBackup({ backup, operationId })),
+  DeleteBackup: backupJob((backups, operationId) => backups.deleteBackup({ ...backup, operationId })),
+  PruneBackups: backupJob((backups, operationId) => backups.pruneBackups({ operationId })),
+  CancelBackupJob: backupJob(async (backups, operationId) => {
+    const { id } = await backups.createBackup({ vm: "web", operationId: "job-to-cancel" });
+    return backups.cancelBackupJob({ name: id, operationId });
+  }),
   CreateVm: {
     call: ({ client }, operationId) => client(VmService).createVm({ name: "web", spec, operationId }),
     meanwhile: deleteWeb,

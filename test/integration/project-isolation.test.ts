@@ -11,14 +11,16 @@ import { inspect } from "node:util";
 import { create, type DescMethod, type Message, toJsonString } from "@bufbuild/protobuf";
 import type { Transport } from "@connectrpc/connect";
 import { apiServices } from "#api/api-services.ts";
+import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import type { ObjectOf } from "#kinds/kind.ts";
+import { nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { STORE_PREFIX } from "#store/kv/keys.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { aKernel } from "#test/support/image-files.ts";
+import { theBackup } from "#test/support/no-backups.ts";
 import { type ProjectScene, startProjects } from "#test/support/project-scene.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { anImage, aReportOrder, aSavedMachine, aSpec, aStatus } from "#test/support/store-fixtures.ts";
@@ -29,6 +31,7 @@ interface Target {
   readonly vm: string;
   readonly orphan: string;
   readonly ruleId: string;
+  readonly jobId: string;
   /** By the name of the kind. */
   readonly objects: ReadonlyMap<string, string>;
 }
@@ -70,6 +73,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["GuestService/RunCommand", aboutVm({ command: { arguments: ["true"] } })],
   ["GuestService/ReadFiles", aboutVm({ path: "/etc" })],
   ...withNames("GuestService", "Exec WriteFiles", ({ vm }) => [[{ message: { case: "start", value: { vm } } }]]),
+  ["NodeBackupService", DENIED],
   ...withNames("MembershipService", "Renew CertifyMember CheckKeys", DENIED),
   ...withNames(
     "NodeService",
@@ -124,6 +128,17 @@ const table = new Map<string, Requests | typeof DENIED>([
     ],
   ],
   ["ConnectionService/InspectNetwork", ({ objects }) => [{ name: objects.get("network") }]],
+  ["BackupService/CreateBackup", ({ vm, objects }) => [{ vm }, { vm: "own", target: objects.get("backup-target") }]],
+  ["BackupService/ExportVm", aboutVm()],
+  ["BackupService/ListBackups", ({ objects }) => [{}, { target: objects.get("backup-target"), refresh: true }]],
+  ["BackupService/ListBackupJobs", nothing],
+  ...withNames("BackupService", "GetBackup RestoreBackup VerifyBackup", ({ objects }) => [
+    { backup: { name: theBackup.id } },
+    { backup: { name: theBackup.vmName, target: objects.get("backup-target") } },
+  ]),
+  ["BackupService/DeleteBackup", () => [{ name: theBackup.id }]],
+  ["BackupService/PruneBackups", ({ objects }) => [{ name: objects.get("backup-target") }]],
+  ...withNames("BackupService", "WatchBackupJob CancelBackupJob", ({ jobId }) => [{ name: jobId }]),
   ["ApplyService/Export", nothing],
   ...allKinds.flatMap(({ name: kind, methods, isProject, example }) => {
     const named: Requests = ({ objects }) => [{ name: objects.get(kind) }];
@@ -210,7 +225,7 @@ async function fillProject(scene: ProjectScene, project: string): Promise<readon
   const objects = new Map<string, ObjectOf>();
   for (const kind of allKinds) {
     const name = kind.isProject ? project : kind.example[0];
-    if (!kind.isProject) await owner.run(`${kind.name} create ${kind.example.join(" ")} --project ${project}`);
+    if (!kind.isProject) await owner.run(`${nounOf(kind.name)} create ${kind.example.join(" ")} --project ${project}`);
     const object = view().object(kind, project, name) ?? assert.fail(`there is no ${kind.name}`);
     objects.set(kind.name, object);
     exampleSpecs.set(kind.name, object.spec);
@@ -236,9 +251,11 @@ async function fillProject(scene: ProjectScene, project: string): Promise<readon
   );
   const objectsBy = (key: "name" | "id") => new Map([...objects].map(([kind, { metadata }]) => [kind, metadata[key]]));
   const ruleId = rule?.ruleId ?? "";
+  await victim.client(BackupService).listBackups({ refresh: true });
+  const { id: jobId } = await victim.client(BackupService).createBackup({ vm: vmId });
   return [
-    { vm: "secret-vm", orphan: "secret-orphan", ruleId, objects: objectsBy("name") },
-    { vm: vmId, orphan: ORPHAN_ID, ruleId, objects: objectsBy("id") },
+    { vm: "secret-vm", orphan: "secret-orphan", ruleId, jobId, objects: objectsBy("name") },
+    { vm: vmId, orphan: ORPHAN_ID, ruleId, jobId, objects: objectsBy("id") },
   ];
 }
 

@@ -73,6 +73,7 @@ import type { NodePlanes } from "#network/network-plane.ts";
 import { createVmWriter, type VmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate } from "#store/writes/quota-gate.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
+import { backupServices } from "./no-backups.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
@@ -331,6 +332,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       repository: createObjectRepository(store, cache, clock),
       newObjectId: randomUUID,
     }),
+    ...backupServices(store, writing),
     applyLocks: createApplyLocks(store, clock),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, parts.writeVm) }),
     traceRules: createTraceRules({

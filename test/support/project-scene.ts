@@ -29,6 +29,7 @@ import {
 } from "./api-server.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
 import { createMemoryTelemetry } from "./memory-telemetry.ts";
+import { noBackups } from "./no-backups.ts";
 import { anImage } from "./store-fixtures.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 
@@ -126,6 +127,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           guests: noGuests,
           usage: noUsage,
           localPlane: noPlane,
+          localBackups: noBackups,
           images: api.images,
           doctor: noDoctor,
           diagnose: noDiagnosis,

@@ -134,10 +134,14 @@ test("every kind has a list and a page for each object, which follow changes", a
   for (const { name: kind, plural, example } of allKinds) {
     const [name] = example;
     await page.goto(`${origin}/${plural}`);
-    await node.json([kind, "create", ...example]);
+    await node.json([
+      ...kind.split("-"),
+      "create",
+      ...example.map((word) => word.replace(/^\//, `${node.directory}/`)),
+    ]);
     await page.getByRole("row").getByRole("link", { name, exact: true }).click();
     await page.getByRole("heading", { name, level: 1 }).waitFor();
-    await node.json([kind, "update", name, "--label", "team=web"]);
+    await node.json([...kind.split("-"), "update", name, "--label", "team=web"]);
     await see("team=web");
   }
 });

@@ -262,6 +262,42 @@ groups:
           description: 'The oldest pending VM has been waiting for {{ $value | humanizeDuration }}.'
           run: blixard vm list --state pending
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/placement-failing.md'
+  # Only the leader of the control loops reports these metrics, and another one may take over.
+  - name: blixard-backups
+    rules:
+      - alert: BlixardBackupFailed
+        expr: |
+          max by (job, blixard_project_name, blixard_vm_id, blixard_vm_name, blixard_backup_target, blixard_backup_job_kind) (blixard_backup_failed) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The last {{ $labels.blixard_backup_job_kind }} job {{ with $labels.blixard_vm_name }}of VM {{ . }} {{ end }}in backup target {{ $labels.blixard_backup_target }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has failed'
+          description: 'Until a job of this kind succeeds, you cannot rely on the newest data being restorable, or the target fills up.'
+          run: blixard backup job list{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/backup-failed.md'
+
+      - alert: BlixardBackupOverdue
+        expr: |
+          max by (job, blixard_project_name, blixard_vm_id, blixard_vm_name, blixard_backup_policy) (blixard_backup_overdue_seconds) > 6 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The backup of VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} by policy {{ $labels.blixard_backup_policy }} is overdue'
+          description: 'What the VM has written since its last backup is not protected.'
+          run: blixard backup job list {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/backup-overdue.md'
+
+      - alert: BlixardBackupTargetUnreachable
+        expr: |
+          max by (job, blixard_project_name, blixard_backup_target) (blixard_backup_target_up) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Backup target {{ $labels.blixard_backup_target }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} cannot be read'
+          description: 'Backups to it fail, and nothing can be restored from it.'
+          run: blixard backup target get {{ $labels.blixard_backup_target }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/backup-target-unreachable.md'
+
   - name: blixard-nodes
     rules:
       # A scraped node is missing at once; with remote write, it takes five minutes (Prometheus's lookback).

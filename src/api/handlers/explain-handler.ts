@@ -6,9 +6,10 @@ import {
   type TimelineEntry as TimelineEntryMessage,
   TimelineEntrySchema,
 } from "#gen/api/blixard/v1/explain_pb.ts";
+import { backupEntries } from "#control/backup/explain-backups.ts";
 import { explainNode } from "#control/explain/explain-node.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
-import type { TimelineEntry } from "#control/explain/timeline.ts";
+import { inOrder, type TimelineEntry } from "#control/explain/timeline.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { findNode, findVm } from "#store/cache/find.ts";
 import { type DrainSource, readDrain } from "./read-drain.ts";
@@ -20,7 +21,8 @@ export function createExplainHandler(source: DrainSource): ServiceImpl<typeof Ex
       const view = cache.snapshot();
       const vm = findVm(view, reference, project);
       const { summary, entries } = explainVm(view, vm);
-      return { vmId: vm.intent.id, name: vm.intent.name, summary, entries: entries.map(toMessage) };
+      const all = inOrder([...entries, ...backupEntries(view.backups, vm.intent)]);
+      return { vmId: vm.intent.id, name: vm.intent.name, summary, entries: all.map(toMessage) };
     },
     async explainNode({ node: reference }, { signal }) {
       const view = cache.snapshot();

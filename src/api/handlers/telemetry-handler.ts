@@ -13,6 +13,7 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { invalid } from "#model/names.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import { newest } from "#kinds/backup-view.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { spansFromRequest, spanToMessage } from "#wire/span-message.ts";
@@ -80,12 +81,18 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
   }
 
   function traceIdOfVm(vm: Vm, operation: string): string {
+    const backups = operation === "backup" ? cache.snapshot().backups.jobsOfVm(vm.intent) : [];
+    const backup = newest(
+      backups.filter(({ kind }) => kind === "backup"),
+      ({ created }) => created?.time,
+    );
     const traceId =
-      operation === "move" ? vm.placement?.move?.trace?.traceId : traceIdOfOperation(vm.intent, operation);
+      backup?.created?.trace?.traceId ??
+      (operation === "move" ? vm.placement?.move?.trace?.traceId : traceIdOfOperation(vm.intent, operation));
     if (traceId !== undefined) return traceId;
     throw new BlixardError("TRACE_NOT_FOUND", `VM ${vm.intent.name} has no trace of that operation`, {
       field: "operation",
-      hint: 'Use "create", "latest", "move" after it was moved to another node, or the id of one of its last operations (`blixard vm get -o json`).',
+      hint: 'Use "create", "latest", "backup" after a backup, "move" after it was moved to another node, or the id of one of its last operations (`blixard vm get -o json`).',
     });
   }
 

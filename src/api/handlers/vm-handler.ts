@@ -2,6 +2,7 @@
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { VmService, WatchVmsRequest, WatchVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { VmAdmission } from "#control/vm/vm-admission.ts";
+import { summarizeBackups } from "#control/backup/explain-backups.ts";
 import type { Migrations } from "#control/moves/migrations.ts";
 import type { ChangeKind } from "#control/vm/operation-legality.ts";
 import type { Orphans } from "#control/vm/orphans.ts";
@@ -92,7 +93,10 @@ export function createVmHandler({
       const input = { name, spec: vmSpecInputFromMessage(spec), stopped, template, ...requestOf(request, context) };
       return { vm: vmToMessage(await admission.createVm(input, context.signal)) };
     },
-    getVm: (request) => ({ vm: vmToMessage(find(request)) }),
+    getVm(request) {
+      const vm = find(request);
+      return { vm: { ...vmToMessage(vm), backups: summarizeBackups(cache.snapshot().backups, vm.intent) } };
+    },
     async listVms(request, { signal, values }) {
       const principal = principalOf(values);
       const page = readVms(parseVmFilter(request, principal, cache.snapshot()), parsePageRequest(request));

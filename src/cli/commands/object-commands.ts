@@ -2,8 +2,8 @@
 import { create, type Message } from "@bufbuild/protobuf";
 import { ExplainVmResponseSchema } from "#gen/api/blixard/v1/explain_pb.ts";
 import type { Change } from "#gen/api/blixard/v1/object_pb.ts";
-import { kindNamed } from "#kinds/all-kinds.ts";
-import { type Kind, nameOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
+import { allKinds } from "#kinds/all-kinds.ts";
+import { type Kind, nameOf, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { callsOf, type ObjectCalls } from "#kinds/object-calls.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import { buildSpec, type FieldValue } from "#kinds/spec.ts";
@@ -21,7 +21,7 @@ import {
   repeatedByKey,
 } from "../command.ts";
 import type { CommandContext } from "../context.ts";
-import { fieldOption, withoutDefault } from "../field-options.ts";
+import { fieldOption, readSecretFile, withoutDefault } from "../field-options.ts";
 import { allProjectsOption, nodeOptions, operationIdOption } from "../node-options.ts";
 import { type Column, renderProperties, renderTable } from "../output/table.ts";
 import { printable } from "../output/text.ts";
@@ -41,19 +41,30 @@ export const objectCommands = {
 const changeOptions = { operationId: operationIdOption, ...nodeOptions };
 
 function createCommand(kind: Kind): Command {
+  const noun = nounOf(kind.name);
+  const argument = kind.fields.find(({ name }) => name === kind.argument);
   return defineCommand({
-    arguments: { name: { description: "Name: 1 to 63 lower-case letters, digits and '-'." } },
-    options: { ...specOptions(kind.fields), label: labelOption("Label to add."), ...changeOptions },
-    examples: [
-      { command: `blixard ${kind.name} create ${kind.example.join(" ")}`, explanation: `Create a ${kind.name}` },
+    arguments: {
+      name: { description: "Name: 1 to 63 lower-case letters, digits and '-'." },
+      ...(argument && { [propertyOf(argument)]: { description: `${argument.field.summary}.` } }),
+    },
+    options: {
+      ...specOptions(kind.fields.filter((field) => field !== argument)),
+      label: labelOption("Label to add."),
+      ...changeOptions,
+    },
+    examples: kind.examples ?? [
+      { command: `blixard ${noun} create ${kind.example.join(" ")}`, explanation: `Create a ${noun}` },
     ],
-    async run(context, { name }, options) {
-      const given: Readonly<Record<string, unknown>> = options;
+    async run(context, words, options) {
+      const given: Readonly<Record<string, unknown>> = { ...options, ...words };
       const missing = kind.fields.find((field) => field.isRequired && given[propertyOf(field)] === undefined);
       if (missing !== undefined)
         usageError(`--${optionName(propertyOf(missing))} is required`, `${missing.field.summary}.`);
       const { label, operationId = "" } = options;
-      const request = { name, labels: labelsOf(label), spec: specOf(kind, options), operationId };
+      const typed = await specOf(context, kind, given);
+      const spec = kind.fromEnvironment?.(typed, context.io.environment) ?? typed;
+      const request = { name: words.name, labels: labelsOf(label), spec, operationId };
       await report(context, kind, "is created", (calls) => calls.create(request, { signal: context.signal }));
     },
   });
@@ -83,7 +94,10 @@ function updateCommand(kind: Kind): Command {
       ...changeOptions,
     },
     examples: [
-      { command: `blixard ${kind.name} update ${kind.example[0]} --label team=web`, explanation: "Add a label" },
+      {
+        command: `blixard ${nounOf(kind.name)} update ${kind.example[0]} --label team=web`,
+        explanation: "Add a label",
+      },
     ],
     async run(context, { name }, options) {
       const given: Readonly<Record<string, unknown>> = options;
@@ -91,8 +105,9 @@ function updateCommand(kind: Kind): Command {
       const resetFields = ((given["reset"] ?? []) as readonly string[]).map(fieldOf);
       const hasSetting = changeable.some((field) => given[propertyOf(field)] !== undefined);
       if (!hasSetting && label.length + removedLabels.length + resetFields.length === 0)
-        usageError("there is nothing to change", `\`blixard ${kind.name} update --help\` shows the settings.`);
-      const changes = { labels: labelsOf(label), spec: specOf(kind, options), resetFields, removedLabels };
+        usageError("there is nothing to change", `\`blixard ${nounOf(kind.name)} update --help\` shows the settings.`);
+      const spec = await specOf(context, kind, options);
+      const changes = { labels: labelsOf(label), spec, resetFields, removedLabels };
       const request = { name, ...changes, operationId };
       await report(context, kind, "is updated", (calls) => calls.update(request, { signal: context.signal }));
     },
@@ -103,7 +118,12 @@ function deleteCommand(kind: Kind): Command {
   return defineCommand({
     arguments: { name: nameArgument(kind) },
     options: changeOptions,
-    examples: [{ command: `blixard ${kind.name} delete ${kind.example[0]}`, explanation: `Delete a ${kind.name}` }],
+    examples: [
+      {
+        command: `blixard ${nounOf(kind.name)} delete ${kind.example[0]}`,
+        explanation: `Delete a ${nounOf(kind.name)}`,
+      },
+    ],
     run: (context, { name }, { operationId = "" }) =>
       report(context, kind, "is deleted", (calls) => calls.delete({ name, operationId }, { signal: context.signal })),
   });
@@ -113,7 +133,9 @@ function getCommand(kind: Kind): Command {
   return defineCommand({
     arguments: { name: nameArgument(kind) },
     options: nodeOptions,
-    examples: [{ command: `blixard ${kind.name} get ${kind.example[0]}`, explanation: `Show a ${kind.name}` }],
+    examples: [
+      { command: `blixard ${nounOf(kind.name)} get ${kind.example[0]}`, explanation: `Show a ${nounOf(kind.name)}` },
+    ],
     readOnly: true,
     async run(context, { name }) {
       const object = await (await connect(context, kind)).get({ name }, { signal: context.signal });
@@ -129,7 +151,7 @@ function listCommand(kind: Kind): Command {
     arguments: {},
     options: {
       label: labelOption(
-        `Show only ${kind.plural} with this label. With several labels, a ${kind.name} must have all.`,
+        `Show only ${nounOf(kind.plural)} with this label. With several labels, a ${nounOf(kind.name)} must have all.`,
       ),
       ...(!kind.isProject && {
         allProjects: allProjectsOption,
@@ -137,7 +159,7 @@ function listCommand(kind: Kind): Command {
       quiet: flag("Print only the names, one per line.", { short: "q" }),
       ...nodeOptions,
     },
-    examples: [{ command: `blixard ${kind.name} list`, explanation: `List all ${kind.plural}` }],
+    examples: [{ command: `blixard ${nounOf(kind.name)} list`, explanation: `List all ${nounOf(kind.plural)}` }],
     readOnly: true,
     async run(context, _arguments, options) {
       const { io, printer, signal } = context;
@@ -154,7 +176,8 @@ function listCommand(kind: Kind): Command {
         { title: "AGE", align: "right", value: ({ metadata }) => ageText(metadata.created?.time, io.now()) },
       ];
       const { output } = kind.methods.list;
-      const none = options.label.length > 0 ? `No ${kind.name} matches.` : `There are no ${kind.plural}.`;
+      const none =
+        options.label.length > 0 ? `No ${nounOf(kind.name)} matches.` : `There are no ${nounOf(kind.plural)}.`;
       await printer.message(output, create(output, { items }), (layout) =>
         items.length > 0 ? renderTable(columns, items, layout) : [none],
       );
@@ -208,7 +231,7 @@ async function report(
 }
 
 function nameArgument(kind: Kind) {
-  return { description: `Name or ID of the ${kind.name}.`, complete: { kind: kind.name } } as const;
+  return { description: `Name or ID of the ${nounOf(kind.name)}.`, complete: { kind: kind.name } } as const;
 }
 
 function labelOption(description: string) {
@@ -221,19 +244,25 @@ function labelsOf(pairs: readonly KeyValue[]): Record<string, string> {
 
 /** Name of the field's option in camelCase. */
 function propertyOf({ name, field }: SpecField): string {
-  return field.option ?? name.replace(/Bytes$/, "");
+  return `${field.option ?? name.replace(/Bytes$/, "")}${field.isFromFile === true ? "File" : ""}`;
 }
 
-/** A field that is named like a kind is completed with the names of its objects. */
+/** A field that is named like a kind, or like its second word, is completed with the names of its objects. */
 function specOptions(fields: readonly SpecField[]): Options {
   return Object.fromEntries(
-    fields.map((each) => [
-      propertyOf(each),
-      { ...fieldOption(each.field), ...(kindNamed(each.name) && { complete: { kind: each.name } }) },
-    ]),
+    fields.map((each) => {
+      const named = allKinds.find(({ name }) => name.split("-").at(-1) === each.name);
+      return [propertyOf(each), { ...fieldOption(each.field), ...(named && { complete: { kind: named.name } }) }];
+    }),
   );
 }
 
-function specOf(kind: Kind, options: Readonly<Record<string, unknown>>): Message {
-  return buildSpec(kind, (field) => options[propertyOf(field)] as FieldValue);
+async function specOf({ io }: CommandContext, kind: Kind, given: Readonly<Record<string, unknown>>): Promise<Message> {
+  const values = new Map<SpecField, FieldValue>();
+  for (const each of kind.fields) {
+    const value = given[propertyOf(each)] as FieldValue;
+    const isPath = each.field.isFromFile === true && typeof value === "string";
+    values.set(each, isPath ? await readSecretFile(io, optionName(propertyOf(each)), value) : value);
+  }
+  return buildSpec(kind, (field) => values.get(field));
 }

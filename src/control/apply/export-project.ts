@@ -27,7 +27,7 @@ export async function exportProject(
 ): Promise<readonly Declaration[]> {
   const prefix = isOneOfMany && project !== DEFAULT_PROJECT ? `${project}.` : "";
   const vms = view.vmsByName(project).map(({ intent }) => ({ ...intent, ...wantedSettings(intent) }));
-  const kept = vms.filter(({ desiredState }) => desiredState !== "deleted").toArray();
+  const kept = vms.filter(({ desiredState, restoreJobId }) => desiredState !== "deleted" && !restoreJobId).toArray();
   const imageOf = (vm: VmIntent): ImageManifest | undefined => view.images.get(imageOfVm(vm))?.value;
   // Also the shared ones that its VMs use, because another cluster may lack them.
   const own = view.images.values().flatMap(({ value }) => (value.project === project ? [value] : []));

@@ -1,5 +1,5 @@
 /** Accepts requests that create, change or delete objects of any kind. */
-import { create } from "@bufbuild/protobuf";
+import { create, type Message } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";
@@ -39,10 +39,17 @@ export interface ObjectAdmission {
   readonly delete: Accept<ObjectTarget>;
 }
 
+export type ObjectCheck = (
+  spec: Message,
+  options: { readonly isNew: boolean; readonly signal: AbortSignal | undefined },
+) => Promise<void>;
+
 export interface ObjectAdmissionOptions extends AdmissionOptions {
   readonly repository: ObjectRepository;
   /** Creates a random UUID. */
   readonly newObjectId: () => string;
+  /** By the name of the kind: tries a new or changed spec in the outside world. Throws to refuse it. */
+  readonly checks?: Readonly<Record<string, ObjectCheck>>;
 }
 
 export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAdmission {
@@ -90,6 +97,10 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
             what,
             operation: kind.isProject ? { ...operation, project: undefined } : operation,
             plan: (view) => checkRights(kind, input, plan(view, changeOf(operation))),
+            async check({ before, after }) {
+              if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;
+              await options.checks?.[kind.name]?.(after.spec, { isNew: before === undefined, signal });
+            },
           },
           signal,
         );
@@ -123,7 +134,7 @@ export function checkRights<T extends KindMessage>(
 }
 
 /** Without baggage, which belongs to its caller and is not shown to others. */
-function changeOf({ operationId, timeMs, caller, trace }: AdmittedOperation): Change {
+export function changeOf({ operationId, timeMs, caller, trace }: AdmittedOperation): Change {
   const ids = trace && { trace: { traceId: trace.traceId, spanId: trace.spanId, sampled: trace.sampled } };
   return create(ChangeSchema, { operationId, caller, time: timestampFromMs(Math.round(timeMs)), ...ids });
 }

@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { mayBeSuspended } from "#model/vm/vm-intent.ts";
 import { newestOperation } from "../scheduler/plan-assignment.ts";
-import { SUSPENDED, type Vm, type VmOperationKind, type VmState } from "#model/vm/vm.ts";
+import { SUSPENDED, type Vm, type VmIntent, type VmOperationKind, type VmState } from "#model/vm/vm.ts";
 
 /** Sets the desired state. */
 export type ChangeKind = Exclude<VmOperationKind, "create" | "adopt" | "update">;
@@ -14,6 +14,7 @@ export type ChangeKind = Exclude<VmOperationKind, "create" | "adopt" | "update">
  * @throws BlixardError VM_STATE_CONFLICT with the state and a hint
  */
 export function checkOperation(kind: ChangeKind, vm: Vm, fromDisk = false): void {
+  if (kind !== "delete") refuseWhileRestored(kind, vm.intent);
   if (vm.intent.desiredState === "deleted" && kind !== "delete") throw stateConflict(kind, vm);
   if (kind === "pause" && !(isIn(vm, "running") || vm.intent.desiredState === "paused")) throw stateConflict(kind, vm);
   const needsMemory = kind === "suspend" || kind === "resume";
@@ -22,6 +23,15 @@ export function checkOperation(kind: ChangeKind, vm: Vm, fromDisk = false): void
   if (kind === "suspend" && !mayBeSaved) throw stateConflict(kind, vm);
   const isHalted = !fromDisk && (isIn(vm, "paused") || vm.intent.desiredState === "paused");
   if (kind === "resume" && !isHalted && !isSuspended(vm)) throw stateConflict(kind, vm);
+}
+
+/** Its disks are incomplete, or it tests a backup and must stay sealed. @throws BlixardError VM_STATE_CONFLICT */
+export function refuseWhileRestored(verb: string, { name, restoreJobId }: VmIntent): void {
+  if (restoreJobId === undefined) return;
+  throw new BlixardError("VM_STATE_CONFLICT", `cannot ${verb} VM ${name}: it is being restored from a backup`, {
+    field: "vm",
+    hint: `\`blixard backup job wait ${restoreJobId}\` shows the progress.`,
+  });
 }
 
 export function stateConflict(kind: ChangeKind | "update", vm: Vm, cause?: unknown): BlixardError {

@@ -28,11 +28,12 @@ import {
 import type { ActiveSpan } from "#telemetry/port.ts";
 import { type AdmissionOptions, admit } from "../admission.ts";
 import type { Request } from "../request.ts";
-import { type ChangeKind, checkOperation, stateConflict } from "./operation-legality.ts";
+import { type ChangeKind, checkOperation, refuseWhileRestored, stateConflict } from "./operation-legality.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
 import { checkUserData } from "./user-data.ts";
 
-export interface CreateVmInput extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences"> {
+export interface CreateVmInput
+  extends Request, NewVmSpecInput, Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId"> {
   readonly name: string;
   /** Default false: start the VM. */
   readonly stopped?: boolean | undefined;
@@ -89,7 +90,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     checkUserData(spec.userData);
     if (input.principal !== undefined) requireHostAccess(input.principal, spec.network);
     const desiredState = input.stopped === true ? "stopped" : "running";
-    const { appliedFrom, secretReferences } = input;
+    const { appliedFrom, secretReferences, restoreJobId } = input;
     const { answer } = await admit(options, input, signal, {
       action: "create VM",
       content: contentOfCreate(input),
@@ -107,7 +108,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
           return describe(
             span,
             await vms.create(
-              { ...operation, name, spec, desiredState, appliedFrom, secretReferences },
+              { ...operation, name, spec, desiredState, appliedFrom, secretReferences, restoreJobId },
               { signal, knownImage: image },
             ),
           );
@@ -149,6 +150,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     const imageOf = (name: string) =>
       cache.snapshot().images.get(name) ?? (found && name === qualifiedName(found.value) ? found : undefined);
     const plan = (current: VmIntent) => {
+      refuseWhileRestored("update", current);
       const name = named ?? wantedSettings(current).spec.image;
       // A VM stays with a shared image, also if its project has since got one with the same name.
       const used = [wantedSettings(current), current].find((settings) => settings.spec.image === name);

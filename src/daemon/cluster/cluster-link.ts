@@ -9,6 +9,7 @@ import { join } from "node:path";
 import type { ServedService } from "#api/routes.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import type { Agent } from "#agent/agent.ts";
+import type { NodeBackups } from "#agent/backups.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { BlixardError } from "#base/errors.ts";
 import { roleOfKey } from "#control/access/role-of-key.ts";
@@ -47,6 +48,7 @@ export interface OwnServer {
 export interface LocalNode extends Pick<Observability, "doctor"> {
   readonly agent: Agent;
   readonly networks: NetworkPlane;
+  readonly backups: NodeBackups;
   readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
   /** `host:port` of the API for other machines. */
   readonly ownAddress: () => string;

@@ -2,11 +2,13 @@
 import { loadImageCatalog } from "#config/image-catalog.ts";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import { createApiServices } from "#api/api-services.ts";
+import { type ApiServicesOptions, createApiServices } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
+import type { Reconciler } from "#control/loop/reconciler.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
 import { createReconcilers } from "#control/create-reconcilers.ts";
 import { createNodeGateway, type NodeGatewayOptions } from "#control/cluster/node-gateway.ts";
 import { createMigrations } from "#control/moves/migrations.ts";
@@ -63,6 +65,7 @@ import { followTraceRules } from "./follow-trace-rules.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { observeCluster } from "./observe-cluster.ts";
 import { replicateImages } from "./replicate-images.ts";
+import { type ServerBackups, startBackups } from "./start-backups.ts";
 import { type Follower, startFollower } from "./start-follower.ts";
 import { type NodeStore, type ServerLifecycles, startStore } from "./start-store.ts";
 import { takeLeadership, useOtherMembers } from "./start-store-relay.ts";
@@ -102,7 +105,8 @@ export async function startServer(
   // Users' requests and nodes' reports can arrive by the thousand.
   const requestStore = joinTransactions(store, telemetry.tracing);
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, { portRoutes, objects }, clock);
-  const controlLoops = startControl(environment, nodeStore, link.peers, duties);
+  const backups = startBackups(environment, nodeStore, link.peers, duties);
+  const controlLoops = startControl(environment, nodeStore, link.peers, backups.reconciler, duties);
   const silence = watchSilentServers({ nodeId, nodes: createNodeRepository(store), view, clock, logger });
   telemetry.tracing.run(undefined, () => silence.start());
   duties.started({ name: "silent servers", stop: () => silence.stop(), stopTimeoutMs: 1_000 });
@@ -118,7 +122,7 @@ export async function startServer(
   ];
   for (const follower of followers) startFollower(environment, duties, follower);
 
-  const parts = { nodeStore, requestStore, trust, link, images, view, controlPlaneFor, controlLoops };
+  const parts = { nodeStore, requestStore, trust, link, images, view, controlPlaneFor, controlLoops, backups };
   return {
     controlPlane: controlPlaneFor(nodeId, instanceId),
     view,
@@ -168,11 +172,12 @@ interface ServerParts {
   readonly view: () => StoreView;
   readonly controlPlaneFor: (nodeId: string, instanceId: string) => ControlPlane;
   readonly controlLoops: () => readonly LoopPass[];
+  readonly backups: ServerBackups;
 }
 
 function createServices(
   { config, identity, telemetry, clock, version }: StartEnvironment,
-  { nodeStore, requestStore, trust, link, images, view, controlPlaneFor, controlLoops }: ServerParts,
+  { nodeStore, requestStore, trust, link, images, view, controlPlaneFor, controlLoops, backups }: ServerParts,
   node: LocalNode,
 ): ReturnType<typeof createApiServices> {
   const { store, cache } = nodeStore;
@@ -184,7 +189,7 @@ function createServices(
   const writeVm = createVmWriter({ store, cache, clock, withinQuota });
   const addressOf = (id: string): string | undefined => view().node(id)?.apiAddress;
   const clusterName = (): string => view().cluster?.name ?? config.cluster.name;
-  return createApiServices({
+  const services: ApiServicesOptions = {
     ...writing,
     ...trust,
     nodeId,
@@ -204,7 +209,11 @@ function createServices(
       ...writing,
       repository: createObjectRepository(store, cache, clock),
       newObjectId: randomUUID,
+      checks: { [backupTargetKind.name]: backups.checkTarget },
     }),
+    backups: backups.requests,
+    nodeBackups: backups.nodes,
+    localBackups: node.backups,
     applyLocks: createApplyLocks(store, clock),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, writeVm) }),
     traceRules: createTraceRules({
@@ -275,7 +284,9 @@ function createServices(
     }),
     saveSnapshot: (signal) =>
       writeSnapshot(store, { id: clusterId, name: clusterName() }, { version, createTimeMs: clock.now() }, signal),
-  });
+  };
+  backups.connect(services);
+  return createApiServices(services);
 }
 
 /** Returns the last passes of the loops. Empty if another node is the leader. */
@@ -283,6 +294,7 @@ function startControl(
   environment: StartEnvironment,
   { store, electionStore, cache, maintenance, consensus }: NodeStore,
   peers: PeerConnections,
+  backups: Reconciler,
   lifecycle: Lifecycle,
 ): () => readonly LoopPass[] {
   const { clock, random, telemetry, config, identity, instanceId, runDirectory } = environment;
@@ -294,6 +306,7 @@ function startControl(
     telemetry,
     reconcilers: [
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }),
+      backups,
       ...(consensus === undefined
         ? []
         : [

@@ -2,6 +2,15 @@
 
 /** Every attribute that Blixard may put on a signal, by its name. */
 export const attributes = {
+  "blixard.backup.id": { type: "string", brief: "ID of the backup." },
+  "blixard.backup.target": { type: "string", brief: "Name of the backup target." },
+  "blixard.backup.policy": { type: "string", brief: "Name of the backup policy." },
+  "blixard.backup.job.id": { type: "string", brief: "ID of the job." },
+  "blixard.backup.size": { type: "int", brief: "Bytes of all disks and files of the backup." },
+  "blixard.backup.done_size": { type: "int", brief: "Bytes that the transfer has dealt with so far." },
+  "blixard.backup.read_size": { type: "int", brief: "Bytes that were read, because they may have changed." },
+  "blixard.backup.added_size": { type: "int", brief: "Bytes that the backup has added to its target, after compression." },
+  "blixard.backup.job.kind": { type: "string", brief: "What the job does.", values: ["backup","restore","verify","test","delete","prune"] },
   "blixard.operation.id": { type: "string", brief: "ID of an operation that a user requested. A repeated request with the same ID is the same operation." },
   "blixard.project.name": { type: "string", brief: "Name of the project." },
   "blixard.error.code": { type: "string", brief: "Code of the error, from Blixard's table of errors." },

@@ -1,6 +1,23 @@
 // Generated from telemetry/registry by scripts/generate.ts. Do not edit.
 import { attributes } from "./attributes.ts";
 
+/** A job has succeeded or failed. */
+export const backupEnded = {
+  name: "blixard.backup.ended",
+  severity: "info",
+  brief: "A job has succeeded or failed.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.job.id": { type: "string", requirement: "required" },
+    "blixard.backup.job.kind": { type: "string", requirement: "required", values: attributes["blixard.backup.job.kind"].values },
+    "blixard.backup.target": { type: "string", requirement: "required" },
+    "blixard.backup.id": { type: "string", requirement: "recommended" },
+    "blixard.backup.policy": { type: "string", requirement: "recommended" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** The node is ready. */
 export const nodeReady = {
   name: "blixard.node.ready",

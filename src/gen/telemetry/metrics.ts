@@ -1,6 +1,87 @@
 // Generated from telemetry/registry by scripts/generate.ts. Do not edit.
 import { attributes } from "./attributes.ts";
 
+/** Time since the moment that the newest backup of the VM in the target shows. Only the leader reports it. */
+export const backupAge = {
+  name: "blixard.backup.age",
+  prometheusName: "blixard_backup_age_seconds",
+  instrument: "gauge",
+  unit: "s",
+  valueType: "double",
+  brief: "Time since the moment that the newest backup of the VM in the target shows. Only the leader reports it.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.target": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Time since a policy should have made a backup of the VM that does not exist yet, or 0. Only the leader reports it. */
+export const backupOverdue = {
+  name: "blixard.backup.overdue",
+  prometheusName: "blixard_backup_overdue_seconds",
+  instrument: "gauge",
+  unit: "s",
+  valueType: "double",
+  brief: "Time since a policy should have made a backup of the VM that does not exist yet, or 0. Only the leader reports it.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.policy": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** 1 if the last job of this kind has failed, otherwise 0. Pruning has no VM. Only the leader reports it. */
+export const backupFailed = {
+  name: "blixard.backup.failed",
+  prometheusName: "blixard_backup_failed",
+  instrument: "gauge",
+  unit: "{job}",
+  valueType: "int",
+  brief: "1 if the last job of this kind has failed, otherwise 0. Pruning has no VM. Only the leader reports it.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.target": { type: "string", requirement: "required" },
+    "blixard.backup.job.kind": { type: "string", requirement: "required", values: attributes["blixard.backup.job.kind"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** 1 if the last attempt to list the backups in the target has succeeded, otherwise 0. Only the leader reports it. */
+export const backupTargetUp = {
+  name: "blixard.backup.target.up",
+  prometheusName: "blixard_backup_target_up",
+  instrument: "gauge",
+  unit: "{target}",
+  valueType: "int",
+  brief: "1 if the last attempt to list the backups in the target has succeeded, otherwise 0. Only the leader reports it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.target": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Time from the start of a job to its end, without the time in the queue. */
+export const backupJobDuration = {
+  name: "blixard.backup.job.duration",
+  prometheusName: "blixard_backup_job_duration_seconds",
+  instrument: "histogram",
+  unit: "s",
+  valueType: "double",
+  brief: "Time from the start of a job to its end, without the time in the queue.",
+  attributes: {
+    "blixard.backup.job.kind": { type: "string", requirement: "required", values: attributes["blixard.backup.job.kind"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+  buckets: [1,5,15,60,300,900,3600,14400],
+} as const;
+
 /** Duration of a call, from its headers to its end. */
 export const grpcServerCallDuration = {
   name: "blixard.grpc.server.call.duration",

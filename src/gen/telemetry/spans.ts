@@ -1,6 +1,97 @@
 // Generated from telemetry/registry by scripts/generate.ts. Do not edit.
 import { attributes } from "./attributes.ts";
 
+/** The API validates a request about backups and stores its job. */
+export const backupAdmit = {
+  name: "backup.admit",
+  kind: "internal",
+  brief: "The API validates a request about backups and stores its job.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.backup.job.kind": { type: "string", requirement: "recommended", values: attributes["blixard.backup.job.kind"].values },
+    "blixard.backup.job.id": { type: "string", requirement: "recommended" },
+    "blixard.operation.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.store.revision": { type: "int", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** A policy asks for a backup of one VM. It is the root of the trace. */
+export const backupSchedule = {
+  name: "backup.schedule",
+  kind: "internal",
+  brief: "A policy asks for a backup of one VM. It is the root of the trace.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.policy": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** The leader runs a job. After a change of leader, a second span continues it. */
+export const backupJob = {
+  name: "backup.job",
+  kind: "internal",
+  brief: "The leader runs a job. After a change of leader, a second span continues it.",
+  attributes: {
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.job.id": { type: "string", requirement: "required" },
+    "blixard.backup.job.kind": { type: "string", requirement: "required", values: attributes["blixard.backup.job.kind"].values },
+    "blixard.backup.target": { type: "string", requirement: "required" },
+    "blixard.backup.id": { type: "string", requirement: "recommended" },
+    "blixard.backup.policy": { type: "string", requirement: "recommended" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.vm.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** A node moves the disks of a VM to the target, or from there. */
+export const backupTransfer = {
+  name: "backup.transfer",
+  kind: "internal",
+  brief: "A node moves the disks of a VM to the target, or from there.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.backup.id": { type: "string", requirement: "required" },
+    "blixard.node.id": { type: "string", requirement: "required" },
+    "blixard.backup.read_size": { type: "int", requirement: "recommended" },
+    "blixard.backup.added_size": { type: "int", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** The node takes hold of all disks at one moment. File systems are frozen only during this span. */
+export const backupHold = {
+  name: "backup.hold",
+  kind: "internal",
+  brief: "The node takes hold of all disks at one moment. File systems are frozen only during this span.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** A transfer deals with the next tenth of its data, or with more. */
+export const backupProgress = {
+  name: "backup.progress",
+  kind: "internal",
+  brief: "A transfer deals with the next tenth of its data, or with more.",
+  attributes: {
+    "blixard.backup.done_size": { type: "int", requirement: "required" },
+    "blixard.backup.size": { type: "int", requirement: "required" },
+  },
+} as const;
+
 /** A CLI command loads its code, reads its options and finds the node. */
 export const cliStart = {
   name: "cli.start",

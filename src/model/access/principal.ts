@@ -11,6 +11,7 @@ export type UserRole = (typeof userRoles)[number];
 const rightRules = {
   "host-bridges": { role: "operator", what: "connect to bridges of hosts" },
   "host-ports": { role: "operator", what: "use ports and addresses of hosts" },
+  "backup-targets": { role: "admin", what: "name folders of hosts and addresses for backups" },
   nodes: { role: "admin", what: "manage nodes" },
 } as const;
 export type Right = keyof typeof rightRules;

@@ -7,6 +7,13 @@ import { MIGRATION_FAILED } from "../vm/vm-migration.ts";
 
 const REASONS_IN_MESSAGE = 3;
 
+/** The node reports such a VM as stopped, but it must not look complete. */
+export const restoring = {
+  state: "preparing",
+  reason: "restoring",
+  message: "its disks are being restored from a backup",
+} as const;
+
 /**
  * @param status the status reported by the node of the placement. Without it, the state is `scheduled`, or `pending`
  * with the reasons why no node was suitable
@@ -21,6 +28,8 @@ export function joinVm(
   const reported = status === undefined ? statusWithoutReport(intent, placement) : withFailure(status, placement);
   const isLost = node !== undefined && !node.alive && reported.state !== "stopped";
   if (isLost) return { intent, placement, status: lostStatus(reported, intent, placement, node) };
+  const isRestoring = intent.restoreJobId !== undefined && intent.desiredState === "stopped";
+  if (isRestoring && reported.state === "stopped") return { intent, placement, status: { ...reported, ...restoring } };
   const isFromEarlierRun = node?.emptyInstanceId !== undefined && status?.order?.instanceId !== node.emptyInstanceId;
   const isGone = isFromEarlierRun && reported.startTimeMs !== undefined;
   return { intent, placement, status: isGone ? goneStatus(reported, node) : reported };

@@ -23,7 +23,7 @@ export interface NewVmSpecInput {
   readonly template?: string | undefined;
 }
 
-export interface NewVm extends Pick<VmIntent, "appliedFrom" | "secretReferences"> {
+export interface NewVm extends Pick<VmIntent, "appliedFrom" | "secretReferences" | "restoreJobId"> {
   readonly project: string;
   readonly name: string;
   readonly spec: VmSpecValues;
@@ -99,6 +99,7 @@ export function newIntent(id: string, request: NewVm, image: ImageManifest | und
     createOperationId: operationId,
     ...(request.appliedFrom && { appliedFrom: request.appliedFrom }),
     ...(request.secretReferences && { secretReferences: request.secretReferences }),
+    ...(request.restoreJobId && { restoreJobId: request.restoreJobId }),
   };
 }
 

@@ -30,6 +30,8 @@ export interface FieldWords {
   readonly placeholder?: string;
   /** Short option, one letter. */
   readonly short?: string;
+  /** For a secret text of a kind: the option is `--NAME-file FILE`, because others can read a command line. */
+  readonly isFromFile?: boolean;
 }
 
 interface FieldKind<Kind extends string, Value> extends FieldWords {

@@ -99,6 +99,11 @@ export interface VmIntent extends VmSettings {
   readonly appliedFrom?: string | undefined;
   /** Where the last apply had its secrets from, as in `VmDeclaration`. */
   readonly secretReferences?: Readonly<Record<string, string>> | undefined;
+  /**
+   * The job that has created it from a backup, until its disks are complete. Meanwhile, users can only delete it. A VM
+   * that tests a backup keeps this. The leader deletes every VM whose job has ended.
+   */
+  readonly restoreJobId?: string | undefined;
 }
 export const MAXIMUM_OPERATIONS = 16;
 

@@ -2,6 +2,7 @@
  * Content of the watch cache: one table per kind of record, with derived data (names, placements, allocation by
  * node) that is updated with each record. `watch-cache.ts` fills it.
  */
+import { BACKUP_JOBS } from "#kinds/backup-view.ts";
 import type { NodeKeys, User } from "#model/access/access.ts";
 import type { ServerPart } from "#model/cluster/consensus.ts";
 import type { ImageManifest } from "#model/image/image.ts";
@@ -16,6 +17,7 @@ import { nodeKeysCodec, userCodec } from "../records/access-codec.ts";
 import { type Cluster, clusterCodec } from "../records/cluster-codec.ts";
 import { memberReportCodec, serverPartCodec } from "../records/consensus-codec.ts";
 import { imageCodec } from "../records/image-codec.ts";
+import { type BackupIndex, createBackupIndex } from "./backup-index.ts";
 import { createNodeIndex, type NodeRecord } from "./node-index.ts";
 import { createObjectIndex } from "./object-index.ts";
 import { createNodeVms } from "./node-vms.ts";
@@ -80,7 +82,7 @@ function recordsIn<T>(
   };
 }
 
-/** Uses and claims change together with their holder, so they touch nothing themselves. */
+/** Records for which nobody waits, such as uses and claims, which change together with their holder. */
 function links(set: (first: string, second: string, entry?: KeyValue) => void): RecordTable {
   const change = (first: string, second: string, entry?: KeyValue): Touched => {
     set(first, second, entry);
@@ -91,6 +93,32 @@ function links(set: (first: string, second: string, entry?: KeyValue) => void): 
 
 const imageTouched = (id: string): Touched => ({ kind: "image", id });
 
+function imageUserTable(imageUsers: Map<string, Set<string>>): RecordTable {
+  return {
+    put(image, vmId) {
+      imageUsers.getOrInsertComputed(image, () => new Set()).add(vmId);
+      return imageTouched(image);
+    },
+    delete(image, vmId) {
+      imageUsers.get(image)?.delete(vmId);
+      if (imageUsers.get(image)?.size === 0) imageUsers.delete(image);
+      return imageTouched(image);
+    },
+  };
+}
+
+function backupTables({ setBackup, setJob, setListing }: BackupIndex) {
+  const changeJob = (jobId: string, _: string, entry?: KeyValue): Touched => {
+    setJob(jobId, entry);
+    return { kind: "object", of: BACKUP_JOBS, ids: [jobId] };
+  };
+  return {
+    backups: links(setBackup),
+    "backup-jobs": { put: changeJob, delete: changeJob },
+    "backup-listings": links((targetId, _, entry) => setListing(targetId, entry)),
+  };
+}
+
 /** @param monotonicMs time at which heartbeats and reports are received */
 export function createStoreTables(monotonicMs: () => number): StoreTables {
   const decodeSpec = createSharingSpecDecoder();
@@ -98,6 +126,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const nodeIndex = createNodeIndex(monotonicMs);
   const nodeVms = createNodeVms(decodeSpec);
   const objectIndex = createObjectIndex();
+  const backupIndex = createBackupIndex();
   const placements = new Map<string, Versioned<VmPlacement>>();
   const images = new Map<string, Versioned<ImageManifest>>();
   const imageUsers = new Map<string, Set<string>>();
@@ -195,17 +224,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     "node-history": nodeRecords("node-history"),
     live: nodeRecords("live"),
     images: recordsIn(images, imageCodec.decode, imageTouched),
-    "image-users": {
-      put(image, vmId) {
-        imageUsers.getOrInsertComputed(image, () => new Set()).add(vmId);
-        return imageTouched(image);
-      },
-      delete(image, vmId) {
-        imageUsers.get(image)?.delete(vmId);
-        if (imageUsers.get(image)?.size === 0) imageUsers.delete(image);
-        return imageTouched(image);
-      },
-    },
+    "image-users": imageUserTable(imageUsers),
     "trace-rules": recordsIn(traceRules, valueOf(traceRuleCodec), () => ({ kind: "trace-rules" })),
     servers: recordsIn(serverParts, serverPartCodec.decode, (id) => ({ kind: "node", id })),
     // Written every few seconds, and never requires an action.
@@ -228,6 +247,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     },
     uses: links(objectIndex.setUse),
     claims: links(objectIndex.setClaim),
+    ...backupTables(backupIndex),
     "vm-names": ignored,
     authorities: ignored,
     tokens: ignored,
@@ -240,6 +260,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     ...nodeIndex.view,
     ...nodeVms.view,
     ...objectIndex.view,
+    backups: backupIndex.view,
     strayVmIds: strays,
     get roomRevision() {
       return vmIndex.view.roomRevision + roomChanges;

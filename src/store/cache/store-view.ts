@@ -72,8 +72,6 @@ export interface StoreView extends KindView {
   findVm(nameOrId: string, project?: string): Vm | undefined;
   /** In no particular order. */
   vms(): IteratorObject<Vm>;
-  /** In the order of their names, from the first name after `after`. */
-  vmsByName(project: string, after?: string): IteratorObject<Vm>;
   /** What the VMs of each project hold, whether they run or not. Projects without VMs are missing. */
   readonly vmUsage: ReadonlyMap<string, VmShare>;
 

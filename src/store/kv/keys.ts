@@ -33,6 +33,9 @@ export const recordKinds = [
   "objects",
   "uses",
   "claims",
+  "backups",
+  "backup-jobs",
+  "backup-listings",
 ] as const;
 export type RecordKind = (typeof recordKinds)[number];
 
@@ -80,6 +83,10 @@ export const usePrefix = (used: ObjectName): string => `${STORE_PREFIX}uses/${pa
 export const useKey = (used: ObjectName, userId: string): string => `${usePrefix(used)}${userId}`;
 export const claimKey = ({ scope, value }: Pick<Claim, "scope" | "value">): string =>
   `${STORE_PREFIX}claims/${encodeURIComponent(scope)}/${encodeURIComponent(value)}`;
+export const backupPrefix = (targetId: string): string => `${STORE_PREFIX}backups/${targetId}/`;
+export const backupKey = (targetId: string, backupId: string): string => `${backupPrefix(targetId)}${backupId}`;
+export const backupJobKey = (jobId: string): string => `${STORE_PREFIX}backup-jobs/${jobId}`;
+export const backupListingKey = (targetId: string): string => `${STORE_PREFIX}backup-listings/${targetId}`;
 /** Prefix of all keys of a kind. If there is only one record, this is its key. */
 export const kindPrefix = (kind: RecordKind): string => `${STORE_PREFIX}${kind}${partCounts[kind] === 0 ? "" : "/"}`;
 
@@ -115,6 +122,9 @@ const partCounts: Readonly<Record<RecordKind, number>> = {
   objects: 3,
   uses: 4,
   claims: 2,
+  backups: 2,
+  "backup-jobs": 1,
+  "backup-listings": 1,
 };
 
 /** Undefined for keys that this version does not know. They are ignored. */

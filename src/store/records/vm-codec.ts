@@ -51,6 +51,7 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     ...(message.updateCount > 0 && { updateCount: message.updateCount }),
     ...(message.appliedFrom !== "" && { appliedFrom: message.appliedFrom }),
     ...(Object.keys(message.secretReferences).length > 0 && { secretReferences: message.secretReferences }),
+    ...(message.restoreJobId !== "" && { restoreJobId: message.restoreJobId }),
     ...(message.networkAddress && { networkAddress: addressFromMessage(message.networkAddress) }),
     ...(message.pending && { pending: settingsFromMessage(message.pending, decodeSpec) }),
   };
@@ -75,6 +76,7 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     updateCount: intent.updateCount ?? 0,
     appliedFrom: intent.appliedFrom ?? "",
     secretReferences: { ...intent.secretReferences },
+    restoreJobId: intent.restoreJobId ?? "",
     pending:
       intent.pending &&
       restoreUnknown(intent, create(VmSettingsRecordSchema, settingsToMessage(intent.pending)), "pending"),

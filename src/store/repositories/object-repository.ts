@@ -28,6 +28,8 @@ export interface ObjectWrite<T extends KindMessage> {
   readonly operation: Operation;
   /** May throw to refuse. Called again if the view was out of date. */
   plan(view: StoreView): ObjectPlan<T>;
+  /** Called with a plan that has passed all rules, before it is stored. May take a while, and throw to refuse. */
+  readonly check?: ((plan: ObjectPlan<T>) => Promise<void>) | undefined;
 }
 
 export interface ObjectWritten<T extends KindMessage> {
@@ -51,11 +53,14 @@ export function createObjectRepository(
 
   async function write<T extends KindMessage>(
     kind: Kind<T>,
-    { what, operation, plan }: ObjectWrite<T>,
+    { what, operation, plan, check }: ObjectWrite<T>,
     signal = new AbortController().signal,
   ): Promise<ObjectWritten<T>> {
     async function attempt(once: OncePart<ObjectOf<T>>): Promise<{ value: ObjectWritten<T> } | undefined> {
-      const decide = () => toTransaction(cache.snapshot(), kind, plan(cache.snapshot()), once);
+      const decide = () => {
+        const planned = plan(cache.snapshot());
+        return { planned, ...toTransaction(cache.snapshot(), kind, planned, once) };
+      };
       let decided;
       try {
         decided = decide();
@@ -65,6 +70,7 @@ export function createObjectRepository(
         await catchUp(store, cache, clock, signal);
         decided = decide();
       }
+      await check?.(decided.planned);
       const { succeeded, revision } = await store.transact(decided.transaction, { signal });
       await readBack(cache, clock, revision, signal);
       return succeeded ? { value: { object: decided.answer, revision } } : undefined;

@@ -25,7 +25,7 @@ export const scopeOptions = {
   }),
   allow: repeated(
     "RIGHT",
-    "Give a right that reaches beyond projects: host-ports to publish ports, host-bridges to use bridges, or nodes to list, cordon and drain nodes.",
+    "Give a right that reaches beyond projects: host-ports to publish ports, host-bridges to use bridges, backup-targets to name folders and S3 endpoints, or nodes to list, cordon and drain nodes.",
     anyText,
     { values: allRights },
   ),

@@ -24,11 +24,11 @@ export const vmTrace = defineCommand({
   arguments: { vm: vmArgument },
   options: {
     operation: option(
-      "create|latest|move|ID",
-      "Operation to show (default: create). `move` is the last move to another node. `blixard vm get` lists the IDs of operations.",
+      "create|latest|move|backup|ID",
+      "Operation to show (default: create). `move` is the last move to another node, and `backup` the last backup. `blixard vm get` lists the IDs of operations.",
       anyText,
       {
-        values: ["create", "latest", "move"],
+        values: ["create", "latest", "move", "backup"],
       },
     ),
     attributes: flag("Show the attributes of spans.", { short: "a" }),

@@ -3,6 +3,7 @@ import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
+import { backupsText } from "#view/backup-texts.ts";
 import { enumText } from "#view/enum-text.ts";
 import { ageText, changeText, timestampText } from "#view/time.ts";
 import {
@@ -98,6 +99,7 @@ export function vmDetails(
     ["Disk copy", diskCopyText(vm)],
     ["Older disks", vm.olderDisks.map(olderDisksText).join("; ")],
     ["Snapshots", status?.snapshots.join(" ") ?? ""],
+    ["Backups", backupsText(vm.backups, nowMs)],
     ["Restarts", String(status?.restarts ?? 0)],
     ["Reboots", String(status?.reboots ?? 0)],
     ["Next restart", timestampText(status?.nextRestartTime)],

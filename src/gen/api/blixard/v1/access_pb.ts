@@ -122,6 +122,7 @@ export type User = Message<"blixard.v1.User"> & {
 
   /**
    * "host-bridges": may connect VMs to bridges of hosts. "host-ports": may publish ports and use addresses of hosts.
+   * "backup-targets": may name folders of hosts and S3 endpoints as targets of backups.
    * "nodes": may list, cordon and drain nodes. Operators of the whole cluster have the first two, its admins all.
    *
    * @generated from field: repeated string rights = 7;

@@ -92,7 +92,7 @@ export type Grants = Message<"blixard.v1.Grants"> & {
   projects: { [key: string]: CallerRole };
 
   /**
-   * "host-bridges", "host-ports" or "nodes".
+   * "host-bridges", "host-ports", "backup-targets" or "nodes".
    *
    * @generated from field: repeated string rights = 3;
    */

@@ -1,0 +1,227 @@
+/** Moves the disks of a VM on this node: to a target, from a target, or to a caller. */
+import { create, toJsonString } from "@bufbuild/protobuf";
+import { BackupSettingsSchema, type Transfer, type TransferReport } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import {
+  type Backup,
+  type BackupJob,
+  type ExportVmResponse,
+  ExportVmResponseSchema,
+} from "#gen/api/blixard/v1/backup_pb.ts";
+import { backupHold, backupProgress, backupTransfer } from "#gen/telemetry/spans.ts";
+import type { Archive, ArchiveCall } from "#backup/archive.ts";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { digestOfImage } from "#image/manifest.ts";
+import { accessOf } from "#kinds/backup-target.ts";
+import { backupOf } from "#kinds/backup-view.ts";
+import type { BackupPart, PartSource, TargetAccess } from "#model/backup/archive.ts";
+import { type ImageManifest, imageOfVm, type MaterializedImage } from "#model/image/image.ts";
+import { diskBytesOfImage } from "#model/image/vm-from-image.ts";
+import { describe, invalid } from "#model/names.ts";
+import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
+import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import type { Runtime } from "#runtime/runtime.ts";
+import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
+import type { AgentVm } from "../agent.ts";
+import { IMAGE_PART, imageRoles } from "../backups.ts";
+import type { ControlPlane } from "../control-plane.ts";
+import type { ImageSource } from "../image-source.ts";
+
+export interface TransferEnvironment {
+  readonly nodeId: string;
+  readonly clusterId: string;
+  readonly archive: Archive;
+  readonly runtime: Pick<Runtime, "backups" | "describe">;
+  readonly images: ImageSource;
+  readonly resolveImage: ControlPlane["resolveImage"];
+  readonly findVm: (vmId: string) => AgentVm | undefined;
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+}
+
+/** What both directions have. */
+interface Work {
+  readonly job: BackupJob;
+  readonly access: TargetAccess;
+  readonly assignment: VmAssignment;
+  readonly call: ArchiveCall;
+  readonly span: ActiveSpan;
+}
+
+/** A trace gets at most this many spans of progress. */
+const PROGRESS_STEPS = 10;
+const SECTOR_BYTES = 512;
+
+/** Can be repeated: what is complete is not written again. Resolves with the backup, if it has made one. */
+export async function transferDisks(
+  environment: TransferEnvironment,
+  transfer: Transfer,
+  report: (changes: Partial<TransferReport>) => void,
+  signal: AbortSignal,
+): Promise<Backup | undefined> {
+  const { clock, nodeId, telemetry } = environment;
+  const { job, target, vmId, trace } = transfer;
+  if (job === undefined || target === undefined) throw invalid("job", "the transfer is incomplete", "Give its job.");
+  const assignment = requireAssignment(environment, vmId);
+  const attributes = { ...vmAttributes(assignment), "blixard.backup.id": job.backupId, "blixard.node.id": nodeId };
+  return telemetry.tracing.span(backupTransfer, { attributes, parent: trace ?? null }, (span) => {
+    let step = { number: 0, startTimeMs: clock.now() };
+    const onProgress: ArchiveCall["onProgress"] = ({ doneBytes, totalBytes }) => {
+      report({ doneBytes: BigInt(doneBytes), totalBytes: BigInt(totalBytes) });
+      const number = Math.floor((PROGRESS_STEPS * doneBytes) / totalBytes);
+      if (!(number > step.number)) return;
+      const progress = { "blixard.backup.done_size": doneBytes, "blixard.backup.size": totalBytes };
+      const times = { startTimeMs: step.startTimeMs, endTimeMs: clock.now() };
+      telemetry.tracing.recordSpan(backupProgress, { attributes: progress, parent: span.context, ...times });
+      step = { number, startTimeMs: times.endTimeMs };
+    };
+    const work = { job, access: accessOf(target), assignment, call: { signal, onProgress }, span };
+    report({ message: `${job.kind === "backup" ? "reads" : "writes"} the disks on ${nodeId}` });
+    return job.kind === "backup" ? backUp(environment, work, transfer) : restore(environment, work);
+  });
+}
+
+async function backUp(environment: TransferEnvironment, work: Work, transfer: Transfer): Promise<Backup> {
+  const { archive, clusterId, runtime, telemetry } = environment;
+  const { job, access, assignment, call, span } = work;
+  const { vmId, vmName, project } = assignment;
+  const { manifest, image } = await provideImage(environment, assignment, call.signal);
+  if (manifest.digest !== transfer.imageDigest) throw hasNewImage(vmName);
+  const tracking = { series: job.targetId, backupId: job.backupId };
+  await using reading = await telemetry.tracing.span(backupHold, { attributes: vmAttributes(assignment) }, () =>
+    runtime.backups.read({ vmId, image, tracking }, call.signal),
+  );
+  const { timeMs, guest, hint } = reading;
+  const settings = { ...create(BackupSettingsSchema), ...transfer.settings, image: describeImage(manifest) };
+  const request = {
+    description: { id: job.backupId, clusterId, project, vmId, vmName, policy: job.policy, timeMs, guest },
+    settings: toJsonString(BackupSettingsSchema, settings),
+    parts: [...reading.parts, ...partsOfImage(manifest, image)],
+    hint,
+  };
+  const summary = await archive.write(access, request, call).catch(async (error: unknown) => {
+    throw toBlixardError(await reading.explain(error));
+  });
+  // An earlier attempt may have written it. Then it lacks what has changed since.
+  if (summary.timeMs === timeMs) await reading.commit();
+  span.setAttributes({
+    "blixard.backup.read_size": summary.readBytes,
+    "blixard.backup.added_size": summary.addedBytes,
+  });
+  return backupOf(summary, { ...job, clusterId });
+}
+
+async function restore(environment: TransferEnvironment, { job, access, assignment, call }: Work): Promise<undefined> {
+  const { archive, runtime } = environment;
+  const { vmId, vmName, project, spec } = assignment;
+  // Also after the store was restored from a snapshot. The guest may have written to these disks since.
+  if ((await runtime.describe(vmId))?.description !== undefined) return undefined;
+  const { image } = await provideImage(environment, assignment, call.signal);
+  const backup = await archive.get(access, job.backupId, call);
+  const newNames = new Map(Object.entries(job.restore?.volumes ?? {}));
+  const parts = backup.parts
+    .filter(({ name }) => !name.startsWith(IMAGE_PART))
+    .map((part) => ({ ...part, name: newNames.get(part.name) ?? part.name }))
+    .filter((part) => belongsTo(assignment, part));
+  const request = { vmId, vmName, project, spec, image, parts, dataBytes: backup.dataBytes };
+  await using disks = await runtime.backups.restore(request, call.signal);
+  const oldNames = new Map(newNames.entries().map(([before, after]) => [after, before]));
+  const destinations = disks.parts.map((part) => ({ ...part, name: oldNames.get(part.name) ?? part.name }));
+  await archive.restore(access, { id: job.backupId, parts: destinations }, call);
+  // Otherwise, the disks of a VM that was deleted meanwhile would stay.
+  requireAssignment(environment, vmId);
+  await disks.commit();
+  return undefined;
+}
+
+/**
+ * Only the settings have passed the quotas. A stopped VM may still have had the file of a disk that it had given up.
+ * @throws BlixardError BACKUP_DAMAGED
+ */
+function belongsTo({ spec, imageDiskBytes }: VmAssignment, { name, kind, sizeBytes }: BackupPart): boolean {
+  if (kind !== "disk") return true;
+  const allowedBytes = name === "root" ? imageDiskBytes : spec.disks.find((disk) => disk.name === name)?.sizeBytes;
+  if (allowedBytes === undefined || sizeBytes <= Math.ceil(allowedBytes / SECTOR_BYTES) * SECTOR_BYTES)
+    return allowedBytes !== undefined;
+  throw new BlixardError("BACKUP_DAMAGED", `disk ${name} in the backup is larger than its settings say`);
+}
+
+/** @param wanted empty: all */
+export async function* exportDisks(
+  environment: TransferEnvironment,
+  vmId: string,
+  wanted: readonly string[],
+  signal: AbortSignal,
+): AsyncGenerator<ExportVmResponse> {
+  const assignment = requireAssignment(environment, vmId);
+  const { image } = await provideImage(environment, assignment, signal);
+  await using reading = await environment.runtime.backups.read({ vmId, image }, signal);
+  const names = reading.parts.filter(({ kind }) => kind === "disk").map(({ name }) => name);
+  const unknown = wanted.find((name) => !names.includes(name));
+  if (names.length === 0) throw invalid("vm", `VM ${assignment.vmName} has no disk`, "Export a VM with a disk.");
+  if (unknown !== undefined)
+    throw invalid("disks", `the VM has no disk ${describe(unknown)}`, `Use ${names.join(", ")}.`);
+  for (const name of wanted.length === 0 ? names : new Set(wanted)) {
+    const { sizeBytes, data } = await reading.exportDisk(name, signal);
+    yield create(ExportVmResponseSchema, { message: { case: "disk", value: { name, sizeBytes: BigInt(sizeBytes) } } });
+    for await (const value of data) yield create(ExportVmResponseSchema, { message: { case: "data", value } });
+  }
+}
+
+/** A node that keeps a copy of the disks, or receives them, does not have the VM. */
+function requireAssignment({ findVm, nodeId }: TransferEnvironment, vmId: string): VmAssignment {
+  const assignment = findVm(vmId)?.assignment;
+  if (assignment === undefined || assignment.desiredState === "deleted" || diskCopyOfKeeper(assignment) !== undefined)
+    throw new BlixardError("VM_NOT_ON_NODE", `VM ${vmId} is not on node ${nodeId}`);
+  if (!isSender(assignment) && !isReceiver(assignment)) return assignment;
+  throw new BlixardError("VM_STATE_CONFLICT", `VM ${assignment.vmName} is moving to another node`, {
+    hint: "Try again when it is there.",
+  });
+}
+
+/** The image that the disks on this node were made from. */
+async function provideImage(environment: TransferEnvironment, assignment: VmAssignment, signal: AbortSignal) {
+  const manifest = await environment.resolveImage(imageOfVm(assignment));
+  const { imageDigest = manifest.digest } = (await environment.runtime.describe(assignment.vmId))?.description ?? {};
+  if (imageDigest !== manifest.digest) throw hasNewImage(assignment.vmName);
+  return { manifest, image: await environment.images.materialize(manifest, signal) };
+}
+
+function hasNewImage(vmName: string): BlixardError {
+  return new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has a new image, and has not started with it yet`, {
+    hint: `Start it once: \`blixard vm start ${vmName}\`.`,
+  });
+}
+
+function filesOf({ files }: ImageManifest): ImageManifest["files"] {
+  return imageRoles.flatMap((role) => files.find((file) => file.role === role) ?? []);
+}
+
+function describeImage(manifest: ImageManifest) {
+  const { commandLine, guestAgent } = manifest;
+  const files = filesOf(manifest);
+  const value = {
+    digest: manifest.guest === undefined ? manifest.digest : digestOfImage({ files, commandLine, guestAgent }),
+    commandLine,
+    guestAgent,
+    firmware: files.find(({ role }) => role === "disk")?.firmware ?? "",
+    diskBytes: BigInt(diskBytesOfImage(manifest)),
+  };
+  return create(BackupSettingsSchema, { image: value }).image;
+}
+
+function partsOfImage(manifest: ImageManifest, image: MaterializedImage): readonly PartSource[] {
+  const paths = new Map([
+    ["kernel", image.kernelPath],
+    ["initrd", image.initrdPath],
+    ["disk", image.disk?.path],
+  ]);
+  return filesOf(manifest).map(({ role, sizeBytes, sha256 }) => ({
+    name: `${IMAGE_PART}${role}`,
+    kind: "file",
+    sizeBytes,
+    from: { kind: "file", path: paths.get(role) ?? "", sha256 },
+  }));
+}

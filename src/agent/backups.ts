@@ -1,0 +1,22 @@
+/**
+ * What servers need from the node of a VM for backups. `backup/node-backups.ts` implements it for this node, and
+ * `peer/remote-backups.ts` for others. `NodeBackupService` describes the methods.
+ */
+import type { Transfer, TransferReport } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import type { ExportVmResponse } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { BackupTargetSpec } from "#gen/api/blixard/v1/backup_target_pb.ts";
+
+/** Every method throws BlixardError: those of `Archive` and `DiskBackups`, VM_NOT_ON_NODE, NODE_UNREACHABLE. */
+export interface NodeBackups {
+  checkTarget(target: BackupTargetSpec, signal: AbortSignal): Promise<void>;
+  /** A slow reader misses only intermediate reports. */
+  runTransfer(transfer: Transfer, signal: AbortSignal): AsyncIterable<TransferReport>;
+  stopTransfer(jobId: string): Promise<void>;
+  exportDisks(vmId: string, disks: readonly string[], signal: AbortSignal): AsyncIterable<ExportVmResponse>;
+}
+
+/** The parts of a backup that are files of its image begin with this. */
+export const IMAGE_PART = "image/";
+
+/** A template's memory is of no use with later disks. */
+export const imageRoles = ["kernel", "initrd", "disk"] as const;

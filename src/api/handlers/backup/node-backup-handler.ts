@@ -1,0 +1,29 @@
+/** NodeBackupService: the disks of this node's VMs, for servers. */
+import type { ServiceImpl } from "@connectrpc/connect";
+import type { NodeBackups } from "#agent/backups.ts";
+import type { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { parseSpec } from "#kinds/spec.ts";
+
+export interface NodeBackupHandlerOptions {
+  readonly localBackups: NodeBackups;
+}
+
+export function createNodeBackupHandler({
+  localBackups,
+}: NodeBackupHandlerOptions): ServiceImpl<typeof NodeBackupService> {
+  return {
+    async checkTarget({ target }, { signal }) {
+      await localBackups.checkTarget(parseSpec(backupTargetKind, target), signal);
+      return {};
+    },
+    async *runTransfer(transfer, { signal }) {
+      yield* localBackups.runTransfer({ ...transfer, target: parseSpec(backupTargetKind, transfer.target) }, signal);
+    },
+    async stopTransfer({ jobId }) {
+      await localBackups.stopTransfer(jobId);
+      return {};
+    },
+    exportDisks: ({ vmId, disks }, { signal }) => localBackups.exportDisks(vmId, disks, signal),
+  };
+}

@@ -1,0 +1,56 @@
+/** Arguments and options that several commands about backups have. */
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { anyText, flag, option } from "../../command.ts";
+import { nodeOptions, operationIdOption } from "../../node-options.ts";
+import { usageError } from "../../usage-error.ts";
+import { durationMs } from "../../values.ts";
+
+export const backupArgument = {
+  description: "The name of a VM for its newest backup, or the ID of a backup.",
+  complete: "vm",
+} as const;
+
+export function targetOption(description: string) {
+  return option("NAME", description, anyText, { complete: { kind: "backup-target" } });
+}
+
+/** They choose a backup, together with `backupArgument`. */
+export const choiceOptions = {
+  target: targetOption("Target that has the backup (default: any of the project)."),
+  at: option(
+    "TIME",
+    "Use the newest backup up to this time, such as 2026-12-24 or '2026-12-24 18:00'. Without Z or an offset, it is local time.",
+    endOfTimeMs,
+  ),
+};
+
+export const timeoutOption = option(
+  "DURATION",
+  "Maximum time to wait (default: no limit). After it the exit code is 4, and the job continues.",
+  durationMs,
+);
+
+export const jobOptions = {
+  wait: flag("Wait until the job is done, and show progress on stderr.", { short: "w" }),
+  timeout: timeoutOption,
+  operationId: operationIdOption,
+  ...nodeOptions,
+};
+
+export function referenceOf(name: string, { target = "", at }: { target: string | undefined; at: number | undefined }) {
+  return { name, target, time: at === undefined ? undefined : timestampFromMs(at) };
+}
+
+const TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d)?(\.\d+)?(Z|[+-]\d\d:\d\d)?)?$/;
+
+/** The last millisecond of the day, minute or second, so that a time from a list finds its backup. */
+function endOfTimeMs(text: string): number {
+  const [, day = "", minute = "23:59", second = ":59", fraction = ".999", zone = ""] = TIME.exec(text) ?? [];
+  const timeMs = Date.parse(`${day}T${minute}${second}${fraction}${zone}`);
+  // `Date` takes February 30 for a day in March.
+  if (day !== "" && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day)) return timeMs;
+  return usageError(
+    `"${text}" is not a valid time`,
+    "Write it like 2026-12-24, '2026-12-24 18:00' or 2026-12-24T18:00:00Z.",
+  );
+}

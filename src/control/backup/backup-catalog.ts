@@ -1,0 +1,187 @@
+/** Checks targets, and keeps the store's copy of their lists up to date. Any server does this. */
+import { create, isMessage } from "@bufbuild/protobuf";
+import type { Backup, BackupReference } from "#gen/api/blixard/v1/backup_pb.ts";
+import {
+  type BackupTarget,
+  type BackupTargetSpec,
+  BackupTargetSpecSchema,
+  BackupTargetStatusSchema,
+} from "#gen/api/blixard/v1/backup_target_pb.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { unlessAborted, withDeadline } from "#base/waiting.ts";
+import { accessOf, backupTargetKind } from "#kinds/backup-target.ts";
+import { backupOf, minuteText, msOf, newest, timeOf } from "#kinds/backup-view.ts";
+import type { KindView, ObjectOf } from "#kinds/kind.ts";
+import { findObject } from "#kinds/plan-object.ts";
+import { BACKUP_ID, type BackupSummary } from "#model/backup/archive.ts";
+import { describe, invalid } from "#model/names.ts";
+import { projectOption } from "#model/project.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { Listing } from "#store/repositories/backup-repository.ts";
+import type { ObjectCheck } from "../objects/object-admission.ts";
+import type { BackupEnvironment } from "./backup-environment.ts";
+
+export type Target = ObjectOf<BackupTarget>;
+
+export interface BackupCatalog {
+  /** Opens a new or changed target from every node. Only a new one is created if it is empty. */
+  readonly checkTarget: ObjectCheck;
+  /** A problem with the target becomes its status. Calls at the same time share the work. @throws BlixardError STORE_* */
+  refresh(target: Target, signal: AbortSignal): Promise<void>;
+}
+
+/** Less than a call may take. */
+const CHECK_TIMEOUT_MS = 25_000;
+const MAXIMUM_CHECKS = 256;
+const LISTING_TIMEOUT_MS = 1_800_000;
+/** The owner of a bucket must not be able to fill the store. */
+const MAXIMUM_BACKUPS = 50_000;
+const MAXIMUM_UNREADABLE = 10;
+const MAXIMUM_TEXT_LENGTH = 512;
+
+/** @param stopped ends listings, which other callers may share */
+export function createBackupCatalog(environment: BackupEnvironment, stopped: AbortSignal): BackupCatalog {
+  const { archive, cache, clock, clusterId, repository } = environment;
+  const refreshes = new Map<string, Promise<void>>();
+
+  async function read({ metadata, spec }: Target): Promise<Listing> {
+    const place = { project: metadata.project, target: metadata.name, targetId: metadata.id, clusterId };
+    try {
+      const list = await withDeadline(clock, LISTING_TIMEOUT_MS, stopped, (signal) =>
+        archive.list(accessOf(spec), { signal }),
+      );
+      const { valid = [], invalid: strange = [] } = Object.groupBy(list.backups, (each) =>
+        isPlausible(each) ? "valid" : "invalid",
+      );
+      const unreadable = [
+        ...(valid.length > MAXIMUM_BACKUPS
+          ? [`${valid[MAXIMUM_BACKUPS]?.id} and older ones are too many to list`]
+          : []),
+        ...list.unreadable.map(({ id, reason }) => `${id} cannot be read: ${reason}`),
+        ...strange.map(({ id }) => `${id} has an invalid description`),
+      ];
+      return {
+        backups: valid.slice(0, MAXIMUM_BACKUPS).map((summary) => backupOf(summary, place)),
+        status: create(BackupTargetStatusSchema, {
+          readTime: timeOf(clock.now()),
+          unreadable: unreadable.slice(0, MAXIMUM_UNREADABLE).map((text) => text.slice(0, MAXIMUM_TEXT_LENGTH)),
+        }),
+      };
+    } catch (error) {
+      stopped.throwIfAborted();
+      const known = cache.snapshot().backups.listings.get(metadata.id) ?? create(BackupTargetStatusSchema);
+      const problem = causeChain(error).join(": ").slice(0, MAXIMUM_TEXT_LENGTH);
+      return { backups: undefined, status: { ...known, problem } };
+    }
+  }
+
+  async function check(spec: BackupTargetSpec, isNew: boolean, signal: AbortSignal): Promise<void> {
+    if (isNew) await archive.prepare(accessOf(spec), { signal });
+    const nodes = cache.snapshot().nodes();
+    const unchecked = nodes.filter(({ id, alive }) => alive && !(isNew && id === environment.nodeId));
+    // More nodes would not be done in time. The others report a problem with their first backup.
+    await forEachConcurrently(unchecked.slice(0, MAXIMUM_CHECKS), MAXIMUM_CHECKS, async ({ id }) => {
+      try {
+        await environment.nodes(id).checkTarget(spec, signal);
+      } catch (cause) {
+        signal.throwIfAborted();
+        const { code, hint } = toBlixardError(cause);
+        // It says nothing about the target that a node is away, or has an older release.
+        if (!code.startsWith("BACKUP_")) return;
+        throw new BlixardError(code, `node ${id} cannot use the target`, {
+          cause,
+          hint: isNew && spec.url.startsWith("/") ? SHARE_THE_FOLDER : hint,
+        });
+      }
+    });
+  }
+
+  async function refresh(target: Target): Promise<void> {
+    try {
+      const revision = await repository.storeListing(target.metadata.id, () => read(target), { signal: stopped });
+      await readBack(cache, clock, revision, stopped);
+    } finally {
+      refreshes.delete(target.metadata.id);
+    }
+  }
+
+  return {
+    async checkTarget(spec, { isNew, signal: cancelled }) {
+      if (!isMessage(spec, BackupTargetSpecSchema)) return;
+      await withDeadline(clock, CHECK_TIMEOUT_MS, cancelled, (signal) =>
+        check(spec, isNew, signal).catch((error: unknown) => {
+          if (!signal.aborted || cancelled?.aborted === true) throw error;
+          throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `the target ${spec.url} does not answer`, {
+            hint: "Check its address, and that every node can reach it.",
+          });
+        }),
+      );
+    },
+    refresh: (target, signal) =>
+      unlessAborted(
+        refreshes.getOrInsertComputed(target.metadata.id, () => refresh(target)),
+        signal,
+      ),
+  };
+}
+
+const SHARE_THE_FOLDER = "Each node writes the backups of its VMs. Mount the same folder on every node, or use S3.";
+
+/** Everyone who can write to the target chooses these values. */
+function isPlausible({ id, vmId, vmName, policy, timeMs, addedBytes, parts }: BackupSummary): boolean {
+  const numbers = [Math.round(timeMs), addedBytes, parts.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)];
+  return (
+    BACKUP_ID.test(id) &&
+    [vmId, vmName, policy].every((text) => /^[a-z0-9-]{0,63}$/.test(text)) &&
+    numbers.every((number) => Number.isSafeInteger(number) && number >= 0) &&
+    timeMs < Date.UTC(9999, 0)
+  );
+}
+
+/** @param name empty: all of the project. @throws BlixardError OBJECT_NOT_FOUND, INVALID_ARGUMENT */
+export function findTargets(view: KindView, project: string, name: string): readonly Target[] {
+  if (name !== "") return [findObject(view, backupTargetKind, { project, name })];
+  return view.objects(backupTargetKind, { project }).toArray();
+}
+
+/** @param name may be empty if the project has only one. @throws BlixardError OBJECT_NOT_FOUND, INVALID_ARGUMENT */
+export function findTarget(view: KindView, project: string, name: string): Target {
+  const [target, ...others] = findTargets(view, project, name);
+  if (target === undefined) throw invalid("target", "there is no backup target", CREATE_A_TARGET);
+  if (others.length === 0) return target;
+  const names = [target, ...others].map(({ metadata }) => metadata.name).join(", ");
+  throw invalid("target", `there are several backup targets: ${names}`, "Choose one with --target.");
+}
+
+const CREATE_A_TARGET = "Create one: `blixard backup target create NAME URL --key-file FILE`.";
+
+/** @throws BlixardError BACKUP_NOT_FOUND, OBJECT_NOT_FOUND, INVALID_ARGUMENT */
+export function findBackup(view: KindView, project: string, reference: Omit<BackupReference, "$typeName">): Backup {
+  const { name, time } = reference;
+  const targets = findTargets(view, project, reference.target);
+  const all = targets.flatMap(({ metadata }) => [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])]);
+  const byId = all.find(({ id }) => id === name);
+  if (byId !== undefined && time !== undefined)
+    throw invalid("backup.time", "the ID already names one backup", "Give the name of the VM, or leave the time out.");
+  const ofVm = all.filter(({ vm }) => vm === name);
+  const inTime = ofVm.filter((backup) => time === undefined || msOf(backup.time) <= msOf(time));
+  const found = byId ?? newest(inTime, (backup) => backup.time);
+  if (found !== undefined) return found;
+  const problems = targets.flatMap(({ metadata }) => {
+    const { problem = "", unreadable = [] } = view.backups.listings.get(metadata.id) ?? {};
+    return [
+      problem && `target ${metadata.name} cannot be read: ${problem}`,
+      ...unreadable.filter((text) => text.startsWith(`${name} `)),
+    ];
+  });
+  const before = ofVm.length > 0 ? ` from ${minuteText(time)} or earlier` : "";
+  throw new BlixardError("BACKUP_NOT_FOUND", `there is no backup of ${describe(name)}${before}`, {
+    field: "backup",
+    cause: problems.find((text) => text !== ""),
+    hint:
+      targets.length === 0
+        ? CREATE_A_TARGET
+        : `\`blixard backup list${projectOption(project)}\` shows those that exist.`,
+  });
+}

@@ -1,0 +1,63 @@
+/** What requests and jobs of backups work with. */
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import type { NodeBackups } from "#agent/backups.ts";
+import type { BackupImage } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import { type BackupJob, BackupJobSchema, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { Archive, ArchiveCall, StoredBackup } from "#backup/archive.ts";
+import type { Clock } from "#base/clock.ts";
+import { msOf } from "#kinds/backup-view.ts";
+import type { TargetAccess } from "#model/backup/archive.ts";
+import type { ProjectObject } from "#model/project.ts";
+import type { WatchCache } from "#store/cache/watch-cache.ts";
+import type { BackupRepository } from "#store/repositories/backup-repository.ts";
+import { vmIdOf } from "#store/repositories/vm-repository.ts";
+import type { Telemetry } from "#telemetry/port.ts";
+import type { ObjectAdmission } from "../objects/object-admission.ts";
+import type { VmAdmission } from "../vm/vm-admission.ts";
+
+export interface BackupEnvironment {
+  readonly clusterId: string;
+  /** Of this server. */
+  readonly nodeId: string;
+  readonly cache: Pick<WatchCache, "snapshot" | "subscribe" | "waitForRevision">;
+  readonly repository: BackupRepository;
+  readonly archive: Archive;
+  /** @throws BlixardError NODE_UNREACHABLE */
+  readonly nodes: (nodeId: string) => NodeBackups;
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+}
+
+/** A restore creates everything through the same admission as a user's requests. */
+export interface JobEnvironment extends BackupEnvironment {
+  readonly vms: VmAdmission;
+  readonly objects: ObjectAdmission;
+  readonly images: RestoredImages;
+}
+
+export interface RestoredImages {
+  /** Imports the image of a backup. @throws BlixardError as `Archive.restore` and an import */
+  restore(image: ImageRestore, call: ArchiveCall): Promise<void>;
+  /** @throws BlixardError IMAGE_NOT_FOUND, IMAGE_IN_USE */
+  delete(image: ProjectObject & { readonly operationId: string }, signal: AbortSignal): Promise<unknown>;
+}
+
+export interface ImageRestore extends ProjectObject {
+  readonly operationId: string;
+  readonly access: TargetAccess;
+  readonly backup: StoredBackup;
+  readonly image: BackupImage;
+}
+
+/** @param cause the same one gives the same ID, so that no job is created twice */
+export function jobIdOf(project: string, cause: string): string {
+  return vmIdOf(`backup job ${cause}`, project);
+}
+
+/** A backup gets an ID such as `20261226-030000-1a2b3c4d`, which no VM can have as its name. */
+export function newJob(fields: Exclude<MessageInitShape<typeof BackupJobSchema>, BackupJob>): BackupJob {
+  const job = create(BackupJobSchema, { ...fields, state: BackupJobState.WAITING, message: "waits for its turn" });
+  if (job.kind !== "backup") return job;
+  const time = new Date(msOf(job.created?.time)).toISOString().slice(0, 19).replaceAll(/[-:]/g, "").replace("T", "-");
+  return { ...job, backupId: `${time}-${job.id.slice(0, 8)}` };
+}

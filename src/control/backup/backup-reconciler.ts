@@ -1,0 +1,165 @@
+/**
+ * Creates the jobs of policies, and runs all jobs. A job takes minutes or hours, so a pass only begins it. Its state is
+ * in the store, and the next leader continues it.
+ */
+import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
+import { backupSchedule } from "#gen/telemetry/spans.ts";
+import { BlixardError } from "#base/errors.ts";
+import { pause } from "#base/waiting.ts";
+import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { BACKUP_JOBS, hasEnded, kindOfJob, timeOf } from "#kinds/backup-view.ts";
+import { nextRunMs } from "#model/backup/schedule.ts";
+import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { LeaderTerm } from "#store/kv/leader-term.ts";
+import {
+  joinOutcomes,
+  nothingDone,
+  outcomeOfBatch,
+  type PassOutcome,
+  type ReconcilePass,
+  type Reconciler,
+} from "../loop/reconciler.ts";
+import type { BackupCatalog } from "./backup-catalog.ts";
+import { type BackupEnvironment, type JobEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
+import { observeBackups } from "./backup-metrics.ts";
+import { planDueVms, planForgottenJobs, planRunningJobs } from "./plan-jobs.ts";
+import { runJob } from "./run-job.ts";
+import { deleteRestoredVm } from "./run-restore.ts";
+
+export interface BackupReconcilerOptions extends BackupEnvironment {
+  readonly catalog: BackupCatalog;
+  /** Undefined until the node's API has started. */
+  readonly jobs: () => JobEnvironment | undefined;
+}
+
+const REFRESH_INTERVAL_MS = 900_000;
+/** While a target cannot be read, so that its status and its alert soon show that it works again. */
+const PROBLEM_INTERVAL_MS = 60_000;
+const RETRY_MS = 1_000;
+const START_MS = 200;
+const PERIOD_MS = 15_000;
+
+export function createBackupReconciler(options: BackupReconcilerOptions): Reconciler {
+  const { cache, catalog, clock, repository, telemetry } = options;
+  /** Cancels the job's steps. */
+  const running = new Map<string, AbortController>();
+  /** By the ID and the generation of the target. */
+  let refreshedMs = new Map<string, number>();
+  let nextRunAtMs = Infinity;
+  let metrics: Disposable | undefined;
+
+  async function keepRunning(environment: JobEnvironment, term: LeaderTerm, first: BackupJob): Promise<void> {
+    const cancelled = new AbortController();
+    running.set(first.id, cancelled);
+    const run = { ...environment, catalog, term, signal: AbortSignal.any([term.signal, cancelled.signal]), job: first };
+    const kind = kindOfJob(first);
+    for (let failures = 0; kind !== undefined && cache.snapshot().backups.activeJobs.has(first.id); failures++) {
+      try {
+        await runJob(run, kind);
+      } catch (error) {
+        if (!term.signal.aborted && failures === 0)
+          telemetry.logger.warn("a backup job was interrupted; retrying", { "blixard.backup.job.id": first.id }, error);
+      }
+      if (hasEnded(run.job) || !(await pause(clock, RETRY_MS, term.signal))) break;
+    }
+    if (running.get(first.id) === cancelled) running.delete(first.id);
+  }
+
+  function runJobs(environment: JobEnvironment, term: LeaderTerm, view: StoreView): void {
+    for (const job of planRunningJobs(view, new Set(running.keys()), clock.now())) {
+      if (!running.has(job.id)) void telemetry.tracing.run(undefined, () => keepRunning(environment, term, job));
+      else if (job.failure !== undefined)
+        running.get(job.id)?.abort(new BlixardError("CANCELLED", job.failure.message));
+    }
+  }
+
+  function dueJobs(view: StoreView): readonly BackupJob[] {
+    const [nowMs, policies] = [clock.now(), [...view.objects(backupPolicyKind)]];
+    nextRunAtMs = policies.reduce((least, { spec }) => Math.min(least, nextRunMs(spec, nowMs)), Infinity);
+    return policies.flatMap((policy) => {
+      const { project, name } = policy.metadata;
+      const { target } = policy.spec;
+      const targetId = view.object(backupTargetKind, project, target)?.metadata.id ?? "";
+      const { runMs, vms } = planDueVms(view, policy, nowMs);
+      return vms.map(({ intent }) => {
+        const attributes = { ...intentAttributes(intent), "blixard.backup.policy": name };
+        const span = telemetry.tracing.startSpan(backupSchedule, { attributes, parent: null });
+        span.end();
+        const { traceId, spanId, sampled } = span.context;
+        const created = { time: timeOf(nowMs), caller: `policy ${name}`, trace: { traceId, spanId, sampled } };
+        const id = jobIdOf(project, `${policy.metadata.id} ${intent.id} ${runMs}`);
+        return newJob({
+          id,
+          project,
+          kind: "backup",
+          target,
+          targetId,
+          vm: intent.name,
+          vmId: intent.id,
+          policy: name,
+          created,
+        });
+      });
+    });
+  }
+
+  function refreshTargets(term: LeaderTerm, view: StoreView): void {
+    const earlier = refreshedMs;
+    refreshedMs = new Map();
+    for (const target of view.objects(backupTargetKind)) {
+      const { id, generation } = target.metadata;
+      const [key, nowMs] = [`${id}/${generation}`, clock.monotonicMs()];
+      const intervalMs = view.backups.listings.get(id)?.problem === "" ? REFRESH_INTERVAL_MS : PROBLEM_INTERVAL_MS;
+      const lastMs = earlier.get(key) ?? -Infinity;
+      const isDue = nowMs >= lastMs + intervalMs;
+      refreshedMs.set(key, isDue ? nowMs : lastMs);
+      if (!isDue) continue;
+      catalog.refresh(target, term.signal).catch((error: unknown) => {
+        if (!term.signal.aborted) telemetry.logger.warn("the list of a backup target could not be stored", {}, error);
+      });
+    }
+  }
+
+  /** An earlier leader's request may have created a VM after its job has ended. */
+  async function tidyUp(environment: JobEnvironment, { term, view }: ReconcilePass): Promise<PassOutcome> {
+    const leftovers = view()
+      .intents.values()
+      .map(({ value }) => value)
+      .filter(({ restoreJobId, desiredState }) => restoreJobId !== undefined && desiredState !== "deleted")
+      .filter(({ restoreJobId = "" }) => !view().backups.activeJobs.has(restoreJobId));
+    for (const intent of leftovers.toArray()) await deleteRestoredVm(environment, intent, term.signal);
+    const { inTargets, listings } = view().backups;
+    const known = new Set([...inTargets.keys(), ...listings.keys()]);
+    const gone = [...known].filter((id) => view().objectById(backupTargetKind, id) === undefined);
+    return joinOutcomes([
+      outcomeOfBatch("forgotten targets", await repository.forgetTargets(term, gone)),
+      outcomeOfBatch("forgotten jobs", await repository.forgetJobs(term, planForgottenJobs(view(), clock.now()))),
+    ]);
+  }
+
+  return {
+    name: "backup",
+    kinds: [BACKUP_JOBS, backupTargetKind.name, backupPolicyKind.name],
+    async reconcile(pass) {
+      const { term, view, objectIds } = pass;
+      const environment = options.jobs();
+      if (environment === undefined || objectIds?.size === 0) return nothingDone;
+      metrics ??= telemetry.tracing.run(undefined, () => observeBackups(options));
+      runJobs(environment, term, view());
+      // Jobs change all the time, and the rest looks at all VMs.
+      if (objectIds?.values().every((id) => view().backups.jobs.has(id)) === true) return nothingDone;
+      refreshTargets(term, view());
+      const scheduled = outcomeOfBatch("scheduled", await repository.add(term, dueJobs(view())));
+      return joinOutcomes([scheduled, await tidyUp(environment, pass)]);
+    },
+    lookAgainAfterMs: () => (metrics === undefined ? START_MS : Math.min(nextRunAtMs - clock.now(), PERIOD_MS)),
+    termEnded() {
+      running.clear();
+      refreshedMs.clear();
+      metrics?.[Symbol.dispose]();
+      metrics = undefined;
+    },
+  };
+}

@@ -1,0 +1,210 @@
+/** Accepts users' requests about backups. Each one becomes a job, which the leader runs. */
+import { create } from "@bufbuild/protobuf";
+import {
+  type Backup,
+  type BackupJob,
+  type BackupReference,
+  BackupReferenceSchema,
+  BackupRestoreSchema,
+  type RestoreBackupRequest,
+} from "#gen/api/blixard/v1/backup_pb.ts";
+import { backupAdmit } from "#gen/telemetry/spans.ts";
+import { BlixardError } from "#base/errors.ts";
+import { atMost } from "#base/waiting.ts";
+import { accessOf } from "#kinds/backup-target.ts";
+import { type BackupJobKind, hasEnded, msOf } from "#kinds/backup-view.ts";
+import { allRights, hasRight } from "#model/access/principal.ts";
+import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
+import { projectOption } from "#model/project.ts";
+import { findVm } from "#store/cache/find.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { operationIdReused } from "#store/writes/operations.ts";
+import { admit } from "../admission.ts";
+import { changeOf } from "../objects/object-admission.ts";
+import type { OperationSource, Request } from "../request.ts";
+import { refuseWhileRestored } from "../vm/operation-legality.ts";
+import { type BackupCatalog, findBackup, findTarget, findTargets } from "./backup-catalog.ts";
+import { type BackupEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
+import { checkRestore, readSettings, testOf } from "./plan-restore.ts";
+import { failureOf } from "./run-job.ts";
+
+type InProject = Request & { readonly project: string; readonly signal: AbortSignal };
+type WithBackup = InProject & { readonly backup?: BackupReference | undefined };
+type RestoreOptions = Pick<RestoreBackupRequest, "name" | "stopped" | "network" | "anywhere">;
+
+/** Every method throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, BACKUP_*, OPERATION_ID_REUSED, STORE_*. */
+export interface BackupRequests {
+  create(request: InProject & { readonly vm: string; readonly target: string }): Promise<BackupJob>;
+  /** @throws BlixardError also as `checkRestore` */
+  restore(request: WithBackup & RestoreOptions): Promise<BackupJob>;
+  verify(request: WithBackup & { readonly boot: boolean }): Promise<BackupJob>;
+  delete(request: InProject & { readonly name: string; readonly target: string }): Promise<BackupJob>;
+  prune(request: InProject & { readonly name: string }): Promise<BackupJob>;
+  cancel(request: InProject & { readonly name: string }): Promise<BackupJob>;
+  /** Reads the targets if the store's copy of their lists lacks the backup. */
+  find(request: WithBackup): Promise<Backup>;
+  /** Reads one target of the project, or all. Resolves with the problems. */
+  refresh(project: string, target: string, signal: AbortSignal): Promise<readonly string[]>;
+}
+
+export interface BackupRequestsOptions extends BackupEnvironment, Pick<OperationSource, "newOperationId"> {
+  readonly catalog: BackupCatalog;
+}
+
+type JobFields = Omit<Parameters<typeof newJob>[0], "kind">;
+
+const REFRESH_PATIENCE_MS = 15_000;
+/** Of users, in each project. Policies have at most one for each VM. */
+const MAXIMUM_ACTIVE_JOBS = 200;
+
+export function createBackupRequests(options: BackupRequestsOptions): BackupRequests {
+  const { archive, cache, catalog, clock, repository } = options;
+  const view = (): StoreView => cache.snapshot();
+
+  async function submit(
+    kind: BackupJobKind,
+    request: InProject,
+    content: object,
+    plan: (jobId: string) => Promise<JobFields>,
+    check?: (job: BackupJob) => Promise<void>,
+  ): Promise<BackupJob> {
+    const { project, signal } = request;
+    const { job } = await admit(options, request, signal, {
+      action: `backup job ${kind}`,
+      content,
+      span: backupAdmit,
+      attributes: () => ({ "blixard.backup.job.kind": kind }),
+      write(operation) {
+        const id = jobIdOf(project, operation.operationId);
+        const planJob = async (current: BackupJob | undefined): Promise<BackupJob> => {
+          if (current !== undefined) throw operationIdReused(operation.operationId, `begin job ${id}`);
+          requireRoom(view(), project);
+          const planned = newJob({ ...(await plan(id)), id, project, kind, created: changeOf(operation) });
+          await check?.(planned);
+          return planned;
+        };
+        return repository.request({ what: `begin a job to ${kind}`, operation, jobId: id }, planJob, { signal });
+      },
+    });
+    return job;
+  }
+
+  async function refresh(project: string, name: string, signal: AbortSignal): Promise<readonly string[]> {
+    const problems = findTargets(view(), project, name).map(async (target) => {
+      const isDone = await atMost(
+        clock,
+        REFRESH_PATIENCE_MS,
+        catalog.refresh(target, signal).then(() => true),
+      );
+      const problem = isDone ? view().backups.listings.get(target.metadata.id)?.problem : "it is still being read";
+      return problem ? [`target ${target.metadata.name}: ${problem}`] : [];
+    });
+    return (await Promise.all(problems)).flat();
+  }
+
+  async function find({ project, signal, backup = create(BackupReferenceSchema) }: WithBackup): Promise<Backup> {
+    // Only the target knows which backup of a VM is the newest.
+    const isKnown = findTargets(view(), project, backup.target).some(({ metadata }) =>
+      view().backups.inTargets.get(metadata.id)?.has(backup.name),
+    );
+    if (!isKnown) await refresh(project, backup.target, signal);
+    return findBackup(view(), project, backup);
+  }
+
+  async function checkRestoreJob(job: BackupJob, signal: AbortSignal): Promise<void> {
+    const { restore } = job;
+    const stored = await archive.get(accessOf(findTarget(view(), job.project, job.target).spec), job.backupId, {
+      signal,
+    });
+    if (restore !== undefined) checkRestore(view(), { ...job, restore }, readSettings(stored));
+  }
+
+  return {
+    create: (request) =>
+      submit("backup", request, { vm: request.vm, target: request.target }, async () => {
+        const { intent } = findVm(view(), request.vm, request.project);
+        refuseWhileRestored("back up", intent);
+        const { metadata } = findTarget(view(), request.project, request.target);
+        return { vm: intent.name, vmId: intent.id, target: metadata.name, targetId: metadata.id };
+      }),
+    restore(request) {
+      const { project, stopped, network, anywhere, principal, signal } = request;
+      const content = { ...contentOf(request), name: request.name, stopped, network, anywhere };
+      const plan = async (): Promise<JobFields> => {
+        const backup = await find(request);
+        const name = parseVmName(request.name || backup.vm);
+        const rights = allRights.filter((right) => principal === undefined || hasRight(principal, right));
+        const besideOriginal = [backup.vmId, backup.vm].some((vm) => view().findVm(vm, project) !== undefined);
+        const restore = create(BackupRestoreSchema, { name, stopped, network, anywhere, rights, besideOriginal });
+        return { ...fieldsOf(backup), restore };
+      };
+      return submit("restore", request, content, plan, (job) => checkRestoreJob(job, signal));
+    },
+    verify: (request) =>
+      submit(request.boot ? "test" : "verify", request, contentOf(request), async (jobId) => {
+        const backup = await find(request);
+        return { ...fieldsOf(backup), ...(request.boot && { restore: testOf(jobId, backup.vm) }) };
+      }),
+    delete: ({ name, target, ...request }) =>
+      submit("delete", request, { name, target }, async () => {
+        const backup = await find({ ...request, backup: create(BackupReferenceSchema, { name, target }) });
+        if (backup.id !== name) throw invalid("name", "this is the name of a VM", "Give the ID of one backup.");
+        const user = view()
+          .backups.activeJobs.values()
+          .find((job) => job.targetId === backup.targetId && job.backupId === name);
+        if (user === undefined) return fieldsOf(backup);
+        throw new BlixardError("OBJECT_IN_USE", `a job to ${user.kind} uses backup ${name}`, {
+          hint: `Wait for it: \`blixard backup job wait ${user.id}\`.`,
+        });
+      }),
+    prune: (request) =>
+      submit("prune", request, { name: request.name }, async () => {
+        const { metadata } = findTarget(view(), request.project, request.name);
+        return { target: metadata.name, targetId: metadata.id };
+      }),
+    async cancel(request) {
+      const { name, project, signal } = request;
+      if (!isObjectId(name)) throw jobNotFound(name, project);
+      const { job } = await admit(options, request, signal, {
+        action: "cancel backup job",
+        content: { name },
+        span: backupAdmit,
+        attributes: () => ({ "blixard.backup.job.id": name }),
+        write(operation) {
+          const failure = failureOf(new BlixardError("CANCELLED", `${operation.caller} has cancelled the job`));
+          const plan = async (current: BackupJob | undefined): Promise<BackupJob> => {
+            if (current?.project !== project) throw jobNotFound(name, project);
+            return hasEnded(current) || current.failure !== undefined ? current : { ...current, failure };
+          };
+          return repository.request({ what: `cancel job ${name}`, operation, jobId: name }, plan, { signal });
+        },
+      });
+      return job;
+    },
+    find,
+    refresh,
+  };
+}
+
+function contentOf({ backup }: WithBackup): object {
+  return { backup: backup?.name, target: backup?.target, timeMs: msOf(backup?.time) };
+}
+
+function fieldsOf({ id, vm, vmId, target, targetId }: Backup): JobFields {
+  return { backupId: id, vm, vmId, target, targetId };
+}
+
+function requireRoom(view: StoreView, project: string): void {
+  const own = view.backups.activeJobs.values().filter((job) => job.project === project && job.policy === "");
+  if (own.toArray().length < MAXIMUM_ACTIVE_JOBS) return;
+  throw new BlixardError("TOO_MANY_REQUESTS", `${MAXIMUM_ACTIVE_JOBS} backup jobs have not ended yet`, {
+    hint: "Wait for some of them. `blixard backup job list` shows them.",
+  });
+}
+
+export function jobNotFound(id: string, project: string): BlixardError {
+  return new BlixardError("OBJECT_NOT_FOUND", `there is no backup job ${describe(id)}`, {
+    field: "name",
+    hint: `\`blixard backup job list${projectOption(project)}\` shows the IDs of those that exist.`,
+  });
+}

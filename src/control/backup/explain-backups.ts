@@ -1,0 +1,47 @@
+/** What `vm get` and `explain vm` say about the backups of a VM. Pure. */
+import { create } from "@bufbuild/protobuf";
+import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BackupCheckSchema, type VmBackups, VmBackupsSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { type BackupView, hasEnded, lastResult, msOf, newest } from "#kinds/backup-view.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { traceContextFromMessage } from "#wire/common-codec.ts";
+import { actorOf, type TimelineEntry } from "../explain/timeline.ts";
+
+/** Undefined: there is nothing to say. */
+export function summarizeBackups(view: BackupView, intent: VmIntent): VmBackups | undefined {
+  const [backups, jobs] = [view.ofVm(intent), view.jobsOfVm(intent)];
+  const { restoreJobId = "" } = intent;
+  const lastOf = (wanted: string) => lastResult(jobs.filter(({ kind }) => kind === wanted));
+  const [backup, test] = [lastOf("backup"), lastOf("test")];
+  if (backups.length === 0 && backup?.failure === undefined && restoreJobId === "") return undefined;
+  const failedTest = test?.failure && create(BackupCheckSchema, { time: test.endTime, failure: test.message });
+  const tests = [...backups.map(({ bootCheck }) => bootCheck), failedTest].filter((check) => check !== undefined);
+  const last = newest(backups, ({ time }) => time);
+  const damage = last?.dataCheck?.failure ?? "";
+  return create(VmBackupsSchema, {
+    lastTime: last?.time,
+    failure: backup?.failure === undefined ? damage : backup.message,
+    bootCheck: newest(tests, ({ time }) => time),
+    restoreJobId,
+  });
+}
+
+/** The jobs that the store still has: for the VM's own backups, and the one that has restored it. */
+export function backupEntries(view: BackupView, intent: VmIntent): readonly TimelineEntry[] {
+  const origin = view.jobs.get(intent.createOperationId.replace(/-vm$/, ""));
+  const jobs = [...view.jobsOfVm(intent), ...(origin?.project === intent.project ? [origin] : [])];
+  return jobs.map((job) => ({
+    timeMs: msOf(job.endTime ?? job.created?.time),
+    kind: job.kind === "backup" ? "backup" : `backup_${job.kind}`,
+    actor: actorOf(job.created?.caller),
+    message: `requested ${requestText(job)}${hasEnded(job) && job.failure !== undefined ? ", which failed" : ""}`,
+    reasons: [job.message],
+    trace: traceContextFromMessage(job.created?.trace),
+  }));
+}
+
+function requestText({ kind, target, backupId, restore }: BackupJob): string {
+  if (kind === "backup") return `a backup to ${target}`;
+  if (kind === "restore") return `a restore as ${restore?.name}`;
+  return `${kind === "delete" ? "the deletion" : "a test"} of backup ${backupId}`;
+}

@@ -1,0 +1,199 @@
+/** One run of a job on the leader: what its steps share. */
+import { create } from "@bufbuild/protobuf";
+import { type Transfer, TransferSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { ArchiveCall } from "#backup/archive.ts";
+import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
+import { backoffMs, succeeds, withDeadline } from "#base/waiting.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { timeOf } from "#kinds/backup-view.ts";
+import { objectNotFound } from "#kinds/object-errors.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { readBack } from "#store/cache/read-back.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { LeaderTerm } from "#store/kv/leader-term.ts";
+import type { JobChange } from "#store/repositories/backup-repository.ts";
+import { traceContextToMessage } from "#wire/common-codec.ts";
+import type { BackupCatalog, Target } from "./backup-catalog.ts";
+import type { JobEnvironment } from "./backup-environment.ts";
+
+export interface JobRun extends JobEnvironment {
+  readonly catalog: BackupCatalog;
+  readonly term: LeaderTerm;
+  /** Aborted with the term, and when a user cancels the job. */
+  readonly signal: AbortSignal;
+  /** As it was last stored. */
+  job: BackupJob;
+}
+
+/** For a VM that has no node, moves, or is on a node that does not answer. */
+const PATIENCE_MS = 600_000;
+const MAXIMUM_ATTEMPTS = 8;
+const RETRY = { initialMs: 500, maximumMs: 60_000 };
+const PROGRESS_INTERVAL_MS = 2_000;
+const PASSING: ReadonlySet<ErrorCode> = new Set([
+  ...(["BACKUP_INTERRUPTED", "VM_STATE_CONFLICT", "VM_NOT_ON_NODE", "TOO_MANY_REQUESTS"] as const),
+  ...(["NODE_UNREACHABLE", "SHUTTING_DOWN", "DEADLINE_EXCEEDED", "STORE_UNAVAILABLE", "QUORUM_LOST"] as const),
+] satisfies ErrorCode[]);
+
+export async function changeJob(run: JobRun, change: JobChange): Promise<void> {
+  const { job, revision } = await run.repository.change(run.term, run.job.id, change);
+  run.job = job ?? run.job;
+  await readBack(run.cache, run.clock, revision, run.term.signal);
+}
+
+export async function report(run: JobRun, changes: Partial<BackupJob>): Promise<void> {
+  await changeJob(run, { job: (job) => ({ ...job, ...changes }) });
+}
+
+/** Does nothing if the job was cancelled meanwhile. @param message what it has done */
+export function succeed(run: JobRun, message: string, more: Omit<JobChange, "job"> = {}): Promise<void> {
+  const end = { state: BackupJobState.SUCCEEDED, endTime: timeOf(run.clock.now()), message };
+  return changeJob(run, { ...more, job: (job) => (job.failure ? job : { ...job, ...end, doneBytes: job.totalBytes }) });
+}
+
+/** @throws BlixardError OBJECT_NOT_FOUND */
+export function targetOf({ cache, job }: JobRun): Target {
+  const target = cache.snapshot().objectById(backupTargetKind, job.targetId);
+  if (target !== undefined) return target;
+  throw objectNotFound({ kind: backupTargetKind.name, project: job.project, name: job.target }, "target");
+}
+
+/** For work that the leader does itself. */
+export async function withProgress<T>(
+  run: JobRun,
+  message: string,
+  work: (call: ArchiveCall) => Promise<T>,
+): Promise<T> {
+  await report(run, { message, nodeId: run.nodeId, doneBytes: 0n, totalBytes: 0n });
+  let writing: Promise<unknown> | undefined;
+  const onProgress: ArchiveCall["onProgress"] = ({ doneBytes, totalBytes }) => {
+    const progress = { doneBytes: BigInt(doneBytes), totalBytes: BigInt(totalBytes) };
+    writing ??= succeeds(report(run, progress)).finally(() => (writing = undefined));
+  };
+  try {
+    return await work({ signal: run.signal, onProgress });
+  } finally {
+    await writing;
+  }
+}
+
+/** Resolves with the first result that is not undefined. @throws errors of `look`; the reason of `signal` */
+export async function waitFor<T>(
+  { cache }: JobRun,
+  signal: AbortSignal,
+  look: (view: StoreView) => T | undefined,
+): Promise<T> {
+  for await (const _change of cache.subscribe(signal)) {
+    const found = look(cache.snapshot());
+    if (found !== undefined) return found;
+  }
+  throw toBlixardError(signal.reason);
+}
+
+/** @throws BlixardError VM_NOT_FOUND */
+export function requireVm(view: StoreView, vmId: string, name: string): Vm {
+  const vm = view.vm(vmId);
+  if (vm !== undefined && vm.intent.desiredState !== "deleted") return vm;
+  throw new BlixardError("VM_NOT_FOUND", `VM ${name} was deleted while the job ran`);
+}
+
+export interface TransferPlan {
+  readonly vmId: string;
+  readonly vmName: string;
+  /** Whether its node can begin. May throw to give up. */
+  isReady(vm: Vm, view: StoreView): boolean;
+  fields?(vm: Vm, view: StoreView): Pick<Transfer, "settings" | "imageDigest">;
+}
+
+/**
+ * Lets the VM's node move its data. Begins again, wherever the VM is then, after the VM has moved or a daemon has
+ * restarted. Resolves with the backup, if one was made.
+ */
+export async function transfer(run: JobRun, plan: TransferPlan): Promise<Backup | undefined> {
+  const { clock, signal } = run;
+  for (let [failures, heardMs] = [0, clock.monotonicMs()]; ; failures++) {
+    const vm = await waitUntilReady(run, plan);
+    const attempts = run.job.attempts;
+    try {
+      return await transferOnce(run, plan, vm, () => (heardMs = clock.monotonicMs()));
+    } catch (error) {
+      signal.throwIfAborted();
+      const { code, message } = toBlixardError(error);
+      // A user sees this failure at once. A policy would not try again before its next run.
+      const mayPass = PASSING.has(code) || (code === "BACKUP_TARGET_UNAVAILABLE" && run.job.policy !== "");
+      if (!mayPass || run.job.attempts >= MAXIMUM_ATTEMPTS || clock.monotonicMs() > heardMs + PATIENCE_MS) throw error;
+      await report(run, { message: `tries again: ${message}` });
+      // A node that restarts is back soon, however often it was asked.
+      await clock.delay(backoffMs(run.job.attempts > attempts ? attempts : Math.min(failures, 3), RETRY), signal);
+    }
+  }
+}
+
+async function waitUntilReady(run: JobRun, plan: TransferPlan): Promise<Vm> {
+  const current = (): Vm => requireVm(run.cache.snapshot(), plan.vmId, plan.vmName);
+  const look = (view: StoreView): Vm | undefined => {
+    const vm = current();
+    const isOnNode = view.node(vm.placement?.nodeId ?? "")?.alive === true && vm.status.state !== "migrating";
+    return plan.isReady(vm, view) && isOnNode ? vm : undefined;
+  };
+  const ready = look(run.cache.snapshot());
+  if (ready !== undefined) return ready;
+  await report(run, { message: `waits for VM ${plan.vmName}, which is ${current().status.state}` });
+  return withDeadline(run.clock, PATIENCE_MS, run.signal, (signal) =>
+    waitFor(run, signal, look).catch((error: unknown) => {
+      if (run.signal.aborted || !signal.aborted) throw error;
+      const { state, message } = current().status;
+      throw new BlixardError("VM_STATE_CONFLICT", `VM ${plan.vmName} is still ${state}: ${message}`, {
+        hint: "Try again when the VM is on a node that works.",
+      });
+    }),
+  );
+}
+
+async function transferOnce(run: JobRun, plan: TransferPlan, vm: Vm, onReport: () => void) {
+  const { clock, telemetry } = run;
+  const { nodeId = "", epoch } = vm.placement ?? {};
+  const node = run.nodes(nodeId);
+  const over = new AbortController();
+  const signal = AbortSignal.any([run.signal, over.signal]);
+  const hasLeft = (view: StoreView) => requireVm(view, plan.vmId, plan.vmName).placement?.epoch !== epoch || undefined;
+  const watching = waitFor(run, signal, hasLeft).then(
+    () => over.abort(new BlixardError("BACKUP_INTERRUPTED", `VM ${plan.vmName} has left ${nodeId}`)),
+    (error: unknown) => over.abort(error),
+  );
+  const request = create(TransferSchema, {
+    job: run.job,
+    target: targetOf(run).spec,
+    vmId: plan.vmId,
+    trace: traceContextToMessage(telemetry.tracing.active()),
+    ...plan.fields?.(vm, run.cache.snapshot()),
+  });
+  try {
+    let [reportedMs, result] = [0, undefined as { backup: Backup | undefined } | undefined];
+    for await (const { isNew, isComplete, backup, message, doneBytes, totalBytes } of node.runTransfer(
+      request,
+      signal,
+    )) {
+      onReport();
+      if (isComplete) result = { backup };
+      // This also ends a job that crashes its node's daemon each time.
+      if (isNew && run.job.attempts >= MAXIMUM_ATTEMPTS)
+        throw new BlixardError("BACKUP_INTERRUPTED", `the transfer was interrupted ${run.job.attempts} times`);
+      const isNews = isNew || isComplete || message !== run.job.message;
+      if (!isNews && clock.monotonicMs() < reportedMs + PROGRESS_INTERVAL_MS) continue;
+      await report(run, { nodeId, message, doneBytes, totalBytes, attempts: run.job.attempts + (isNew ? 1 : 0) });
+      reportedMs = clock.monotonicMs();
+    }
+    signal.throwIfAborted();
+    if (result === undefined) throw new BlixardError("BACKUP_INTERRUPTED", `${nodeId} has not finished the transfer`);
+    return result.backup;
+  } catch (error) {
+    // The next leader follows the transfer further.
+    if (signal.aborted && !run.term.signal.aborted) await succeeds(node.stopTransfer(run.job.id));
+    throw signal.aborted ? toBlixardError(signal.reason) : error;
+  } finally {
+    over.abort();
+    await watching;
+  }
+}

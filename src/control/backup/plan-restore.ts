@@ -1,0 +1,181 @@
+/**
+ * What a backup says about its VM, and what a restore makes of that. Pure. Everyone who can write to the target chooses
+ * these settings, so they are only a request, which passes the usual admission with the rights of its caller.
+ */
+import { create, fromJsonString } from "@bufbuild/protobuf";
+import { type BackupImage, type BackupSettings, BackupSettingsSchema } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import { type BackupJob, type BackupRestore, BackupRestoreSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { StoredBackup } from "#backup/archive.ts";
+import { BlixardError } from "#base/errors.ts";
+import { networkKind, objectsIn } from "#kinds/network.ts";
+import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { requireHostAccess } from "#model/access/host-access.ts";
+import { allRights, type Principal } from "#model/access/principal.ts";
+import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
+import { parseImageName } from "#model/names.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import { inProject, projectOption, SHARED } from "#model/project.ts";
+import { usageOfVm } from "#model/quota.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import type { VmSpecValues } from "#model/vm/vm-fields.ts";
+import type { VmNetworkInput } from "#model/vm/vm-network.ts";
+import { decideVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { checkQuota } from "#store/cache/check-quota.ts";
+import { lookUpImage } from "#store/cache/find.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
+import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+
+export type RestoreJob = BackupJob & { readonly restore: BackupRestore };
+export type Settings = BackupSettings & { readonly image: BackupImage };
+
+/** The settings with which its guest runs, not the pending ones. The node adds the image. */
+export function settingsOf(_view: StoreView, { spec, isNodeLossDefault }: VmIntent): BackupSettings {
+  const onNodeLoss = isNodeLossDefault || spec.diskCopies > 1 ? undefined : spec.onNodeLoss;
+  return create(BackupSettingsSchema, { spec: vmSpecToMessage({ ...spec, onNodeLoss }) });
+}
+
+/** @throws BlixardError BACKUP_TOO_NEW, BACKUP_DAMAGED */
+export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "settings">): Settings {
+  // The parser's messages quote values, which may be secrets.
+  const parse = (ignoreUnknownFields: boolean): BackupSettings | undefined => {
+    try {
+      return fromJsonString(BackupSettingsSchema, json, { ignoreUnknownFields });
+    } catch {
+      return undefined;
+    }
+  };
+  const settings = parse(false);
+  if (settings?.spec !== undefined && settings.image !== undefined) return { ...settings, image: settings.image };
+  if (settings === undefined && parse(true) !== undefined) {
+    throw new BlixardError("BACKUP_TOO_NEW", `backup ${id} has settings that this release does not know`, {
+      hint: "Restore it with the release that has written it, or a newer one.",
+    });
+  }
+  throw new BlixardError("BACKUP_DAMAGED", `the settings in backup ${id} cannot be read`, {
+    hint: "Restore an earlier backup.",
+  });
+}
+
+/** The project's image with this content, or else a free name for it. A template is never used: its guest is older. */
+export function planImage(view: StoreView, job: RestoreJob, { spec, image }: Settings) {
+  const { project } = job;
+  const wanted = parseImageName(spec?.image, "spec.image");
+  const candidates = view.images.values().flatMap(({ value }) => {
+    const isVisible = [project, SHARED].includes(value.project);
+    return isVisible && lookUpImage(view, { project, name: value.name })?.value === value ? [value] : [];
+  });
+  const same = candidates.filter(({ digest, guest }) => digest === image.digest && guest === undefined).toArray();
+  const found = same.find(({ name }) => name === wanted) ?? same.find(({ name }) => !name.startsWith(TEST_IMAGE));
+  if (found !== undefined) return { name: found.name, exists: true };
+  const suffix = job.id.slice(0, 8);
+  if (job.kind === "test") return { name: `${TEST_IMAGE}${suffix}`, exists: false };
+  const isFree = lookUpImage(view, { project, name: wanted }) === undefined;
+  return { name: isFree ? wanted : `${wanted.slice(0, 54)}-${suffix}`, exists: false };
+}
+
+/** It is deleted with the test. */
+const TEST_IMAGE = "restore-test-";
+
+/** @param image name of the image in this cluster. @throws BlixardError INVALID_ARGUMENT */
+export function planSpec(job: RestoreJob, settings: Settings, image: string): VmSpecValues {
+  const stored = parseNewVmSpec({ spec: { ...vmSpecInputFromMessage(settings.spec), image } }, undefined);
+  const changes = job.kind === "test" ? seal(stored, job.vm) : adapt(stored, job.restore);
+  return parseNewVmSpec({ spec: { ...stored, ...changes } }, undefined);
+}
+
+/** The options of a restore that tests a backup of this VM. */
+export function testOf(jobId: string, vmName: string): BackupRestore {
+  return create(BackupRestoreSchema, { name: `${vmName.slice(0, 49)}-test-${jobId.slice(0, 8)}` });
+}
+
+const anywhere = { constraints: [], affinity: [], antiAffinity: [], cpu: "" } as const;
+
+function adapt(spec: VmSpecValues, restore: BackupRestore): VmSpecInput {
+  const chosen = networkInputFromMessage(restore.network);
+  return {
+    ...(restore.anywhere && anywhere),
+    network: chosen ?? (restore.besideOriginal ? withoutAddresses(spec) : spec.network),
+    ...(chosen !== undefined && { readyPort: 0 }),
+  };
+}
+
+/** The node chooses other ports, and the VM's ID gives it another MAC address. */
+function withoutAddresses({ network }: VmSpecValues): VmNetworkInput {
+  if (network.kind === "bridge") return { ...network, macAddress: undefined };
+  if (network.kind !== "user") return network;
+  return { ...network, ports: network.ports.map((port) => ({ ...port, hostPort: 0 })) };
+}
+
+/**
+ * The guest gets an address from the hypervisor, and reaches nothing. Without labels, no service, rule, policy or other
+ * VM selects it. Only a ready port is forwarded, from a free port of the node's loopback: the node probes it there.
+ */
+function seal({ network, readyPort, hostname }: VmSpecValues, originalName: string): VmSpecInput {
+  const ports = readyPort === 0 ? [] : [{ hostAddress: "127.0.0.1", guestPort: readyPort }];
+  return {
+    network: network.kind === "none" ? network : { kind: "user", egress: false, ports },
+    hostname: hostname || originalName,
+    labels: {},
+    affinity: [],
+    antiAffinity: [],
+    diskCopies: 1,
+    restartPolicy: "never",
+    onNodeLoss: "hold",
+    acceptDiskLoss: false,
+  };
+}
+
+/** Undefined for a test, whose settings need no right. */
+export function principalOf({ kind, created, restore }: RestoreJob): Principal | undefined {
+  if (kind === "test") return undefined;
+  const name = (created?.caller ?? "").replace(/^user /, "");
+  return { kind: "user", name, role: undefined, rights: allRights.filter((right) => restore.rights.includes(right)) };
+}
+
+/**
+ * Refuses a restore that cannot succeed, before any data is read.
+ * @throws BlixardError VM_NAME_TAKEN, OBJECT_NOT_FOUND, PERMISSION_DENIED, QUOTA_EXCEEDED, INVALID_ARGUMENT
+ */
+export function checkRestore(view: StoreView, job: RestoreJob, settings: Settings): void {
+  const { project, restore } = job;
+  const isPlanned = view.backups.activeJobs
+    .values()
+    .some((other) => other.id !== job.id && other.project === project && other.restore?.name === restore.name);
+  if (isPlanned || view.findVm(restore.name, project) !== undefined) {
+    throw new BlixardError("VM_NAME_TAKEN", `a VM named ${restore.name} already exists${inProject(project)}`, {
+      field: "name",
+      hint: "A restore never replaces a VM. Choose another name with --as.",
+    });
+  }
+  const spec = planSpec(job, settings, planImage(view, job, settings).name);
+  const principal = principalOf(job);
+  if (principal !== undefined) requireHostAccess(principal, spec.network);
+  if (spec.network.kind === "private") checkNetwork(view, job, spec.network.network, spec.labels);
+  const imageDiskBytes = Math.max(Number(settings.image.diskBytes), spec.diskSizeBytes);
+  const usage = usageOfVm({ spec: decideVmSpec(spec, { imageHasDisk: imageDiskBytes > 0 }), imageDiskBytes });
+  checkQuota(view, { project, title: `VM ${restore.name}`, usage });
+}
+
+function checkNetwork(view: StoreView, job: RestoreJob, name: string, labels: VmSpecValues["labels"]): void {
+  const { project, restore } = job;
+  if (view.object(networkKind, project, name) === undefined) {
+    throw new BlixardError(
+      "OBJECT_NOT_FOUND",
+      `the VM needs the network ${name}, which does not exist${inProject(project)}`,
+      {
+        field: "network",
+        hint: `Create it with \`blixard network create ${name}${projectOption(project)}\`, or choose another one with --network.`,
+      },
+    );
+  }
+  if (!restore.besideOriginal || restore.stopped || restore.network !== undefined) return;
+  const service = objectsIn(view, serviceKind, { project, name }).find((each) =>
+    selects(serviceOf(each).selector, labels),
+  );
+  if (service === undefined) return;
+  const message = `service ${service.metadata.name} would send connections to both ${job.vm} and its older copy`;
+  throw new BlixardError("VM_STATE_CONFLICT", message, {
+    hint: `Add --stopped and change the labels before you start it, or add --network none. If you want both, add --network ${name}.`,
+  });
+}

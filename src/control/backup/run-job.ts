@@ -1,0 +1,191 @@
+/**
+ * Runs one job on the leader, from whatever step an earlier leader has reached. Every step can be repeated.
+ *
+ *   waiting ─► running ─┬─► succeeded
+ *                       └─► has a failure: from a step, or a user's cancellation ─► removes what it created ─► failed
+ */
+import { create } from "@bufbuild/protobuf";
+import {
+  type BackupFailure,
+  BackupFailureSchema,
+  type BackupJob,
+  BackupJobState,
+} from "#gen/api/blixard/v1/backup_pb.ts";
+import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { backupEnded } from "#gen/telemetry/events.ts";
+import { backupJobDuration } from "#gen/telemetry/metrics.ts";
+import { backupJob } from "#gen/telemetry/spans.ts";
+import { BlixardError, causeChain, type ErrorCode, toBlixardError } from "#base/errors.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import { accessOf } from "#kinds/backup-target.ts";
+import { type BackupJobKind, hasEnded, msOf, timeOf } from "#kinds/backup-view.ts";
+import type { JobChange } from "#store/repositories/backup-repository.ts";
+import { traceContextFromMessage } from "#wire/common-codec.ts";
+import { jobIdOf, newJob } from "./backup-environment.ts";
+import { changeJob, type JobRun, report, succeed, targetOf, transfer, withProgress } from "./job-run.ts";
+import { planExpiredBackups } from "./plan-jobs.ts";
+import { settingsOf, testOf } from "./plan-restore.ts";
+import { removeRestored, restoreVm, testBackup } from "./run-restore.ts";
+
+/** These say nothing about the job, which goes on when the store works again. */
+const STORE_TROUBLES: ReadonlySet<ErrorCode> = new Set([
+  ...(["STORE_UNAVAILABLE", "QUORUM_LOST", "STORE_OUTCOME_UNKNOWN", "STORE_CONFLICT", "NOT_LEADER"] as const),
+]);
+const MAXIMUM_TEXT_LENGTH = 512;
+
+const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
+  backup: backUp,
+  restore: restoreVm,
+  verify: verifyData,
+  async test(run) {
+    const { message, backup } = await testBackup(run);
+    await succeed(run, message, { backup, next: planNext(run) });
+  },
+  async delete(run) {
+    await withProgress(run, "deletes the backup", (call) =>
+      run.archive.delete(accessOf(targetOf(run).spec), [run.job.backupId], call),
+    );
+    await changeJob(run, { job: (job) => ({ ...job }), backup: () => undefined });
+    await succeed(run, `backup ${run.job.backupId} is deleted; ${await freeSpace(run)}`);
+  },
+  prune,
+};
+
+/** Resolves when the job has ended. @throws BlixardError STORE_*, NOT_LEADER: run it again */
+export async function runJob(run: JobRun, kind: BackupJobKind): Promise<void> {
+  const { clock, telemetry } = run;
+  const { id, project, target, vm, vmId, backupId, policy, created } = run.job;
+  const attributes = {
+    "blixard.project.name": project,
+    "blixard.backup.job.id": id,
+    "blixard.backup.job.kind": kind,
+    "blixard.backup.target": target,
+    "blixard.backup.id": backupId || undefined,
+    "blixard.backup.policy": policy || undefined,
+    "blixard.vm.name": vm || undefined,
+  };
+  const parent = traceContextFromMessage(created?.trace) ?? null;
+  const isOwnVm = run.cache.snapshot().vm(vmId)?.intent.project === project;
+  const options = { attributes: { ...attributes, "blixard.vm.id": isOwnVm ? vmId : undefined }, parent };
+  await telemetry.tracing.span(backupJob, options, async (span) => {
+    await report(run, { state: BackupJobState.RUNNING, startTime: run.job.startTime ?? timeOf(clock.now()) });
+    if (hasEnded(run.job)) return;
+    if (run.job.failure === undefined) await steps[kind](run).catch((error: unknown) => recordFailure(run, error));
+    if (!hasEnded(run.job)) await endAsFailed(run);
+    const { failure, message, startTime, endTime } = run.job;
+    const result = { "error.type": failure?.detail?.code };
+    if (failure !== undefined) span.setError(new BlixardError(failure.detail?.code as ErrorCode, failure.message));
+    const seconds = Math.max(0, msOf(endTime) - msOf(startTime)) / 1000;
+    telemetry.metrics.bind(backupJobDuration, { "blixard.backup.job.kind": kind, ...result }).record(seconds);
+    const text = `${kind} job ${failure === undefined ? "succeeded" : "failed"}: ${message}`;
+    telemetry.logger.event(backupEnded, text, { ...attributes, ...result });
+  });
+}
+
+export function failureOf(error: unknown): BackupFailure {
+  const { code, hint = "", field = "", fault } = toBlixardError(error);
+  const [message = "", ...causes] = causeChain(error).map((text) => text.slice(0, MAXIMUM_TEXT_LENGTH));
+  return create(BackupFailureSchema, { message, detail: { code, hint, field, fault, causes } });
+}
+
+async function recordFailure(run: JobRun, error: unknown): Promise<void> {
+  const { code, message } = toBlixardError(error);
+  if (run.term.signal.aborted || STORE_TROUBLES.has(code)) throw error;
+  // Other failures, such as a lack of room, say nothing about the backup.
+  const check = create(BackupCheckSchema, {
+    time: timeOf(run.clock.now()),
+    failure: message.slice(0, MAXIMUM_TEXT_LENGTH),
+  });
+  const verdict = code === "BACKUP_DAMAGED" ? { dataCheck: check } : code === "VM_FAILED" && { bootCheck: check };
+  const backup: JobChange["backup"] = verdict ? (listed) => listed && { ...listed, ...verdict } : undefined;
+  await changeJob(run, { job: (job) => ({ ...job, failure: job.failure ?? failureOf(error) }), backup });
+}
+
+async function endAsFailed(run: JobRun): Promise<void> {
+  if (run.job.restore !== undefined) await removeRestored(run);
+  // A restore does not succeed if its VM disappears at the last moment.
+  const failure =
+    run.job.failure ?? failureOf(new BlixardError("VM_NOT_FOUND", "the VM was deleted while the job ran"));
+  const message = [failure.message, ...(failure.detail?.causes ?? [])].join(": ");
+  const end = { state: BackupJobState.FAILED, endTime: timeOf(run.clock.now()), failure, message };
+  // A full target needs pruning most.
+  await changeJob(run, { job: (job) => ({ ...job, ...end }), next: planNext(run) });
+}
+
+async function backUp(run: JobRun): Promise<void> {
+  const backup = await transfer(run, {
+    vmId: run.job.vmId,
+    vmName: run.job.vm,
+    isReady: ({ status }) => !["pending", "scheduled", "preparing", "stopping"].includes(status.state),
+    fields: ({ intent }, view) => ({ settings: settingsOf(view, intent), imageDigest: intent.imageDigest }),
+  });
+  if (backup === undefined) throw new BlixardError("INTERNAL", "the node has not described the backup");
+  const added = `${approximateSize(Number(backup.storedBytes))} added to ${backup.target}`;
+  await succeed(run, `backup ${backup.id} of ${backup.vm} is complete: ${added}`, {
+    backup: () => backup,
+    next: planNext(run, { hasBackup: true }),
+  });
+}
+
+/** A policy's jobs follow each other in one trace: backup, then verify or test, then prune. */
+function planNext({ job, cache, clock }: JobRun, { hasBackup = false } = {}): readonly BackupJob[] {
+  const view = cache.snapshot();
+  const { project, target, targetId, policy, vm, vmId, backupId } = job;
+  const verify = view.object(backupPolicyKind, project, policy)?.spec.verify;
+  if (verify === undefined || job.kind === "prune") return [];
+  const id = jobIdOf(project, `after ${job.id}`);
+  const created = job.created && { ...job.created, time: timeOf(clock.now()) };
+  const common = { id, project, target, targetId, policy, created };
+  if (hasBackup && verify === "data") return [newJob({ ...common, kind: "verify", vm, vmId, backupId })];
+  if (hasBackup && verify === "boot")
+    return [newJob({ ...common, kind: "test", vm, vmId, backupId, restore: testOf(id, vm) })];
+  const isPlanned = view.backups.activeJobs
+    .values()
+    .some((other) => other.kind === "prune" && other.targetId === targetId && other.state === BackupJobState.WAITING);
+  return isPlanned ? [] : [newJob({ ...common, kind: "prune" })];
+}
+
+async function verifyData(run: JobRun): Promise<void> {
+  const { archive, job } = run;
+  const access = accessOf(targetOf(run).spec);
+  await withProgress(run, "reads all data", async (call) => {
+    const { id, parts } = await archive.get(access, job.backupId, call);
+    await archive.restore(access, { id, parts: parts.map(({ name }) => ({ name, to: { kind: "nowhere" } })) }, call);
+  });
+  const dataCheck = create(BackupCheckSchema, { time: timeOf(run.clock.now()) });
+  await succeed(run, `all data of backup ${job.backupId} is intact`, {
+    backup: (listed) => listed && { ...listed, dataCheck },
+    next: planNext(run),
+  });
+}
+
+async function prune(run: JobRun): Promise<void> {
+  const target = targetOf(run);
+  // The copy of the list may still have a newer backup that is gone, in whose favour the last good one would expire.
+  await run.catalog.refresh(target, run.signal);
+  const { problem = "" } = run.cache.snapshot().backups.listings.get(run.job.targetId) ?? {};
+  if (problem !== "") {
+    const hint = `\`blixard backup target get ${run.job.target}\` shows its settings.`;
+    throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `the target cannot be read: ${problem}`, { hint });
+  }
+  const expired = planExpiredBackups(run.cache.snapshot(), run.job.targetId);
+  if (expired.length > 0) {
+    await withProgress(run, "deletes expired backups", (call) =>
+      run.archive.delete(accessOf(target.spec), expired, call),
+    );
+    await run.catalog.refresh(target, run.signal);
+  }
+  await succeed(
+    run,
+    `${expired.length} ${expired.length === 1 ? "backup has" : "backups have"} expired; ${await freeSpace(run)}`,
+  );
+}
+
+async function freeSpace(run: JobRun): Promise<string> {
+  const { freedBytes, isComplete } = await withProgress(run, "frees space", (call) =>
+    run.archive.prune(accessOf(targetOf(run).spec), call),
+  );
+  const rest = isComplete ? "" : ". The target is in use, so the next prune frees the rest";
+  return `${approximateSize(freedBytes)} freed${rest}`;
+}

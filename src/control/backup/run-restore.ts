@@ -1,0 +1,173 @@
+/**
+ * The steps of a restore, and of a test, which is a restore that is removed again.
+ *
+ *   image ─► volumes ─► a VM that cannot start ─► its node writes the disks ─► one transaction: the job has succeeded,
+ *                                                                              and the VM is like any other
+ *
+ * What a job creates has operation IDs that follow from the job's ID. So nothing is created twice, and all of it is found.
+ */
+import { create } from "@bufbuild/protobuf";
+import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
+import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { accessOf } from "#kinds/backup-target.ts";
+import { minuteText, timeOf } from "#kinds/backup-view.ts";
+import { restoring } from "#model/cluster/join-vm.ts";
+import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import { planIntentChange } from "#model/vm/vm-intent.ts";
+import type { JobChange } from "#store/repositories/backup-repository.ts";
+import { vmIdOf } from "#store/repositories/vm-repository.ts";
+import {
+  changeJob,
+  type JobRun,
+  report,
+  requireVm,
+  succeed,
+  targetOf,
+  transfer,
+  waitFor,
+  withProgress,
+} from "./job-run.ts";
+import { checkRestore, planImage, planSpec, principalOf, readSettings, type RestoreJob } from "./plan-restore.ts";
+
+export async function restoreVm(run: JobRun): Promise<void> {
+  const { restore, backupId, targetId } = jobOf(run);
+  await createWithDisks(run);
+  const time = minuteText(run.cache.snapshot().backups.inTargets.get(targetId)?.get(backupId)?.time);
+  const release = (vm: VmIntent): VmIntent => ({
+    ...(restore.stopped ? vm : started(run, vm)),
+    restoreJobId: undefined,
+  });
+  await succeed(run, `VM ${restore.name} is restored from backup ${backupId}${time && ` of ${time}`}`, {
+    vm: { id: vmIdOfJob(run), change: release },
+  });
+}
+
+/** Resolves with the result when nothing of the test is left. */
+export async function testBackup(run: JobRun): Promise<{ message: string; backup: JobChange["backup"] }> {
+  if (jobOf(run).restore.readyAfter === undefined) await bootCopy(run);
+  await removeRestored(run);
+  const { readyAfter = durationFromMs(0) } = jobOf(run).restore;
+  const bootCheck = create(BackupCheckSchema, { time: timeOf(run.clock.now()), readyAfter });
+  return {
+    message: `backup ${run.job.backupId} was restored as a test, ready after ${Math.round(durationMs(readyAfter) / 1000)} s`,
+    backup: (listed) => listed && { ...listed, bootCheck },
+  };
+}
+
+async function bootCopy(run: JobRun): Promise<void> {
+  const [vmId, { name }] = [vmIdOfJob(run), jobOf(run).restore];
+  if (run.cache.snapshot().vm(vmId)?.intent.desiredState !== "running") {
+    await createWithDisks(run);
+    await changeJob(run, {
+      job: (job) =>
+        job.failure ? job : { ...job, message: `waits until ${name} is ready`, totalBytes: 0n, doneBytes: 0n },
+      vm: { id: vmId, change: (vm) => started(run, vm) },
+    });
+  }
+  // The VM's own boot timeout ends this.
+  const { stateTimeMs, startTimeMs = stateTimeMs } = await waitFor(run, run.signal, (view) => {
+    const { intent, status } = requireVm(view, vmId, name);
+    const { state, message, lastExit } = status;
+    if (state === "lost") throw new BlixardError("NODE_UNREACHABLE", `the node of the test was lost: ${message}`);
+    if (intent.desiredState !== "running" || status.observedGeneration < intent.generation) return undefined;
+    if (state === "running") return status;
+    if (state !== "failed" && lastExit === undefined) return undefined;
+    throw new BlixardError("VM_FAILED", `the restored guest did not become ready: ${message}`, {
+      hint: `Look at it: \`blixard backup restore ${run.job.backupId} --as NAME --network none\`.`,
+    });
+  });
+  const readyAfter = durationFromMs(Math.max(0, Math.round(stateTimeMs - startTimeMs)));
+  await report(run, { restore: { ...jobOf(run).restore, readyAfter } });
+}
+
+async function createWithDisks(run: JobRun): Promise<void> {
+  const vmId = vmIdOfJob(run);
+  if (run.cache.snapshot().vm(vmId) === undefined) await createVm(run);
+  await transfer(run, { vmId, vmName: jobOf(run).restore.name, isReady: isReadyForDisks });
+}
+
+async function createVm(run: JobRun): Promise<void> {
+  const { cache, signal } = run;
+  const job = jobOf(run);
+  const { project, restore } = job;
+  const access = accessOf(targetOf(run).spec);
+  const backup = await withProgress(run, "reads the settings", (call) => run.archive.get(access, job.backupId, call));
+  const settings = readSettings(backup);
+  checkRestore(cache.snapshot(), job, settings);
+  const { name, exists } = planImage(cache.snapshot(), job, settings);
+  if (!exists) {
+    const image = { project, name, operationId: operationOf(run, "image"), access, backup, image: settings.image };
+    await withProgress(run, `restores the image ${name}`, (call) => run.images.restore(image, call));
+  }
+  const request = { project, caller: job.created?.caller, principal: principalOf(job) };
+  const vm = { name: restore.name, spec: planSpec(job, settings, name), stopped: true, restoreJobId: job.id };
+  await run.vms.createVm({ ...request, ...vm, operationId: operationOf(run, "vm") }, signal);
+  await report(run, { message: "waits for a node", totalBytes: 0n, doneBytes: 0n });
+}
+
+/** @throws BlixardError RESOURCES_EXHAUSTED */
+function isReadyForDisks({ intent, placement, status }: Vm): boolean {
+  const refusals = placement?.nodeId === undefined ? (placement?.refusals ?? []) : [];
+  // The nodes of a cluster that has just started may be back soon.
+  if (refusals.every(({ reason }) => reason === "not_alive" || reason === "no_nodes"))
+    return status.reason === restoring.reason;
+  throw new BlixardError("RESOURCES_EXHAUSTED", `no node can take VM ${intent.name}: ${status.message}`, {
+    hint: "Make room or add a node, and try again. A restore with --anywhere leaves out the VM's constraints.",
+  });
+}
+
+/** Deletes what the job has created, and waits until it is gone. The image of a restore stays for the next attempt. */
+export async function removeRestored(run: JobRun): Promise<void> {
+  const { cache, job } = run;
+  const { signal } = run.term;
+  const vmId = vmIdOfJob(run);
+  await report(run, { message: "removes what it has created", totalBytes: 0n, doneBytes: 0n });
+  const vm = cache.snapshot().vm(vmId);
+  if (vm !== undefined) await deleteRestoredVm(run, vm.intent, signal);
+  await waitFor(run, signal, (view) => view.vm(vmId) === undefined || undefined);
+  const image = cache
+    .snapshot()
+    .images.values()
+    .find(({ value }) => value.project === job.project && value.operationId === operationOf(run, "image"))?.value;
+  if (image === undefined || job.kind !== "test") return;
+  await run.images.delete({ ...image, operationId: operationOf(run, "delete-image") }, signal).catch(unless("IMAGE_"));
+}
+
+export async function deleteRestoredVm({ vms }: Pick<JobRun, "vms">, intent: VmIntent, signal: AbortSignal) {
+  const request = { vm: intent.id, project: intent.project, force: true, caller: `backup job ${intent.restoreJobId}` };
+  await vms.changeVm("delete", request, signal).catch(unless("VM_NOT_FOUND"));
+}
+
+/** Ignores errors whose code begins like this: a user was faster. */
+function unless(prefix: string): (error: unknown) => void {
+  return (error) => {
+    if (!toBlixardError(error).code.startsWith(prefix)) throw error;
+  };
+}
+
+/** @throws BlixardError VM_STATE_CONFLICT if a user has deleted it */
+function started(run: JobRun, vm: VmIntent): VmIntent {
+  const [trace, timeMs, caller] = [run.telemetry.tracing.active(), run.clock.now(), run.job.created?.caller ?? ""];
+  return planIntentChange(vm, {
+    operationId: operationOf(run, "start"),
+    kind: "start",
+    force: false,
+    trace,
+    timeMs,
+    caller,
+  });
+}
+
+function jobOf({ job }: JobRun): RestoreJob {
+  if (job.restore === undefined) throw new BlixardError("STORE_CORRUPT", `job ${job.id} does not say what to restore`);
+  return { ...job, restore: job.restore };
+}
+
+function operationOf({ job }: JobRun, step: string): string {
+  return `${job.id}-${step}`;
+}
+
+function vmIdOfJob(run: JobRun): string {
+  return vmIdOf(operationOf(run, "vm"), run.job.project);
+}

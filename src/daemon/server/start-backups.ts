@@ -1,0 +1,73 @@
+/** A server's part of backups: it accepts requests, reads targets, and runs the jobs while it leads. */
+import { randomUUID } from "node:crypto";
+import { join } from "node:path";
+import type { NodeBackups } from "#agent/backups.ts";
+import type { ApiServicesOptions } from "#api/api-services.ts";
+import { createArchive } from "#backup/worker-archive.ts";
+import { BlixardError } from "#base/errors.ts";
+import { createBackupCatalog } from "#control/backup/backup-catalog.ts";
+import type { BackupEnvironment, JobEnvironment } from "#control/backup/backup-environment.ts";
+import { createBackupReconciler } from "#control/backup/backup-reconciler.ts";
+import { type BackupRequests, createBackupRequests } from "#control/backup/backup-requests.ts";
+import type { Reconciler } from "#control/loop/reconciler.ts";
+import type { ObjectCheck } from "#control/objects/object-admission.ts";
+import { createRemoteBackups } from "#peer/remote-backups.ts";
+import type { PeerConnections } from "#peer/peer-connections.ts";
+import { createBackupRepository } from "#store/repositories/backup-repository.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+import { createRestoredImages } from "./restored-images.ts";
+import type { NodeStore } from "./start-store.ts";
+
+export interface ServerBackups {
+  readonly requests: BackupRequests;
+  readonly nodes: BackupEnvironment["nodes"];
+  readonly reconciler: Reconciler;
+  readonly checkTarget: ObjectCheck;
+  /** Jobs begin when they have these parts, which start after the control loops. */
+  connect(parts: Pick<ApiServicesOptions, "admission" | "objects" | "images" | "manifests" | "localBackups">): void;
+}
+
+export function startBackups(
+  { config, identity, clock, telemetry }: StartEnvironment,
+  { store, cache }: NodeStore,
+  peers: PeerConnections,
+  lifecycle: Lifecycle,
+): ServerBackups {
+  const { clusterId, nodeId } = identity;
+  let later: { readonly local: NodeBackups; readonly jobs: JobEnvironment } | undefined;
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort(new BlixardError("SHUTTING_DOWN", "the server is stopping"));
+  lifecycle.started({ name: "lists of backups", stop, stopTimeoutMs: 1_000 });
+
+  function nodes(id: string): NodeBackups {
+    if (id === nodeId && later !== undefined) return later.local;
+    const address = cache.snapshot().node(id)?.apiAddress;
+    if (address !== undefined) return createRemoteBackups(peers, address);
+    throw new BlixardError("NODE_UNREACHABLE", `node ${id} has no address that other nodes can reach`);
+  }
+
+  const [archive, repository] = [createArchive({ clock }), createBackupRepository(store)];
+  const environment: BackupEnvironment = { clusterId, nodeId, cache, repository, archive, nodes, clock, telemetry };
+  const catalog = createBackupCatalog(environment, stopping.signal);
+  const newOperationId = randomUUID;
+  return {
+    requests: createBackupRequests({ ...environment, catalog, newOperationId }),
+    nodes,
+    checkTarget: catalog.checkTarget,
+    reconciler: createBackupReconciler({ ...environment, catalog, jobs: () => later?.jobs }),
+    connect({ localBackups: local, admission: vms, objects, images: files, manifests }) {
+      const temporaryDirectory = join(config.node.dataDir, "images", "temporary");
+      const images = createRestoredImages({
+        images: files,
+        manifests,
+        archive,
+        cache,
+        clock,
+        newOperationId,
+        temporaryDirectory,
+      });
+      later = { local, jobs: { ...environment, vms, objects, images } };
+    },
+  };
+}

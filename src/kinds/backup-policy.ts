@@ -1,0 +1,141 @@
+/** A backup policy backs up the VMs that it selects on a schedule, tests the backups, and deletes old ones. */
+import {
+  type BackupPolicy,
+  BackupPolicySchema,
+  BackupPolicyService,
+  type BackupPolicySpec,
+} from "#gen/api/blixard/v1/backup_policy_pb.ts";
+import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { Retention } from "#model/backup/plan-retention.ts";
+import { checkSchedule, nextRunMs } from "#model/backup/schedule.ts";
+import { readSelector } from "#model/network/network-texts.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { choiceField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
+import { backupTargetKind } from "./backup-target.ts";
+import { lastResult, minuteText, msOf, newest, timeOf } from "./backup-view.ts";
+import { defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
+
+const keep = { minimum: 0, maximum: 1000, default: 0, otherwise: "" };
+const keepOne = (period: string, title: string) =>
+  integerField({ ...keep, title, summary: `Keep the newest backup of each of the last N ${period} that have one` });
+
+export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
+  name: "backup-policy",
+  plural: "backup-policies",
+  summary: "which VMs are backed up when, and for how long",
+  example: ["nightly", "--select", "tier=db", "--target", "nas", "--schedule", "@daily", "--keep-daily", "7"],
+  examples: [
+    {
+      command:
+        "blixard backup policy create nightly --select tier=db --target offsite --schedule '0 3 * * *' --keep-daily 7 --verify boot",
+      explanation: "Back up the databases at 03:00 UTC, test each backup, and keep those of seven days",
+    },
+  ],
+  schema: BackupPolicySchema,
+  service: BackupPolicyService,
+  fields: {
+    select: termsField({ title: "Selects", summary: "Label of its VMs", otherwise: "all VMs of the project" }),
+    target: textField({
+      title: "Target",
+      summary: "Name of its backup target",
+      placeholder: "NAME",
+      maximumLength: 63,
+      pattern: /^[a-z][a-z0-9-]*$/,
+      expectation: "the name of a backup target",
+    }),
+    schedule: textField({
+      title: "Schedule",
+      summary: "When it runs, as a cron expression: minute, hour, day, month and weekday",
+      placeholder: "CRON",
+      maximumLength: 128,
+      expectation: "a cron expression such as '0 3 * * *'",
+    }),
+    timeZone: textField({
+      title: "Time zone",
+      summary: "Time zone of the schedule and of the days that are kept",
+      otherwise: "UTC",
+      placeholder: "ZONE",
+      maximumLength: 63,
+      expectation: "a name such as Europe/Berlin",
+    }),
+    keepLast: integerField({
+      ...keep,
+      title: "Keeps last",
+      summary: "Keep the last N backups of each VM. Without any such setting, all backups are kept",
+    }),
+    keepHourly: keepOne("hours", "Keeps hourly"),
+    keepDaily: keepOne("days", "Keeps daily"),
+    keepWeekly: keepOne("weeks", "Keeps weekly"),
+    keepMonthly: keepOne("months", "Keeps monthly"),
+    verify: choiceField({
+      title: "Verify",
+      summary: "After each backup, read all its data, or boot a copy of the VM in a sealed network",
+      choices: ["none", "data", "boot"],
+      default: "none",
+    }),
+  },
+  required: ["target", "schedule"],
+  changeable: [
+    ...(["select", "schedule", "timeZone", "verify"] as const),
+    ...(["keepLast", "keepHourly", "keepDaily", "keepWeekly", "keepMonthly"] as const),
+  ],
+  normalize(spec) {
+    const complete = { ...spec, timeZone: spec.timeZone || "UTC" };
+    checkSchedule(complete);
+    return complete;
+  },
+  uses: ({ target }) => [{ kind: backupTargetKind.name, name: target, field: "spec.target" }],
+  status(policy, view) {
+    const vms = selectedVms(view, policy).toArray();
+    const jobs = vms.map((vm) => backupJobsOf(view, policy, vm));
+    const sinceMs = vms.reduce((least, vm) => Math.min(least, lastTurnMs(view, policy, vm)), Infinity);
+    const nextMs = vms.length === 0 ? Infinity : nextRunMs(policy.spec, sinceMs);
+    return {
+      selectedCount: vms.length,
+      failedCount: jobs.filter((own) => lastResult(own)?.failure !== undefined).length,
+      lastRunTime: newest(jobs.flat(), ({ created }) => created?.time)?.created?.time,
+      nextRunTime: nextMs === Infinity ? undefined : timeOf(nextMs),
+    };
+  },
+  columns: [
+    { title: "Selects", text: ({ spec }) => spec.select.join(",") || "all VMs" },
+    { title: "Target", text: ({ spec }) => spec.target },
+    { title: "Schedule", text: ({ spec }) => spec.schedule },
+    { title: "VMs", text: ({ status }) => String(status?.selectedCount ?? 0) },
+    { title: "Failed", text: ({ status }) => String(status?.failedCount ?? 0) },
+    { title: "Next run", text: ({ status }) => minuteText(status?.nextRunTime) },
+  ],
+  details: ({ status }) => [["Last run", minuteText(status?.lastRunTime)]],
+  warnings: ({ spec, status }) => [
+    ...(status?.selectedCount === 0 && spec.select.length > 0 ? [`No VM matches ${spec.select.join(",")} now.`] : []),
+    ...(status?.failedCount ? ["The last backup of a VM has failed. `blixard backup job list` says why."] : []),
+  ],
+});
+
+export function retentionOf(spec: BackupPolicySpec): Retention {
+  const { keepLast: last, keepHourly: hourly, keepDaily: daily, keepWeekly: weekly, keepMonthly: monthly } = spec;
+  return { last, hourly, daily, weekly, monthly };
+}
+
+/** Never a VM that is being restored, or that tests a backup. */
+export function selectedVms(view: KindView, { metadata, spec }: ObjectOf<BackupPolicy>): IteratorObject<Vm> {
+  const selector = readSelector(spec.select);
+  return view
+    .vmsByName(metadata.project)
+    .filter(({ intent }) => intent.desiredState !== "deleted" && intent.restoreJobId === undefined)
+    .filter(({ intent }) => selects(selector, intent.spec.labels));
+}
+
+function backupJobsOf(view: KindView, { metadata }: ObjectOf<BackupPolicy>, { intent }: Vm): readonly BackupJob[] {
+  return view.backups.jobsOfVm(intent).filter(({ kind, policy }) => kind === "backup" && policy === metadata.name);
+}
+
+/**
+ * The VM's next backup is due at the first run after this time. So any number of missed runs become one, and runs
+ * during a backup are left out.
+ */
+export function lastTurnMs(view: KindView, policy: ObjectOf<BackupPolicy>, vm: Vm): number {
+  const turns = backupJobsOf(view, policy, vm).flatMap(({ created, endTime }) => [msOf(created?.time), msOf(endTime)]);
+  return Math.max(msOf(policy.metadata.created?.time), vm.intent.createTimeMs, ...turns);
+}

@@ -1,0 +1,201 @@
+/** A backup target is a folder that all nodes share, or a prefix of an S3 bucket. */
+import {
+  type BackupTarget,
+  BackupTargetSchema,
+  BackupTargetService,
+  type BackupTargetSpec,
+} from "#gen/api/blixard/v1/backup_target_pb.ts";
+import { Secret } from "#base/secret.ts";
+import { MINIMUM_KEY_BYTES, type TargetAccess } from "#model/backup/archive.ts";
+import { invalid } from "#model/names.ts";
+import { flagField, textField } from "#model/vm/vm-field-kinds.ts";
+import { minuteText, newest } from "./backup-view.ts";
+import { defineKind, type Kind } from "./kind.ts";
+
+const S3_URL = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([\w./-]*))?$/;
+const BINARY = "base64:";
+const NEW_KEY = "`blixard backup key create backup.key` makes one.";
+const credential = { maximumLength: 256, pattern: /^[!-~]+$/, expectation: "text without spaces" };
+
+export const backupTargetKind: Kind<BackupTarget> = defineKind({
+  name: "backup-target",
+  plural: "backup-targets",
+  summary: "folders and S3 buckets that keep backups",
+  example: ["nas", "/mnt/backups", "--no-encryption"],
+  examples: [
+    {
+      command: "blixard backup target create offsite s3://bucket/prefix --key-file backup.key",
+      explanation: "Use a bucket, with the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    },
+    {
+      command: "blixard backup target create nas /mnt/backups --no-encryption",
+      explanation: "Use a folder that is mounted on every node",
+    },
+  ],
+  argument: "url",
+  schema: BackupTargetSchema,
+  service: BackupTargetService,
+  fields: {
+    url: textField({
+      title: "URL",
+      summary: "Its place: s3://BUCKET/PREFIX, or the absolute path of a folder that all nodes share",
+      maximumLength: 512,
+      expectation: "s3://BUCKET/PREFIX or an absolute path",
+    }),
+    key: textField({
+      title: "Key",
+      summary:
+        "The key that encrypts the backups. `blixard backup key create` makes one. Without it, nobody can restore them",
+      isFromFile: true,
+      maximumLength: 8192,
+      pattern: /^[ -~]+$/,
+      expectation: "printable ASCII",
+    }),
+    noEncryption: flagField({ title: "Not encrypted", summary: "Store backups without a key", default: false }),
+    s3Endpoint: textField({
+      title: "S3 endpoint",
+      summary: "Address of an S3 server other than Amazon's. `create` also takes it from AWS_ENDPOINT_URL",
+      placeholder: "URL",
+      maximumLength: 256,
+      expectation: "an address such as https://s3.example.com",
+    }),
+    region: textField({
+      title: "Region",
+      summary: "Region of the bucket, if it is not us-east-1. `create` also takes it from AWS_REGION",
+      placeholder: "REGION",
+      maximumLength: 63,
+      pattern: /^[a-z0-9-]+$/,
+      expectation: "a name such as eu-central-1",
+    }),
+    accessKeyId: textField({
+      ...credential,
+      title: "Access key ID",
+      summary: "ID of the access key for S3. `create` also takes it from AWS_ACCESS_KEY_ID",
+      placeholder: "ID",
+    }),
+    secretAccessKey: textField({
+      ...credential,
+      title: "Secret access key",
+      summary: "The secret access key for S3. `create` also takes it from AWS_SECRET_ACCESS_KEY",
+      isFromFile: true,
+    }),
+  },
+  required: ["url"],
+  changeable: ["s3Endpoint", "region", "accessKeyId", "secretAccessKey"],
+  secret: ["key", "accessKeyId", "secretAccessKey"],
+  fromEnvironment: (spec, environment) =>
+    spec.url.startsWith("s3:")
+      ? {
+          ...spec,
+          s3Endpoint: spec.s3Endpoint || environment["AWS_ENDPOINT_URL_S3"] || environment["AWS_ENDPOINT_URL"] || "",
+          region: spec.region || environment["AWS_REGION"] || environment["AWS_DEFAULT_REGION"] || "",
+          accessKeyId: spec.accessKeyId || environment["AWS_ACCESS_KEY_ID"] || "",
+          secretAccessKey: spec.secretAccessKey || environment["AWS_SECRET_ACCESS_KEY"] || "",
+        }
+      : spec,
+  normalize(spec) {
+    const url = spec.url.replace(/(?<=[^/])\/+$/, "");
+    if (url.startsWith("/")) checkFolder({ ...spec, url });
+    else checkBucket({ ...spec, url });
+    checkKey(spec);
+    return { ...spec, url };
+  },
+  // Nodes open the folder with their own permissions, and connect from inside their network.
+  rights: ({ url, s3Endpoint }) => [
+    ...(url.startsWith("/") ? [{ right: "backup-targets", field: "spec.url" } as const] : []),
+    ...(s3Endpoint === "" ? [] : [{ right: "backup-targets", field: "spec.s3Endpoint" } as const]),
+  ],
+  status({ metadata }, { backups }) {
+    const inside = backups.inTargets.get(metadata.id);
+    const { readTime, problem = "", unreadable = [] } = backups.listings.get(metadata.id) ?? {};
+    const lastBackupTime = newest(inside?.values() ?? [], ({ time }) => time)?.time;
+    return { readTime, problem, unreadable, backupCount: inside?.size ?? 0, lastBackupTime };
+  },
+  columns: [
+    { title: "URL", text: ({ spec }) => spec.url },
+    { title: "Key", text: ({ spec }) => (spec.noEncryption ? "none" : "set") },
+    { title: "Backups", text: ({ status }) => String(status?.backupCount ?? 0) },
+    { title: "Last backup", text: ({ status }) => minuteText(status?.lastBackupTime) },
+    { title: "Problem", text: ({ status }) => status?.problem ?? "" },
+  ],
+  details: ({ status }) => [["Last read", minuteText(status?.readTime)]],
+  warnings: ({ status }) => (status?.unreadable ?? []).map((text) => `Backup ${text}.`),
+});
+
+/** @param spec with its secrets */
+export function accessOf(spec: BackupTargetSpec): TargetAccess {
+  const [, bucket, prefix = ""] = S3_URL.exec(spec.url) ?? [];
+  return {
+    key: spec.noEncryption ? undefined : new Secret(keyOf(spec)),
+    location:
+      bucket === undefined
+        ? { kind: "folder", path: spec.url }
+        : {
+            kind: "s3",
+            bucket,
+            prefix,
+            endpoint: spec.s3Endpoint || undefined,
+            region: spec.region || undefined,
+            accessKeyId: spec.accessKeyId,
+            secretAccessKey: new Secret(spec.secretAccessKey),
+          },
+  };
+}
+
+/** In base64. */
+function keyOf({ key }: BackupTargetSpec): string {
+  return key.startsWith(BINARY) ? key.slice(BINARY.length) : btoa(key);
+}
+
+function checkKey(spec: BackupTargetSpec): void {
+  if (spec.noEncryption) {
+    if (spec.key === "") return;
+    throw invalid("spec.key", "a target without encryption has no key", "Leave out the key, or --no-encryption.");
+  }
+  if (spec.key === "") {
+    throw invalid("spec.key", "the target needs a key", `Give --key-file FILE or --no-encryption. ${NEW_KEY}`);
+  }
+  let length = 0;
+  try {
+    length = atob(keyOf(spec)).length;
+  } catch {
+    throw invalid("spec.key", `the text after "${BINARY}" is not valid`, NEW_KEY);
+  }
+  if (length < MINIMUM_KEY_BYTES) {
+    throw invalid(
+      "spec.key",
+      "the key is too short",
+      `It needs at least ${MINIMUM_KEY_BYTES} random bytes. ${NEW_KEY}`,
+    );
+  }
+}
+
+function checkFolder(spec: BackupTargetSpec): void {
+  if (!hasPlainParts(spec.url.slice(1))) {
+    throw invalid("spec.url", "this is not the plain path of a folder", "Write it like /mnt/backups.");
+  }
+  const given = (["s3Endpoint", "region", "accessKeyId", "secretAccessKey"] as const).find((name) => spec[name] !== "");
+  if (given !== undefined) throw invalid(`spec.${given}`, "a folder has no such setting", "Leave it out.");
+}
+
+/** The errors do not repeat addresses, because people write passwords into them. */
+function checkBucket({ url, s3Endpoint, accessKeyId, secretAccessKey }: BackupTargetSpec): void {
+  const [, bucket, prefix] = S3_URL.exec(url) ?? [];
+  if (bucket === undefined || (prefix !== undefined && !hasPlainParts(prefix))) {
+    const hint = "Write s3://BUCKET/PREFIX, or the absolute path of a folder on the nodes, such as /mnt/backups.";
+    throw invalid("spec.url", "this is neither a bucket nor a folder", hint);
+  }
+  if (s3Endpoint !== "" && !(/^https?:\/\/[^@?#\s]+$/.test(s3Endpoint) && URL.canParse(s3Endpoint))) {
+    const hint = "Write it like https://s3.example.com, without a user or a password.";
+    throw invalid("spec.s3Endpoint", "this is not the address of a server", hint);
+  }
+  if (accessKeyId === "" || secretAccessKey === "") {
+    const hint =
+      "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give --access-key-id and --secret-access-key-file.";
+    throw invalid(`spec.${accessKeyId === "" ? "accessKeyId" : "secretAccessKey"}`, "a bucket needs credentials", hint);
+  }
+}
+
+function hasPlainParts(path: string): boolean {
+  return path.split("/").every((part) => !["", ".", ".."].includes(part));
+}

@@ -1,0 +1,92 @@
+/**
+ * What the cluster knows about backups. A target holds the list of its backups, and the store has a copy of it. Jobs
+ * exist only in the store. As for kinds, the API's messages are also the model and the stored values.
+ */
+import { create } from "@bufbuild/protobuf";
+import { type Timestamp, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { type Backup, type BackupJob, BackupJobState, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
+import type { BackupSummary } from "#model/backup/archive.ts";
+
+/** The writer of a backup chooses what it says about its VM, so the ID alone could name a VM of another project. */
+export interface VmInProject {
+  readonly project: string;
+  readonly id: string;
+}
+
+/** Read the results before the next `await`. They have no particular order. */
+export interface BackupView {
+  readonly jobs: ReadonlyMap<string, BackupJob>;
+  /** Those that wait or run. */
+  readonly activeJobs: ReadonlyMap<string, BackupJob>;
+  jobsOfVm(vm: VmInProject): readonly BackupJob[];
+  /** By the ID of the target, then by that of the backup. */
+  readonly inTargets: ReadonlyMap<string, ReadonlyMap<string, Backup>>;
+  ofVm(vm: VmInProject): readonly Backup[];
+  /** By the ID of the target: the result of its last listing. */
+  readonly listings: ReadonlyMap<string, BackupTargetStatus>;
+}
+
+/** In `StoreChange.objectIds`, and in the `kinds` of a reconciler. */
+export const BACKUP_JOBS = "backup-jobs";
+
+export const backupJobKinds = ["backup", "restore", "verify", "test", "delete", "prune"] as const;
+export type BackupJobKind = (typeof backupJobKinds)[number];
+
+/** Undefined: it is a job of a newer release. */
+export function kindOfJob(job: BackupJob): BackupJobKind | undefined {
+  return backupJobKinds.find((kind) => kind === job.kind);
+}
+
+export function hasEnded({ state }: BackupJob): boolean {
+  return state === BackupJobState.SUCCEEDED || state === BackupJobState.FAILED;
+}
+
+/** Unix time in ms. 0 if it is absent. */
+export function msOf(time: Timestamp | undefined): number {
+  return time === undefined ? 0 : timestampMs(time);
+}
+
+export function timeOf(timeMs: number): Timestamp {
+  return timestampFromMs(Math.round(timeMs));
+}
+
+export function newest<T>(items: Iterable<T>, time: (item: T) => Timestamp | undefined): T | undefined {
+  let found: T | undefined;
+  for (const item of items) if (found === undefined || msOf(time(item)) > msOf(time(found))) found = item;
+  return found;
+}
+
+/** Of those that have ended and were not cancelled, the last one. */
+export function lastResult(jobs: Iterable<BackupJob>): BackupJob | undefined {
+  const ended = [...jobs].filter((job) => hasEnded(job) && job.failure?.detail?.code !== "CANCELLED");
+  return newest(ended, ({ endTime }) => endTime);
+}
+
+/** @param place the target in this cluster */
+export function backupOf(
+  summary: BackupSummary,
+  place: Pick<Backup, "project" | "target" | "targetId"> & { readonly clusterId: string },
+): Backup {
+  const { project, target, targetId, clusterId } = place;
+  const sizeBytes = summary.parts.reduce((sum, part) => sum + (part.kind === "disk" ? part.sizeBytes : 0), 0);
+  return create(BackupSchema, {
+    id: summary.id,
+    project,
+    target,
+    targetId,
+    vm: summary.vmName,
+    vmId: summary.vmId,
+    time: timeOf(summary.timeMs),
+    policy: summary.policy,
+    sizeBytes: BigInt(sizeBytes),
+    storedBytes: BigInt(summary.addedBytes),
+    guest: summary.guest,
+    foreign: summary.clusterId !== clusterId || summary.project !== project,
+  });
+}
+
+/** `2026-12-26 03:00 UTC`. Empty if there is no time. */
+export function minuteText(time: Timestamp | undefined): string {
+  return time === undefined ? "" : `${new Date(msOf(time)).toISOString().slice(0, 16).replace("T", " ")} UTC`;
+}

@@ -1,0 +1,31 @@
+/** Backups on another node, by calls to its API. */
+import type { NodeBackups } from "#agent/backups.ts";
+import { NodeBackupService } from "#gen/api/blixard/node/v1/backup_pb.ts";
+import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
+import type { PeerConnections } from "./peer-connections.ts";
+
+const TIMEOUT_MS = 60_000;
+
+/** @param address `host:port` */
+export function createRemoteBackups(peers: PeerConnections, address: string): NodeBackups {
+  const client = peers.client(NodeBackupService, address);
+  return {
+    async checkTarget(target, signal) {
+      await translateRpcErrors(() => client.checkTarget({ target }, { signal, timeoutMs: TIMEOUT_MS }));
+    },
+    runTransfer: (transfer, signal) => translated(client.runTransfer(transfer, { signal, timeoutMs: 0 })),
+    async stopTransfer(jobId) {
+      await translateRpcErrors(() => client.stopTransfer({ jobId }));
+    },
+    exportDisks: (vmId, disks, signal) =>
+      translated(client.exportDisks({ vmId, disks: [...disks] }, { signal, timeoutMs: 0 })),
+  };
+}
+
+async function* translated<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
+  try {
+    yield* messages;
+  } catch (error) {
+    throw fromRpcError(error);
+  }
+}

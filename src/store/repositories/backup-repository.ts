@@ -1,0 +1,156 @@
+/** Jobs of backups, and the store's copy of the lists that the targets hold. */
+import { equals } from "@bufbuild/protobuf";
+import { type Backup, type BackupJob, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
+import { hasEnded } from "#kinds/backup-view.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { settle } from "../kv/compare-and-swap.ts";
+import { batchLimits } from "../kv/key-value-limits.ts";
+import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
+import { backupJobKey, backupKey, backupListingKey, backupPrefix, vmKey } from "../kv/keys.ts";
+import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
+import { backupCodec, backupJobCodec, backupListingCodec } from "../records/backup-codec.ts";
+import { vmIntentCodec } from "../records/vm-codec.ts";
+import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
+import { type Operation, settleOnce } from "../writes/operations.ts";
+import { absent, deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+
+/** What the leader changes in one transaction. */
+export interface JobChange {
+  /** Returns the same job to change nothing at all. */
+  job(current: BackupJob): BackupJob;
+  /** Of the job's backup. Undefined, as argument or as result: it is not listed. */
+  readonly backup?: ((current: Backup | undefined) => Backup | undefined) | undefined;
+  /** If this VM is missing, nothing changes. */
+  readonly vm?: { readonly id: string; change(current: VmIntent): VmIntent } | undefined;
+  readonly next?: readonly BackupJob[] | undefined;
+}
+
+export interface Listing {
+  /** Undefined: the target could not be read. */
+  readonly backups: readonly Backup[] | undefined;
+  readonly status: BackupTargetStatus;
+}
+
+/** Every method throws BlixardError STORE_*, and those with a term NOT_LEADER. */
+export interface BackupRepository {
+  /**
+   * Creates or changes a job, once for each operation ID.
+   * @param plan may throw to refuse
+   */
+  request(
+    request: { readonly what: string; readonly operation: Operation; readonly jobId: string },
+    plan: (current: BackupJob | undefined) => Promise<BackupJob>,
+    options?: CallOptions,
+  ): Promise<{ readonly job: BackupJob; readonly revision: bigint }>;
+  /** Skips jobs that exist. */
+  add(term: LeaderTerm, jobs: readonly BackupJob[]): Promise<BatchOutcome>;
+  /** Resolves with the job as it is now. A job that has ended never changes. */
+  change(term: LeaderTerm, jobId: string, change: JobChange): Promise<{ job: BackupJob | undefined; revision: bigint }>;
+  forgetJobs(term: LeaderTerm, jobIds: readonly string[]): Promise<BatchOutcome>;
+  forgetTargets(term: LeaderTerm, targetIds: readonly string[]): Promise<BatchOutcome>;
+  /** Makes the copy of a target's list equal to what `read` finds, but keeps what has changed while it read. */
+  storeListing(targetId: string, read: () => Promise<Listing>, options?: CallOptions): Promise<bigint>;
+}
+
+export function createBackupRepository(store: KeyValueStore): BackupRepository {
+  async function tryChange(term: LeaderTerm, jobId: string, change: JobChange) {
+    const options = { signal: term.signal };
+    const key = backupJobKey(jobId);
+    const current = await readRecord(store, key, backupJobCodec, options);
+    const asItIs = { value: { job: current?.value, revision: current?.modRevision ?? 0n } };
+    if (current === undefined || hasEnded(current.value)) return asItIs;
+    const job = change.job(current.value);
+    if (job === current.value) return asItIs;
+    const compare = [unchanged(key, current)];
+    const success = [job, ...(change.next ?? [])].map((each) => putRecord(backupJobKey(each.id), backupJobCodec, each));
+    if (change.backup !== undefined) {
+      const listed = backupKey(job.targetId, job.backupId);
+      const before = await readRecord(store, listed, backupCodec, options);
+      const after = change.backup(before?.value);
+      compare.push(unchanged(listed, before));
+      success.push(after === undefined ? deleteKey(listed) : putRecord(listed, backupCodec, after));
+    }
+    if (change.vm !== undefined) {
+      const vm = await readRecord(store, vmKey(change.vm.id), vmIntentCodec, options);
+      if (vm === undefined) return asItIs;
+      compare.push(unchanged(vmKey(vm.value.id), vm));
+      success.push(putRecord(vmKey(vm.value.id), vmIntentCodec, change.vm.change(vm.value)));
+    }
+    const revision = await transactInTerm(store, term, success, compare);
+    return revision === undefined ? undefined : { value: { job, revision } };
+  }
+
+  async function storeListing(targetId: string, read: () => Promise<Listing>, options?: CallOptions): Promise<bigint> {
+    const { entries } = await store.range(backupPrefix(targetId), options);
+    const { backups, status } = await read();
+    const known = new Map(entries.map((entry) => [entry.key, backupCodec.decode(entry)]));
+    const found = new Map(backups?.map((backup) => [backupKey(targetId, backup.id), backup]));
+    const writes = [...new Set(backups === undefined ? [] : [...known.keys(), ...found.keys()])].flatMap((key) => {
+      const [before, listed] = [known.get(key), found.get(key)];
+      // Only the store has the results of checks.
+      const after = listed && { ...listed, dataCheck: before?.value.dataCheck, bootCheck: before?.value.bootCheck };
+      if (before !== undefined && after !== undefined && equals(BackupSchema, before.value, after)) return [];
+      return { compare: unchanged(key, before), change: after ? putRecord(key, backupCodec, after) : deleteKey(key) };
+    });
+    const write = async (batch: typeof writes): Promise<boolean> => {
+      const transaction = { compare: batch.map(({ compare }) => compare), success: batch.map(({ change }) => change) };
+      return (await store.transact(transaction, options)).succeeded;
+    };
+    for (const batch of Map.groupBy(writes, (_, index) => Math.floor(index / batchLimits.operations)).values()) {
+      if (!(await write(batch))) for (const one of batch) await write([one]);
+    }
+    const success = [putRecord(backupListingKey(targetId), backupListingCodec, status)];
+    return (await store.transact({ compare: [], success }, options)).revision;
+  }
+
+  return {
+    request: ({ what, operation, jobId }, plan, options) =>
+      settleOnce(
+        store,
+        {
+          what,
+          operation,
+          codec: backupJobCodec,
+          async attempt(once) {
+            const key = backupJobKey(jobId);
+            const current = await readRecord(store, key, backupJobCodec, options);
+            const job = await plan(current?.value);
+            const success = [putRecord(key, backupJobCodec, job), once.record(job)];
+            const result = await store.transact({ compare: [once.compare, unchanged(key, current)], success }, options);
+            return result.succeeded ? { value: { job, revision: result.revision } } : undefined;
+          },
+          repeat: (job, revision) => ({ job, revision }),
+        },
+        options,
+      ),
+    add: (term, jobs) =>
+      applyControlWrites(
+        store,
+        term,
+        jobs.map((job) => ({
+          id: job.id,
+          compare: [absent(backupJobKey(job.id))],
+          operations: [putRecord(backupJobKey(job.id), backupJobCodec, job)],
+        })),
+      ),
+    change: (term, jobId, change) => settle(`change job ${jobId}`, () => tryChange(term, jobId, change)),
+    forgetJobs: (term, jobIds) =>
+      applyControlWrites(
+        store,
+        term,
+        jobIds.map((id) => ({ id, compare: [], operations: [deleteKey(backupJobKey(id))] })),
+      ),
+    forgetTargets: (term, targetIds) =>
+      applyControlWrites(
+        store,
+        term,
+        targetIds.map((id) => ({
+          id,
+          compare: [],
+          operations: [deleteKey(backupListingKey(id)), { kind: "deletePrefix", prefix: backupPrefix(id) }],
+        })),
+      ),
+    storeListing,
+  };
+}

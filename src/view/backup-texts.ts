@@ -1,0 +1,64 @@
+/** What people read about backups, in the terminal and in the browser. Pure. */
+import { type Duration, durationMs, type Timestamp } from "@bufbuild/protobuf/wkt";
+import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { BackupCheck, VmBackups } from "#gen/api/blixard/v1/vm_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { enumText } from "./enum-text.ts";
+import { timestampMs } from "./time.ts";
+
+const DAY_MS = 24 * 3_600_000;
+
+/** `last backup 03:00; restore tested 03:10, ready after 41 s`. Empty if there is nothing to say. */
+export function backupsText(backups: VmBackups | undefined, nowMs: number): string {
+  if (backups === undefined) return "";
+  const { lastTime, failure, bootCheck: test, restoreJobId } = backups;
+  if (restoreJobId !== "") return `it belongs to job ${restoreJobId}, which restores a backup`;
+  const tested = clockText(test?.time, nowMs);
+  return [
+    lastTime === undefined ? "no backup" : `last backup ${clockText(lastTime, nowMs)}`,
+    failure && `failed: ${failure}`,
+    test?.failure ? `restore test failed ${tested}: ${test.failure}` : "",
+    test?.failure === "" ? `restore tested ${tested}, ${readyText(test.readyAfter)}` : "",
+  ]
+    .filter((text) => text !== "")
+    .join("; ");
+}
+
+/** In the reader's time zone: `03:00` within the last day, otherwise `2026-12-24 03:00`. */
+function clockText(time: Timestamp | undefined, nowMs: number): string {
+  const timeMs = timestampMs(time) ?? 0;
+  const local = new Date(timeMs - new Date(timeMs).getTimezoneOffset() * 60_000).toISOString();
+  return local.slice(nowMs - timeMs < DAY_MS ? 11 : 0, 16).replace("T", " ");
+}
+
+function readyText(readyAfter: Duration | undefined): string {
+  return `ready after ${Math.round((readyAfter === undefined ? 0 : durationMs(readyAfter)) / 1000)} s`;
+}
+
+/** For a table: the strongest thing that is known about the backup. */
+export function checksText({ dataCheck, bootCheck }: Backup): string {
+  if (dataCheck?.failure) return "damaged";
+  if (bootCheck !== undefined) return bootCheck.failure === "" ? "boots" : "does not boot";
+  return dataCheck === undefined ? "" : "data";
+}
+
+export function checkText(check: BackupCheck | undefined, nowMs: number): string {
+  if (check === undefined) return "";
+  const result = check.readyAfter === undefined ? "passed" : readyText(check.readyAfter);
+  return `${clockText(check.time, nowMs)}, ${check.failure === "" ? result : `failed: ${check.failure}`}`;
+}
+
+export function guestText({ guest }: Backup): string {
+  if (guest === "running") return "running; its disks are as after a power failure";
+  return guest === "frozen" ? "running, with frozen file systems" : guest;
+}
+
+export function jobStateText({ state }: BackupJob): string {
+  return enumText(BackupJobState, state);
+}
+
+/** `reads the disks on node-1: 40% of 10 GiB` */
+export function jobText({ state, message, doneBytes, totalBytes }: BackupJob): string {
+  if (state !== BackupJobState.RUNNING || totalBytes === 0n) return message;
+  return `${message}: ${(100n * doneBytes) / totalBytes}% of ${approximateSize(Number(totalBytes))}`;
+}
