@@ -6,8 +6,6 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
 import { buildDemoImage, type DemoImage } from "./build.ts";
-import { sumOfRenewSource } from "./build-renew.ts";
-import { renewSourceSum } from "../../src/runtime/qemu/seed/renew-program.ts";
 
 test("building twice, at different times and places, gives the same bytes, and the command line for the import", async (t) => {
   const dir = mkdtempSync(join(tmpdir(), "blixard-image-"));
@@ -22,10 +20,6 @@ test("building twice, at different times and places, gives the same bytes, and t
   const second = await buildDemoImage({ cacheDir, outDir: join(dir, "b", "deep") });
   assert.deepEqual(digests(second), digests(first));
   assert.equal(readFileSync(first.commandLinePath, "utf8"), `${first.commandLine}\n`);
-});
-
-test("the included program that renews a guest's identity is built from renew.c", async () => {
-  assert.equal(await sumOfRenewSource(), renewSourceSum, "run `node_modules/.bin/node images/demo/build-renew.ts`");
 });
 
 function digests(image: DemoImage): string[] {

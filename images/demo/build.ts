@@ -2,8 +2,8 @@
 //
 //   node images/demo/build.ts --out DIR
 //
-// It needs neither root nor a network: kernel, modules and busybox are in the cache that the setup has filled, and init
-// and the agent are shell scripts in this folder. Equal inputs result in equal bytes.
+// It needs neither root nor a network: kernel, modules and busybox are in the cache that the setup has filled, the agent
+// is built already, and the rest are shell scripts in this folder. Equal inputs result in equal bytes.
 
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { constants, copyFile, mkdir, writeFile } from "node:fs/promises";
@@ -13,10 +13,10 @@ import { gzip } from "node:zlib";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
 import { findExecutable, splitPath } from "../../scripts/setup/host.mjs";
 import { MINIMUM_MEMORY } from "../../src/model/image/image.ts";
-import { sshPortsScript } from "../../src/runtime/qemu/seed/guest-ssh-service.ts";
+import { agentHooksScript } from "../../src/runtime/qemu/seed/agent-hooks.ts";
+import { agentProgram } from "../../src/runtime/qemu/seed/agent-program.ts";
 import { type CpioEntry, createCpioArchive } from "./cpio.ts";
 import { collectModules, formatModulesDep } from "./kernel-modules.ts";
-import { renewProgram } from "../../src/runtime/qemu/seed/renew-program.ts";
 
 /** These functions of the kernel prepare tracefs, for which the guest has no tools. They take an eighth of the boot. */
 const TRACING_SETUP = [
@@ -56,11 +56,11 @@ const MODULES = [
 
 const GUEST_FILES = [
   { source: "init", path: "init" },
-  { source: "agent", path: "bin/agent" },
+  { source: "ask-for-address", path: "bin/ask-for-address" },
   { source: "container", path: "bin/container" },
   { source: "enter-container", path: "bin/enter-container" },
-  { source: "ssh-server", path: "bin/ssh-server" },
   { source: "ssh-session", path: "bin/ssh-session" },
+  { source: "telemetry", path: "bin/telemetry" },
   { source: "index.cgi", path: "www/cgi-bin/index.cgi" },
   { source: "udhcpc-script", path: "bin/udhcpc-script" },
   { source: "power-button", path: "etc/acpi/PWRF/00000080" },
@@ -136,7 +136,7 @@ function listEntries(cacheDir: string): CpioEntry[] {
   const modules = collectModules(join(cacheDir, "kernel", "modules"), MODULES, busybox);
   const modulesDir = `lib/modules/${release}`;
   return [
-    ...["dev", "proc", "run", "sys", "tmp"].map((path): CpioEntry => ({ kind: "folder", path })),
+    ...["dev", "proc", "root", "run", "sys", "tmp"].map((path): CpioEntry => ({ kind: "folder", path })),
     { kind: "device", path: "dev/console", major: 5, minor: 1 },
     { kind: "file", path: "bin/busybox", content: readFileSync(busybox), executable: true },
     { kind: "link", path: "bin/sh", target: "busybox" },
@@ -144,11 +144,11 @@ function listEntries(cacheDir: string): CpioEntry[] {
     { kind: "file", path: "etc/shells", content: Buffer.from("/bin/ssh-session\n"), executable: false },
     {
       kind: "file",
-      path: "bin/ssh-service",
-      content: Buffer.from(readFileSync(join(import.meta.dirname, "ssh-service"), "utf8") + sshPortsScript),
+      path: "run/agent/hooks",
+      content: Buffer.from(readFileSync(join(import.meta.dirname, "hooks"), "utf8") + agentHooksScript),
       executable: true,
     },
-    { kind: "file", path: "bin/renew", content: Buffer.from(renewProgram, "base64"), executable: true },
+    { kind: "file", path: "bin/blixard-agent", content: Buffer.from(agentProgram, "base64"), executable: true },
     ...GUEST_FILES.map(({ source, path }): CpioEntry => ({
       kind: "file",
       path,

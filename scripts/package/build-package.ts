@@ -54,7 +54,7 @@ const COPIED: Readonly<Record<string, string>> = {
   "usr/share/lintian/overrides/blixard": "deploy/debian/lintian-overrides",
   [DOCUMENTS]: "docs",
   ...Object.fromEntries([
-    ...["bin", "package.json", "images/catalog.toml", "images/demo/agent", "images/demo/built", NODE].map(
+    ...["bin", "package.json", "images/catalog.toml", "images/demo/built", NODE].map(
       (path) => [`${HOME}/${path}`, path] as const,
     ),
     ...["grafana", "otel-collector", "prometheus/rules"].map(

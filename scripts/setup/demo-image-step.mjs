@@ -13,7 +13,7 @@ export function createDemoImageStep({ repositoryDir, cacheDir, pinnedNode }) {
   const builtDir = join(sourceDir, "built");
   const partialDir = `${builtDir}.partial`;
   // Programs and scripts of the product that the image contains.
-  const parts = ["guest-ssh-service.ts", "renew-program.ts"].map((name) =>
+  const parts = ["agent-hooks.ts", "agent-program.ts"].map((name) =>
     join(repositoryDir, "src", "runtime", "qemu", "seed", name),
   );
   const command = [pinnedNode, join(sourceDir, "build.ts"), "--out", partialDir];

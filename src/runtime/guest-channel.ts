@@ -2,7 +2,7 @@
  * What the node can do inside a guest, through Blixard's agent. It needs no network, user or key.
  *
  * Every stream has its own flow control, so one that nobody reads holds up no other. A stream never repeats or loses
- * bytes: it goes on, or ends with GUEST_STREAM_INTERRUPTED. That happens when the guest moves, is saved or ends, and when
+ * bytes: it goes on, or ends with GUEST_STREAM_INTERRUPTED. That happens when the guest moves, is suspended or ends, and when
  * the daemon stops. A pause only delays it. Everything that comes from the guest is untrusted.
  *
  * All calls may throw the reason of their signal, and these errors:
@@ -12,11 +12,18 @@
  *   GUEST_STREAM_INTERRUPTED   it is unknown how much was done
  *   GUEST_FILE_NOT_FOUND       a path does not exist
  *   GUEST_REQUEST_FAILED       the guest refused, for example with "permission denied"
- *   TOO_MANY_REQUESTS          64 commands and file operations are in progress
+ *   TOO_MANY_REQUESTS          128 commands, file operations and ssh connections are in progress
  */
 import type { Duplex, Readable, Writable } from "node:stream";
 
 export interface GuestChannel {
+  /**
+   * New after every boot and in every guest from a template; the same after a move and a restart of the daemon. Known
+   * before the first connection for telemetry is accepted.
+   */
+  readonly bootId: string | undefined;
+  /** The guest's wall clock minus the host's, as `figures` has last measured it. 0 after the node has corrected it. */
+  readonly clockOffsetMs: number;
   /**
    * Resolves when the command has started. As in a shell, a program that is missing or cannot be executed ends with 127
    * or 126 and a line on stderr. An unknown user or directory is an error. The signal works like disposing.
@@ -25,7 +32,7 @@ export interface GuestChannel {
   /** The files as this user sees them. Default: the user of commands. Relative paths begin where commands do. */
   files(user?: string): GuestFiles;
   /**
-   * Accepts the connections that programs open to the OTLP ports of their `localhost`, at most 16 at once. The guest only
+   * Accepts the connections that programs open to the OTLP ports of their `localhost`, at most 64 at once. The guest only
    * relays their bytes. There is one listener; until it is set, connections wait. It must handle their `error` events.
    */
   acceptTelemetry(listener: (connection: Duplex) => void): void;
@@ -38,7 +45,10 @@ export interface GuestChannel {
 }
 
 export interface GuestCommand {
-  /** The program, which is looked up in `PATH`, and its arguments. No shell reads them. At most 128 KiB with the rest. */
+  /**
+   * The program, which is looked up in `PATH`, and its arguments. No shell reads them. At most 128 KiB with the rest.
+   * Empty: the user's shell.
+   */
   readonly argv: readonly string[];
   /** `NAME`, `UID`, or either with `:GROUP`. Default: the user of `vm ssh`, which is that of a container image. */
   readonly user?: string | undefined;
@@ -64,7 +74,7 @@ export interface TerminalSize {
 export interface GuestProcess extends Disposable {
   /** Ending it closes the command's input. Input that the command no longer reads is dropped. It emits no errors. */
   readonly stdin: Writable;
-  /** Read both: the command waits while one is full. They end before `exit` settles, and emit no errors. */
+  /** Read both: the command waits while one is full. They have all their data when `exit` settles, and emit no errors. */
   readonly stdout: Readable;
   readonly stderr: Readable;
   /** Rejects if the output is incomplete, because the command was interrupted or disposed of. */

@@ -39,8 +39,11 @@ export function savedMachineFromMessage(message = create(SavedMachineSchema)): S
 }
 
 function devicesFromMessage(message: GuestDevicesMessage): GuestDevices {
-  const { balloon, generationId, watchdog, networkQueues, vhost } = message;
-  return keepUnknown({ balloon, generationId, watchdog, networkQueues, vhost }, message);
+  const { balloon, generationId, watchdog, networkQueues, vhost, sharedPort } = message;
+  return keepUnknown(
+    { balloon, generationId, watchdog, networkQueues, vhost, ...(sharedPort && { sharedPort }) },
+    message,
+  );
 }
 
 export function savedGuestToRecord(guest: SavedGuest): SavedGuestRecord {

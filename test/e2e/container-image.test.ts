@@ -46,13 +46,24 @@ test("the program of a container image runs as its user, writes to the log, and 
   };
   assert.equal(await run("exec", "app", "--", "sh", "-c", "id -u; pwd; echo $GREETING"), "1000\n/srv\nit's me\n");
   assert.equal(await run("ssh", "app", "--user", "root", "--", "id -u"), "0\n");
+  // The program and a command each have their own trace, and both know where to send telemetry.
+  const variables = await run(
+    "exec",
+    "app",
+    "--",
+    "sh",
+    "-c",
+    "env; tr '\\0' '\\n' </proc/$(cat /run/app/pid)/environ",
+  );
+  assert.equal(variables.match(/^OTEL_EXPORTER_OTLP_ENDPOINT=http:\/\/127\.0\.0\.1:4318$/gm)?.length, 2, variables);
+  assert.equal(new Set(variables.match(/^TRACEPARENT=00-.+/gm)).size, 2, variables);
   // 4 KiB each.
-  const blocks = Number(await run("exec", "app", "--", "stat", "-f", "-c", "%b", "/"));
+  const blocks = Number(await run("exec", "app", "--", "sh", "-c", "stat -f -c %b /"));
   assert.ok(blocks > 450_000, `the file system has only ${blocks} blocks of a disk with 2 GiB`);
   // As in a container engine, the program may serve port 80 without rights, and open many files.
   await run("exec", "app", "--", "sh", "-c", "nc -l -p 80 & sleep 1; kill $! && [ $(ulimit -n) -ge 65536 ]");
   await run("cp", authFile, "app:/tmp/copy");
-  assert.equal(await run("exec", "app", "--", "cat", "/tmp/copy"), await readFile(authFile, "utf8"));
+  assert.equal(await run("exec", "app", "--", "sh", "-c", "cat /tmp/copy"), await readFile(authFile, "utf8"));
   const stopped = await node.json<{ vm: VmJson }>(["vm", "stop", "app", "--wait"]);
   assert.match(await log(), /asked to end/);
   assert.partialDeepStrictEqual(stopped.vm.status.lastExit, { cause: "shutdown", exitCode: 3 });

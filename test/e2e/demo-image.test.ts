@@ -11,6 +11,8 @@ import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
 import type { DemoImage } from "../../images/demo/build.ts";
 import { readHostTscKhz } from "#runtime/qemu/host/host-tsc.ts";
+import { parseFigures, parseReady } from "#runtime/qemu/channel/guest-reports.ts";
+import { greetAgent } from "#test/support/native-agent.ts";
 import { demoImage } from "#test/support/demo-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -47,42 +49,14 @@ describe("a demo guest on q35 with an address from the network", () => {
 
   test("responds after a new connection, with the same boot ID and a higher uptime", async () => {
     const first = await guest.openChannel();
-    const before = await first.next("ready");
+    const before = parseReady(await first.ask("await-ready"), Infinity);
     await first.close();
 
     const second = await guest.openChannel();
-    second.send('{"type":"hello"}');
-    const after = await second.next("ready");
-    assert.equal(after["bootId"], before["bootId"]);
-    assert.ok(Number(after["uptimeSeconds"]) >= Number(before["uptimeSeconds"]));
+    const after = parseReady(await second.ask("await-ready"), Infinity);
+    assert.equal(after.bootId, before.bootId);
+    assert.ok(after.uptimeSeconds >= before.uptimeSeconds);
     await second.close();
-  });
-
-  test("refuses unknown requests and continues", async () => {
-    const channel = await guest.openChannel();
-    // It may say that it is ready before it responds.
-    channel.send('{"type":"ping","id":"first"}');
-    await channel.next("pong");
-    const refused: [line: string, id: string][] = [
-      ['{"type":"sh","id":"1","command":"reboot"}', "1"],
-      ['{"id":"2"}', "2"],
-      ['{"type":"ping","id":"a\\"b"}', ""],
-      ['{"type":"poweroff$(reboot)","id":"`reboot`"}', ""],
-      ['{"type":"ping', ""],
-      ["not json", ""],
-      [`{"type":"ping","id":"3","padding":"${"x".repeat(5000)}"}`, ""],
-      ['{"type":null,"id":"4"}', "4"],
-    ];
-    for (const [line, id] of refused) {
-      channel.send(line);
-      const answer = await channel.next();
-      assert.equal(answer["type"], "error", line);
-      assert.equal(answer["id"], id, line);
-    }
-    const spaced = await channel.ask('{ "id" : "5" , "type" : "ping" }');
-    assert.equal(spaced["type"], "pong");
-    assert.equal(spaced["id"], "5");
-    await channel.close();
   });
 
   test(LIFE, () => livesAndEnds(guest));
@@ -90,36 +64,26 @@ describe("a demo guest on q35 with an address from the network", () => {
 
 async function livesAndEnds(guest: Guest): Promise<void> {
   const channel = await guest.openChannel();
-  channel.send('{"type":"hello"}');
-  const ready = await channel.next("ready");
-  assert.equal(ready["protocol"], 1);
-  assert.match(String(ready["bootId"]), /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
-  assert.equal(ready["traceparent"], TRACEPARENT);
-  assert.equal(ready["baggage"], "user=alice,team=a%2Cb;p=1");
-  const { init, modules, network, agent } = ready["marks"] as Record<string, number>;
-  const order = [0, init, modules, network, agent, ready["uptimeSeconds"]] as number[];
+  const ready = parseReady(await channel.ask("await-ready"), Infinity);
+  assert.match(ready.bootId, /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
+  assert.equal(ready.traceparent, TRACEPARENT);
+  assert.equal(ready.baggage, "user=alice,team=a%2Cb;p=1");
+  const { init, modules, network, agent } = ready.marks;
+  const order = [0, init, modules, network, agent, ready.uptimeSeconds] as number[];
   assert.deepEqual(
     order,
     order.toSorted((a, b) => a - b),
   );
 
-  // A guest that has just booted also says it without being asked.
-  channel.send('{"type":"ping","id":"p-1"}');
-  const pong = await channel.next("pong");
-  assert.equal(pong["id"], "p-1");
-  assert.ok(Number(pong["uptimeSeconds"]) >= Number(ready["uptimeSeconds"]));
-
-  const stats = await channel.ask({ type: "stats", id: "s-1" });
-  const total = Number(stats["memoryTotalBytes"]);
-  assert.ok(total > 200 * 2 ** 20 && total < 256 * 2 ** 20, `total ${total}`);
-  assert.ok(Number(stats["memoryAvailableBytes"]) > 0 && Number(stats["memoryAvailableBytes"]) < total);
+  const { totalBytes, availableBytes } = parseFigures(await channel.ask("figures"), Infinity).figures.memory;
+  assert.ok(totalBytes > 200 * 2 ** 20 && totalBytes < 256 * 2 ** 20, `total ${totalBytes}`);
+  assert.ok(availableBytes > 0 && availableBytes < totalBytes);
 
   const url = `http://127.0.0.1:${await guest.publishedPort()}/`;
   const page = await waitFor("the page", () => fetch(url).catch(() => undefined));
   assert.match(await page.text(), /web-1.*up for \d+\.\d+ seconds/s);
 
-  const bye = await channel.ask({ type: "poweroff", id: "o-1" });
-  assert.equal(bye["type"], "bye");
+  await channel.ask("power-off", "10");
   assert.equal(await guest.exitCode(), 0);
 }
 
@@ -133,9 +97,9 @@ describe("the switches on the kernel command line", () => {
   test("flood: the guest constantly writes to the serial console", async () => {
     const guest = await startQ35("blixard.workload=flood");
     const channel = await guest.openChannel();
-    await channel.next("ready");
+    await channel.ask("await-ready");
     await waitFor("a serial log of 256 KiB", () => guest.serialLog().length > 256 * 1024);
-    assert.equal((await channel.ask({ type: "ping", id: "alive" }))["type"], "pong");
+    await channel.ask("status");
     await guest.kill();
   });
 });
@@ -214,7 +178,7 @@ class Guest {
   }
 
   async connectMonitor(): Promise<void> {
-    this.#monitor = await this.#connect("qmp");
+    this.#monitor = new LineSocket(await this.#connect("qmp"));
     await this.#monitor.next();
     await this.qmp("qmp_capabilities");
   }
@@ -230,8 +194,13 @@ class Guest {
     }
   }
 
-  async openChannel(): Promise<LineSocket> {
-    return this.#connect("agent");
+  async openChannel(): Promise<{ ask(...words: string[]): Promise<readonly string[]>; close(): Promise<unknown> }> {
+    const stream = await this.#connect("agent");
+    const { session } = await greetAgent(stream);
+    return {
+      ask: (...words) => session.open({ kind: "request", words }).result,
+      close: () => once(stream.destroy(), "close"),
+    };
   }
 
   async publishedPort(): Promise<number> {
@@ -272,13 +241,12 @@ class Guest {
     guests.delete(this);
   }
 
-  async #connect(name: string): Promise<LineSocket> {
-    const socket = await waitFor(`the socket ${name}`, async () => {
+  async #connect(name: string): Promise<Socket> {
+    return waitFor(`the socket ${name}`, async () => {
       if (this.hasExited()) throw new Error(`QEMU ended with ${this.#child.exitCode}`);
       // QEMU creates the file before it accepts connections.
       return openSocket(join(this.#dir, name)).catch(() => undefined);
     });
-    return new LineSocket(socket);
   }
 }
 
@@ -306,32 +274,12 @@ class LineSocket {
     this.#socket.write(`${line}\n`);
   }
 
-  /** The next message, or the next of one type. */
-  async next(type?: string): Promise<Message> {
-    let found: Message | undefined;
-    await waitFor(`a message ${type ?? ""}`, () => {
-      while (found === undefined && this.#lines.length > 0) {
-        const message = this.#lines.shift();
-        if (type === undefined || message?.["type"] === type) found = message;
-      }
-      if (found === undefined && this.#socket.destroyed) throw new Error("the machine closed its socket");
-      return found !== undefined;
+  async next(): Promise<Message> {
+    return waitFor("a message", () => {
+      const message = this.#lines.shift();
+      if (message === undefined && this.#socket.destroyed) throw new Error("the machine closed its socket");
+      return message;
     });
-    assert.ok(found);
-    return found;
-  }
-
-  async ask(request: Message | string): Promise<Message> {
-    this.send(typeof request === "string" ? request : JSON.stringify(request));
-    const id = (typeof request === "string" ? (JSON.parse(request) as Message) : request)["id"];
-    const answer = await this.next();
-    assert.equal(answer["id"], id);
-    return answer;
-  }
-
-  async close(): Promise<void> {
-    this.#socket.destroy();
-    await once(this.#socket, "close");
   }
 
   destroy(): void {

@@ -27,6 +27,7 @@ const fabric = { why: "needs a private network on two nodes; test/integration/pr
 const migration = { why: "needs another node; test/simulation/migration.test.ts" };
 const diskCopy = { why: "needs another node; test/simulation/disk-copy.test.ts" };
 const nodeLoss = { why: "needs a node that is lost with its VMs; test/simulation/cluster.test.ts" };
+const badAgent = { why: "needs a guest whose agent misbehaves; test/e2e/guest-channel.test.ts has one" };
 const diskFault = { why: "needs a host's disk that is full; test/e2e/guest-states.test.ts has one" };
 const programEnd = { why: "needs the program of a container image; test/e2e/container-image.test.ts" };
 const inNetwork = { why: "needs a private network; test/integration/network-edge.test.ts" };
@@ -126,6 +127,8 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "entity container": place,
   "attribute container.id": place,
   "attribute host.type": place,
+  "metric blixard.vm.channel.faults": badAgent,
+  "attribute blixard.vm.channel.fault": badAgent,
   "attribute blixard.vm.disk_fault": diskFault,
   "attribute blixard.vm.exit_code": programEnd,
   "attribute blixard.vm.exit_signal": programEnd,

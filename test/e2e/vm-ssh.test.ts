@@ -46,11 +46,12 @@ test("a VM with an SSH key is running when its user can log in, and has its name
   assert.equal(exitCode, 7);
 });
 
-test("a VM without a key or an SSH server is running when its QEMU guest agent responds", async () => {
+test("a VM without Blixard's agent is running when its QEMU guest agent responds", async () => {
   const userData = join(node.directory, "start-agent");
   const script = [
     "#!/bin/sh",
-    "rm /etc/ssh/ssh_host_*",
+    // As in a guest without cloud-init, Blixard's agent does not start.
+    "umount -l /seed",
     "cd /sys/class/virtio-ports",
     "port=$(dirname $(grep -l org.qemu.guest_agent.0 */name))",
     "mkdir -p /var/run",

@@ -59,7 +59,6 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
         runDir: join(root, "run"),
         guardianProgram: { entryPath: guardianEntryPath },
         qemuBinary,
-        guestAgentPath: join(import.meta.dirname, "../../images/demo/agent"),
         tools: testTools,
         accelerator,
         machine,

@@ -17,8 +17,8 @@ import type { TestNode } from "./test-node.ts";
 const PACKAGES = ["openssh-server", "openssh-sftp-server", "qemu-guest-agent"];
 const PROGRAMS = ["usr/sbin/sshd", "usr/lib/openssh/sftp-server", "usr/sbin/qemu-ga"];
 
-/** Replaces the agent of the demo image, so its own SSH server does not start. */
-const FIRST_BOOT = String.raw`
+/** Replaces the agent of the demo image. */
+const FIRST_BOOT = String.raw`#!/bin/sh
 for module in cdrom isofs; do insmod "/lib/$module.ko"; done
 mkdir -p /seed /dev/pts /home/ada/.ssh
 mount -t devpts devpts /dev/pts
@@ -73,8 +73,7 @@ async function listEntries(folder: string): Promise<CpioEntry[]> {
   const server = await findPrograms(cacheDir);
   const modules = collectModules(join(cacheDir, "kernel", "modules"), ["isofs"], "busybox");
   return [
-    text("bin/agent", FIRST_BOOT),
-    text("bin/ssh-service", ""),
+    { kind: "file", path: "bin/blixard-agent", content: Buffer.from(FIRST_BOOT), executable: true },
     text("etc/passwd", `${ACCOUNTS.join("\n")}\n`),
     text("etc/group", "root:x:0:\nada:x:1000:\n"),
     text("etc/ssh/sshd_config", "UsePAM no\nSubsystem sftp /usr/lib/openssh/sftp-server\n"),

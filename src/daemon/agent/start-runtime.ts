@@ -1,7 +1,7 @@
 /** Starts the configured runtime: connects to the guardian or starts it, and tests the host. */
 import { tunnelPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
-import { currentUserId, packagePath } from "#config/paths.ts";
+import { currentUserId } from "#config/paths.ts";
 import type { NetworkPlane, NetworkSupport } from "#network/network-plane.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import { withPreparedGuests } from "#runtime/qemu/prepared-guests.ts";
@@ -53,7 +53,6 @@ function createRuntime(
     runDir: runDirectory,
     guardianProgram: guardian === "service" ? undefined : { entryPath: guardianEntry() },
     qemuBinary,
-    guestAgentPath: packagePath("images/demo/agent"),
     tools,
     accelerator,
     machine,

@@ -103,6 +103,7 @@ export const attributes = {
   "blixard.telemetry.signal": { type: "string", brief: "Kind of telemetry.", values: ["traces","metrics","logs"] },
   "blixard.telemetry.destination_state": { type: "string", brief: "State of a destination for one signal.", values: ["starting","ok","failing","unsupported"] },
   "blixard.telemetry.item_count": { type: "int", brief: "Number of affected items." },
+  "blixard.vm.channel.fault": { type: "string", brief: "What a guest's agent has done wrong.", values: ["invalid_frame","silence","flood"] },
   "blixard.vm.id": { type: "string", brief: "ID of the VM, never reused." },
   "blixard.vm.name": { type: "string", brief: "Name of the VM, unique in its project while it exists." },
   "blixard.vm.instance_id": { type: "string", brief: "ID of one run of the guest. Every start has a new ID." },

@@ -1580,6 +1580,19 @@ export const telemetryRecorderSpanDropped = {
   attributes: {},
 } as const;
 
+/** Faults of the agents in the node's guests. The node's log names the VM at its first fault of each kind. */
+export const vmChannelFaults = {
+  name: "blixard.vm.channel.faults",
+  prometheusName: "blixard_vm_channel_faults_total",
+  instrument: "counter",
+  unit: "{fault}",
+  valueType: "int",
+  brief: "Faults of the agents in the node's guests. The node's log names the VM at its first fault of each kind.",
+  attributes: {
+    "blixard.vm.channel.fault": { type: "string", requirement: "required", values: attributes["blixard.vm.channel.fault"].values },
+  },
+} as const;
+
 /** VMs on this node by state, and those without a node. */
 export const vmCount = {
   name: "blixard.vm.count",

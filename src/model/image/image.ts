@@ -82,6 +82,8 @@ export interface GuestDevices {
   readonly networkQueues: number;
   /** The host's kernel serves these queues, with fewer features than QEMU. */
   readonly vhost: boolean;
+  /** Its agent's port also carries ssh. Otherwise, an earlier version started it, with a shell script as its agent. */
+  readonly sharedPort?: boolean;
 }
 
 const MACHINE_LIFETIME_YEARS = 6;

@@ -57,8 +57,6 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly runDir: string;
   /** Undefined: a service manager runs the guardian, so it is never started here. */
   readonly guardianProgram: GuardianProgram | undefined;
-  /** Script of Blixard's agent, for guests that have cloud-init but not the agent. */
-  readonly guestAgentPath: string;
   /** Allows guests with egress to connect to this host. Default: the kernel blocks this. */
   readonly egressToHost?: boolean;
   /** UDP ports that guests with egress may not reach on any machine. */
@@ -181,7 +179,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
 }
 
 async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<RuntimeParts> {
-  const { dataDir, runDir, vmsDir, guestAgentPath, clock, telemetry, tools, isRoot, privateNetworks } = options;
+  const { dataDir, runDir, vmsDir, clock, telemetry, tools, isRoot, privateNetworks } = options;
   const { logger } = telemetry;
   const prepared = await prepareHost(options);
   const egressGuard =
@@ -221,7 +219,6 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     ...prepared,
     diskAccess,
     reservedMemoryBytes,
-    guestAgentPath,
     telemetry,
     egressGuard,
     privateNetworks,

@@ -22,7 +22,7 @@ export interface SimulatedChannel extends GuestChannel {
   connectTelemetry(): Duplex | undefined;
 }
 
-const MAXIMUM_COMMANDS = 64;
+const MAXIMUM_COMMANDS = 128;
 
 /** @param lifetime aborted when the guest ends */
 export function createSimulatedChannel(clock: Clock, memoryBytes: number, lifetime: AbortSignal): SimulatedChannel {
@@ -30,10 +30,12 @@ export function createSimulatedChannel(clock: Clock, memoryBytes: number, lifeti
   let accept: ((connection: Duplex) => void) | undefined;
   let commands = 0;
   return {
+    bootId: "simulated",
+    clockOffsetMs: 0,
     async run(command, signal) {
       signal.throwIfAborted();
       if (lifetime.aborted) throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the simulated guest has ended");
-      if (commands >= MAXIMUM_COMMANDS) throw new BlixardError("TOO_MANY_REQUESTS", "the guest runs 64 commands");
+      if (commands >= MAXIMUM_COMMANDS) throw new BlixardError("TOO_MANY_REQUESTS", "the guest runs 128 commands");
       commands++;
       const process = startCommand(command, { clock, files, lifetime, signal });
       void process.exit.catch(() => undefined).then(() => commands--);

@@ -1,36 +1,34 @@
 /**
- * Connects a machine with Blixard's agent in its guest, also after a lost connection. Without an agent, requests have no
- * effect. The programs of a guest from a template only run when the agent has renewed the guest's identity.
+ * Connects a machine with Blixard's agent in its guest, and decides what each session begins with:
+ *
+ *   a guest from a template   renew its identity ─► run the command after the renewal ─► report
+ *   any other guest           thaw, correct the clock, wait until it is ready ─► report
+ *
+ * Then it accepts connections for telemetry. The programs of a guest from a template only run after the renewal.
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
-import type { GuestBoot } from "../../runtime.ts";
-import { createGuestAgent, type GuestAgent, type GuestLimits, type GuestMemory } from "./guest-agent.ts";
-import { createGuestIdentity, describeContinuation } from "./guest-identity.ts";
-import type { InstanceNote } from "../plan/instance-note.ts";
-
-export interface AgentLink {
-  /** The agent as the latest connection reaches it. Undefined before the first connection. */
-  readonly current: GuestAgent | undefined;
-  /** For a guest from a template: resolves when the first attempt to renew its identity has ended. */
-  readonly renewed: Promise<void>;
-  connect(stream: Duplex): void;
-  /** Asks the guest to report that it is ready. A guest from a template gets its identity before. */
-  greet(): void;
-  /** The clock of a halted guest stops. */
-  correctClock(): void;
-  /** Whether the guest has accepted. Never rejects. */
-  powerOff(timeoutMs: number): Promise<boolean>;
-  memory(): Promise<GuestMemory | undefined>;
-}
+import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
+import type { GuestBoot, MachineConsole } from "../../runtime.ts";
+import type { AgentSession, ChannelFault } from "../channel/agent-port.ts";
+import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
+import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-commands.ts";
+import { acceptConnections } from "../channel/guest-connections.ts";
+import { createGuestFiles } from "../channel/guest-files.ts";
+import { parseFigures, parseReady, parseStatus } from "../channel/guest-reports.ts";
+import { connectSsh } from "../channel/guest-ssh.ts";
+import type { InstanceMachine, InstanceNote } from "../plan/instance-note.ts";
+import { GuestAgent } from "./guest-agent.ts";
+import { createGuestClock, type GuestClock } from "./guest-clock.ts";
+import { createGuestIdentity, describeContinuation, renewalRequest } from "./guest-identity.ts";
 
 export interface AgentLinkOptions {
   readonly vmId: string;
   readonly note: InstanceNote;
-  /** Identifies requests of this daemon. */
-  readonly session: string;
-  readonly limits: GuestLimits;
+  /** The highest possible uptime. */
+  readonly ageSeconds: () => number;
   readonly clock: Clock;
   readonly readiness: { readonly isReady: boolean };
   /** Time at which the virtual CPUs started. Unix time in ms. */
@@ -38,9 +36,12 @@ export interface AgentLinkOptions {
   /** The guest cannot answer. */
   readonly isHalted: () => boolean;
   /** The agent says that the guest is ready. A guest from a template has its own identity then. */
-  readonly onReport: (boot: GuestBoot) => void;
+  readonly onReport: (boot: GuestBoot | undefined) => void;
+  /** Users can log in. */
+  readonly onSsh: () => void;
   /** The agent refused the new identity. */
   readonly onRenewalFailed: (error: unknown) => void;
+  readonly onFault: (fault: ChannelFault) => void;
   readonly warn: (message: string, error: unknown) => void;
 }
 
@@ -48,86 +49,246 @@ export interface AgentLinkOptions {
 const ANSWER_MS = 2_000;
 // The last part of a stop timeout is for the guest to write its data to the disks, after it has killed its program.
 const SYNC_MS = 3_000;
-const STATS_TIMEOUT_MS = 1_000;
+const FIGURES_TIMEOUT_MS = 2_000;
+// First, the guest writes everything to its disk.
+const FREEZE_TIMEOUT_MS = 120_000;
 // Without KVM, the first answer costs a guest from a template almost as much CPU time as its start, because QEMU must
 // translate the agent's code again. The starts of other VMs come first.
-const FIRST_STATS_SECONDS = 10;
+const FIRST_FIGURES_SECONDS = 10;
+/** If a renewal takes longer, the time in it was old when the guest read it. */
+const EXACT_RENEWAL_MS = 100;
 
-export function createAgentLink(options: AgentLinkOptions): AgentLink {
-  const { vmId, note, clock, readiness, isHalted } = options;
-  const { machine } = note;
-  const saved = machine?.plan.memory?.kind;
-  const renewed = Promise.withResolvers<void>();
-  let agent: GuestAgent | undefined;
+export class AgentLink implements GuestChannel {
+  readonly #options: AgentLinkOptions;
+  readonly #agent: GuestAgent;
+  readonly #clock: GuestClock;
+  readonly #renewed = Promise.withResolvers<void>();
+  #bootId: string | undefined;
+  #listener: ((connection: Duplex) => void) | undefined;
+  /** The session in which the guest's identity is known. */
+  #identified: AgentSession | undefined;
+  #isGreeted = false;
+  /** Its programs are frozen, and the agent may be blocked. */
+  #isFrozen = false;
 
-  const bootTimes = (): Pick<GuestBoot, "hypervisorStartTimeMs" | "receivedTimeMs"> => ({
-    hypervisorStartTimeMs: options.beginTimeMs(),
-    receivedTimeMs: clock.now(),
-  });
-
-  /** Never rejects. */
-  async function renewIdentity(): Promise<void> {
-    if (agent === undefined || machine === undefined) return;
-    const used = agent;
-    const identity = createGuestIdentity(vmId, machine.plan);
-    let isClockRight: boolean;
-    try {
-      isClockRight = await used.renew(identity, clock);
-    } catch (error) {
-      // After a lost connection, the next one repeats this.
-      if (used.isOpen) options.onRenewalFailed(error);
-      return;
-    }
-    options.onReport(describeContinuation(identity.bootId, machine, bootTimes()));
-    if (!isClockRight) setClock();
+  constructor(options: AgentLinkOptions) {
+    const { note, clock } = options;
+    this.#options = options;
+    this.#agent = new GuestAgent({
+      clock,
+      isExpected: note.expectsAgent,
+      isBusy: () => this.#isFrozen || options.isHalted(),
+      onSession: (session) => void this.#begin(session),
+      onOldAgent: () => this.#origin !== "private" && options.onReport(undefined),
+      onFault: options.onFault,
+    });
+    this.#clock = createGuestClock(async (...words) => ask(this.#requireSession(), ...words), clock);
   }
 
-  function setClock(): void {
-    agent?.setClock(clock).catch((error: unknown) => {
-      if (!isHalted()) options.warn("could not correct the guest's clock", error);
+  /** For a guest from a template: resolves when the first attempt to renew its identity has ended. */
+  get renewed(): Promise<void> {
+    return this.#renewed.promise;
+  }
+
+  /** Nothing is sent before `greet`: the guest may not have arrived yet. */
+  connect(stream: Duplex): void {
+    this.#agent.connect(stream);
+    this.restart("the node has lost its guardian");
+  }
+
+  /** Begins the first session. The virtual CPUs must have started. */
+  greet(): void {
+    this.#isGreeted = true;
+    this.restart("the node has begun another session");
+  }
+
+  /** Ends the session, and with it all commands. The next one begins when the agent answers. */
+  restart(why: string): void {
+    if (this.#isGreeted) this.#agent.port?.greet(why);
+  }
+
+  /** See `AgentPort.hold`. */
+  readonly hold = async (): Promise<void> => this.#agent.port?.hold();
+
+  release(): void {
+    this.#agent.port?.release();
+  }
+
+  /** The clock of a halted guest stops. Without a session, the next one corrects it. */
+  correctClock(): void {
+    const session = this.#agent.port?.session;
+    if (session === undefined || !this.#isAllowed) return;
+    this.#clock.correct().catch((error: unknown) => {
+      if (!session.signal.aborted) this.#options.warn("could not correct the guest's clock", error);
     });
   }
 
-  function greet(): void {
-    if (saved === "private" && !readiness.isReady) void renewIdentity().then(renewed.resolve);
-    else agent?.hello();
+  /** Whether the guest has accepted. Never rejects. */
+  async powerOff(timeoutMs: number): Promise<boolean> {
+    if (!this.#options.note.expectsAgent) return false;
+    const graceSeconds = (Math.max(timeoutMs / 2, timeoutMs - SYNC_MS) / 1000).toFixed(1);
+    if (await succeeds(this.#agent.ask(["power-off", graceSeconds], Math.min(ANSWER_MS, timeoutMs)))) return true;
+    // An agent that starts later reads it too.
+    if (this.#agent.port?.session === undefined) this.#agent.port?.sendPowerOff();
+    return this.#agent.isOld;
   }
 
-  return {
-    get current() {
-      return agent;
-    },
-    renewed: renewed.promise,
-    connect(stream) {
-      const isReconnection = agent !== undefined;
-      agent = createGuestAgent({
-        stream,
-        session: options.session,
-        limits: options.limits,
-        onReady(ready) {
-          // Until its identity is renewed, it reports as the template's guest.
-          if (saved === "private") return;
-          const times = bootTimes();
-          const boot =
-            saved === undefined ? { ...ready, ...times } : describeContinuation(ready.bootId, machine, times);
-          options.onReport(boot);
-        },
+  /** Freezes all programs of the guest, so that it can be saved as a template. @throws as `GuestChannel` */
+  async freeze(): Promise<void> {
+    this.#isFrozen = true;
+    try {
+      await this.#agent.ask(["freeze"], FREEZE_TIMEOUT_MS);
+    } catch (cause) {
+      // A slow agent may still do it.
+      void succeeds(this.thaw());
+      if (!(cause instanceof BlixardError) || cause.code !== "GUEST_REQUEST_FAILED") throw cause;
+      throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the guest's programs cannot be frozen", {
+        cause,
+        hint: "A template needs an image with Blixard's agent, or with cloud-init and systemd.",
       });
-      // The guest may have reported while the connection was lost.
-      if (isReconnection && !readiness.isReady) greet();
-    },
-    greet,
-    correctClock() {
-      if (readiness.isReady && note.expectsAgent) setClock();
-    },
-    async powerOff(timeoutMs) {
-      if (agent === undefined || !note.expectsAgent) return false;
-      return succeeds(agent.powerOff(Math.min(ANSWER_MS, timeoutMs), Math.max(timeoutMs / 2, timeoutMs - SYNC_MS)));
-    },
-    async memory() {
-      if (!readiness.isReady || isHalted() || !note.expectsAgent) return undefined;
-      if (saved === "private" && options.limits.ageSeconds() < FIRST_STATS_SECONDS) return undefined;
-      return agent?.stats(STATS_TIMEOUT_MS).catch(() => undefined);
-    },
+    }
+  }
+
+  async thaw(): Promise<void> {
+    this.#isFrozen = false;
+    await this.#agent.ask(["thaw"], FREEZE_TIMEOUT_MS);
+  }
+
+  /** It also works with `--guest-agent no`, because the guest checks its users' keys. */
+  async ssh(signal: AbortSignal): Promise<MachineConsole> {
+    if (this.#options.note.hasSsh) return connectSsh(this.#agent.open, signal);
+    throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the guest was created without ssh", {
+      hint: "Use `blixard vm console NAME`. For ssh, use an image with cloud-init and an SSH server, and create the VM with --ssh-key.",
+    });
+  }
+
+  // --- GuestChannel
+
+  get bootId(): string | undefined {
+    return this.#bootId;
+  }
+
+  get clockOffsetMs(): number {
+    return this.#clock.offsetMs;
+  }
+
+  readonly run: GuestChannel["run"] = (command, signal) => runCommand(this.#open, command, signal);
+
+  readonly files: GuestChannel["files"] = (user) => createGuestFiles(this.#open, user);
+
+  acceptTelemetry(listener: (connection: Duplex) => void): void {
+    const isFirst = this.#listener === undefined;
+    this.#listener = listener;
+    if (isFirst) this.#accept();
+  }
+
+  async figures(signal: AbortSignal): Promise<GuestFigures> {
+    const { note, clock, isHalted, ageSeconds } = this.#options;
+    if (!this.#isAllowed) throw withoutAgent();
+    if (isHalted()) throw unavailable("the guest is halted");
+    if (this.#origin === "private" && ageSeconds() < FIRST_FIGURES_SECONDS)
+      throw unavailable("the guest has just begun");
+    const askedMs = clock.monotonicMs();
+    const answer = await this.#agent.ask(["figures"], FIGURES_TIMEOUT_MS, signal);
+    const { timeMs, figures } = parseFigures(answer, note.memoryBytes);
+    this.#clock.measure(timeMs, askedMs);
+    return figures;
+  }
+
+  readonly freezeFileSystems: GuestChannel["freezeFileSystems"] = async (timeoutMs, signal) => {
+    if (!this.#isAllowed) throw withoutAgent();
+    return this.#agent.freezeFileSystems(timeoutMs, signal);
   };
+
+  readonly #open: OpenStream = async (request, signal) => {
+    if (!this.#isAllowed) throw withoutAgent();
+    return this.#agent.open(request, signal);
+  };
+
+  // --- Sessions
+
+  /** The user has not said `--guest-agent no`, and something may have started the agent. */
+  get #isAllowed(): boolean {
+    return this.#options.note.expectsAgent || this.#options.note.mayReport;
+  }
+
+  get #origin() {
+    return this.#options.note.machine?.plan.memory?.kind;
+  }
+
+  #requireSession(): AgentSession {
+    const session = this.#agent.port?.session;
+    if (session === undefined) throw unavailable("the guest's agent does not answer");
+    return session;
+  }
+
+  #bootTimes(): Pick<GuestBoot, "hypervisorStartTimeMs" | "receivedTimeMs"> {
+    return { hypervisorStartTimeMs: this.#options.beginTimeMs(), receivedTimeMs: this.#options.clock.now() };
+  }
+
+  /** Never rejects. What a session leaves undone, the next one repeats. */
+  async #begin(session: AgentSession): Promise<void> {
+    const { note, readiness, onSsh, onRenewalFailed, warn } = this.#options;
+    const isRenewal = this.#origin === "private" && !readiness.isReady;
+    try {
+      if (isRenewal && note.machine !== undefined) return await this.#renew(session, note.machine);
+      if (note.hasSsh && !note.expectsAgent && !readiness.isReady) {
+        const waiting = session.open({ kind: "request", words: ["hook", "await-ssh"] });
+        requireSuccess(waiting, "the guest's wait for ssh").then(onSsh, () => undefined);
+      }
+      if (!this.#isAllowed) return;
+      await this.#identify(session);
+      if (!readiness.isReady) await this.#awaitReadiness(session);
+    } catch (error) {
+      if (session.signal.aborted) return;
+      if (isRenewal) onRenewalFailed(error);
+      else warn("the guest's agent has sent an invalid answer", error);
+    }
+  }
+
+  async #identify(session: AgentSession): Promise<void> {
+    // An earlier daemon may have ended while it saved the guest.
+    if (!this.#isFrozen) void succeeds(ask(session, "thaw"));
+    this.correctClock();
+    this.#setIdentity(session, parseStatus(await ask(session, "status")).bootId);
+  }
+
+  async #awaitReadiness(session: AgentSession): Promise<void> {
+    const { note, ageSeconds, onReport } = this.#options;
+    const ready = parseReady(await ask(session, "await-ready"), ageSeconds());
+    const times = this.#bootTimes();
+    const hasBooted = this.#origin === undefined;
+    onReport(hasBooted ? { ...ready, ...times } : describeContinuation(ready.bootId, note.machine, times));
+  }
+
+  async #renew(session: AgentSession, machine: InstanceMachine): Promise<void> {
+    const { vmId, clock, onReport } = this.#options;
+    const identity = createGuestIdentity(vmId, machine.plan);
+    const askedMs = clock.monotonicMs();
+    this.#isFrozen = true;
+    const [bootId] = await ask(session, ...renewalRequest(identity, clock.now())).finally(() => {
+      this.#isFrozen = false;
+      this.#renewed.resolve();
+    });
+    // A guest that an earlier daemon has renewed says which ID it got then.
+    this.#setIdentity(session, bootId === undefined ? identity.bootId : parseStatus([bootId, "0"]).bootId);
+    if (clock.monotonicMs() - askedMs > EXACT_RENEWAL_MS) this.correctClock();
+    onReport(describeContinuation(this.#bootId ?? identity.bootId, machine, this.#bootTimes()));
+  }
+
+  #setIdentity(session: AgentSession, bootId: string): void {
+    this.#bootId = bootId;
+    this.#identified = session;
+    this.#accept();
+  }
+
+  #accept(): void {
+    if (this.#identified === undefined || this.#listener === undefined) return;
+    void acceptConnections(this.#identified, (connection) => this.#listener?.(connection), this.#options.clock);
+  }
+}
+
+/** It has no timeout of its own: the session ends if the agent is silent. */
+async function ask(session: AgentSession, ...words: readonly string[]): Promise<readonly string[]> {
+  return session.open({ kind: "request", words }).result;
 }

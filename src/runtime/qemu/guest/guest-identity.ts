@@ -1,10 +1,22 @@
 /** What a guest that continues from a template gets instead of what all guests of that template have in common. */
 import { randomBytes, randomUUID } from "node:crypto";
 import { vmDigest } from "#process/vm-digest.ts";
-import type { GuestIdentity } from "./guest-agent.ts";
+import type { GuestLease } from "#network/guest-interface.ts";
 import type { GuestBoot } from "../../runtime.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { QemuPlan } from "../plan/qemu-arguments.ts";
+
+/** It has a lease in a private network. */
+export interface GuestIdentity extends Partial<GuestLease> {
+  readonly hostname: string;
+  /** 32 hexadecimal digits. */
+  readonly machineId: string;
+  /** Undefined: it has no network. */
+  readonly macAddress: string | undefined;
+  readonly bootId: string;
+  /** For the guest's random numbers: at most 128 hexadecimal digits. */
+  readonly seed: string;
+}
 
 const SEED_BYTES = 64;
 
@@ -18,6 +30,13 @@ export function createGuestIdentity(vmId: string, { hostname, network }: QemuPla
     bootId: randomUUID(),
     seed: randomBytes(SEED_BYTES).toString("hex"),
   };
+}
+
+/** The words that images/agent/renewal.c reads. */
+export function renewalRequest(identity: GuestIdentity, timeMs: number): readonly string[] {
+  const { seed, bootId, hostname, machineId, macAddress, address, netmask, gateway, domain } = identity;
+  const optional = [macAddress, address, netmask, gateway, domain].map((word) => word ?? "");
+  return ["renew", String(Math.round(timeMs)), seed, bootId, hostname, machineId, ...optional];
 }
 
 /** What takes the place of a boot. */

@@ -13,7 +13,6 @@ import { BlixardError } from "#base/errors.ts";
 import { atMost, backoffMs, pause, succeeds } from "#base/waiting.ts";
 import type { MachineEvent } from "../../runtime.ts";
 import { findDiskFault, parseDiskFault } from "../disks/disk-fault.ts";
-import type { GuestAgent } from "./guest-agent.ts";
 import type { Execute, QmpEvent } from "../monitor/qmp-client.ts";
 import { type GuestActivity, readActivity } from "../monitor/run-state.ts";
 import { notPaused, type PauseEffect, type PauseEvent, stepPause } from "./pause-state.ts";
@@ -31,7 +30,7 @@ export interface GuestPause {
   /** Starts the virtual CPUs. */
   run(): Promise<void>;
   /** Does `work` while the guest is halted and its programs are frozen. The guest must not be halted yet. */
-  whileFrozen(agent: Pick<GuestAgent, "freeze" | "thaw">, work: HaltedWork): Promise<void>;
+  whileFrozen(agent: { freeze(): Promise<void>; thaw(): Promise<void> }, work: HaltedWork): Promise<void>;
   /** Does a short `work` while the guest is halted. A guest that ran then continues. */
   whileHalted(work: () => Promise<void>): Promise<void>;
   /** Halts the guest and does `work`. The guest stays halted, unless this fails. */

@@ -27,7 +27,7 @@ function expectedSources({
   if (readyPort !== undefined) return ["port"];
   if (expectsAgent) return ["guest"];
   // The QEMU guest agent answers before users can log in.
-  if (expectsSsh) return ["ssh", "guest"];
+  if (expectsSsh) return ["ssh"];
   return mayReport ? ["guest", "ssh", "qemu_agent"] : ["hypervisor"];
 }
 

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { describe, it } from "node:test";
+import { agentProgram } from "../seed/agent-program.ts";
 import { buildCloudInitSeed, type SeedOptions } from "./cloud-init-seed.ts";
 
 const SECTOR_BYTES = 2048;
@@ -12,7 +11,7 @@ const vm: SeedOptions = {
   sshKeys: [],
   userData: "",
   network: undefined,
-  agent: undefined,
+  hasTelemetry: true,
 };
 
 /** The files as a reader of ISO 9660 finds them, from the volume's descriptor on. */
@@ -69,17 +68,17 @@ describe("the data for cloud-init", () => {
     });
   });
 
-  it("contains scripts for any shell, with the agent only for guests that should run it", () => {
-    const agent = readFileSync(join(import.meta.dirname, "../../../../images/demo/agent"), "utf8");
-    for (const [options, hasAgent] of [
-      [vm, false],
-      [{ ...vm, agent }, true],
-    ] as const) {
-      const script = readVolume(buildCloudInitSeed(options)).files.get("VENDOR-DATA.;1") ?? "";
+  it("contains the agent and its hooks as scripts for any shell, with the OTLP ports unless the guest keeps them", () => {
+    for (const hasTelemetry of [false, true]) {
+      const script = readVolume(buildCloudInitSeed({ ...vm, hasTelemetry })).files.get("VENDOR-DATA.;1") ?? "";
       assert.match(script, /^#cloud-boothook\n#!\/bin\/sh\n/);
-      assert.equal(script.includes("org.blixard.agent"), hasAgent);
-      const { status, stderr } = spawnSync("sh", ["-n"], { input: script, encoding: "utf8" });
-      assert.equal(status, 0, stderr);
+      assert.equal(script.includes("telemetry=4317,4318"), hasTelemetry);
+      const [program = "", hooks] = [...script.matchAll(/<<'END'\n(.*?)^END$/gms)].map((match) => match[1]);
+      assert.deepEqual(Buffer.from(program, "base64"), Buffer.from(agentProgram, "base64"));
+      for (const input of [script, hooks]) {
+        const { status, stderr } = spawnSync("sh", ["-n"], { input, encoding: "utf8" });
+        assert.equal(status, 0, stderr);
+      }
     }
   });
 

@@ -4,7 +4,6 @@
  */
 import { agentServiceScript } from "../seed/guest-agent-service.ts";
 import { SETTINGS_SCRIPT, settingsScript } from "../seed/guest-settings-service.ts";
-import { sshServiceScript } from "../seed/guest-ssh-service.ts";
 import type { QemuNetwork } from "../plan/qemu-arguments.ts";
 import { buildSeedVolume } from "../seed/seed-volume.ts";
 import { userNetworkAddresses } from "../network/vm-network.ts";
@@ -16,8 +15,8 @@ export interface SeedOptions {
   /** "": no user data. */
   readonly userData: string;
   readonly network: QemuNetwork | undefined;
-  /** Script of Blixard's agent, if the guest should run it. */
-  readonly agent: string | undefined;
+  /** The agent relays the telemetry of the guest's programs. */
+  readonly hasTelemetry: boolean;
 }
 
 // cloud-init and tiny-cloud look for this label.
@@ -25,14 +24,14 @@ const LABEL = "cidata";
 
 /** The same VM gives the same bytes, so a restarted guest does not repeat the work of its first boot. */
 export function buildCloudInitSeed(options: SeedOptions): Buffer {
-  const { vmId, hostname, sshKeys, userData, network, agent } = options;
+  const { vmId, hostname, sshKeys, userData, network, hasTelemetry } = options;
   const metaData = { "instance-id": vmId, "local-hostname": hostname, "public-keys": sshKeys };
   return buildSeedVolume(LABEL, {
     // JSON is valid YAML.
     "meta-data": `${JSON.stringify(metaData, null, 2)}\n`,
     // The file must exist.
     "user-data": userData === "" ? "#cloud-config\n{}\n" : `${userData}\n`,
-    "vendor-data": `#cloud-boothook\n#!/bin/sh\n${agent === undefined ? "" : agentServiceScript(agent)}${sshServiceScript}`,
+    "vendor-data": `#cloud-boothook\n#!/bin/sh\n${agentServiceScript(hasTelemetry)}`,
     [SETTINGS_SCRIPT]: settingsScript(hostname, sshKeys),
     ...(network === undefined ? {} : { "network-config": `${JSON.stringify(planNetworkConfig(network), null, 2)}\n` }),
   });

@@ -1,5 +1,5 @@
 /** Launches one VM: disks, network, QEMU and its monitor. If this fails, nothing is left. */
-import { chown, mkdir, readFile, writeFile } from "node:fs/promises";
+import { chown, mkdir, writeFile } from "node:fs/promises";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestCommand, GuestReport } from "#guardian/protocol.ts";
 import { vmPhaseDuration } from "#gen/telemetry/metrics.ts";
@@ -20,7 +20,7 @@ import { descriptionOf, readLastDescription, writeVmDescription } from "../disks
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
 import { readSnapshotRecord } from "../saved/snapshot-disks.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { hasEgress, hostnameOf, type MadeParts, needsAgent, needsUefi, planLaunch } from "./plan-launch.ts";
+import { hasEgress, hasTelemetry, hostnameOf, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
 import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
@@ -251,7 +251,7 @@ async function writeGuestFiles(
     [directory.baggage, plan.hasBaggage ? (trace?.baggage ?? "") : undefined],
     [directory.readyCommand, plan.hasReadyCommand ? spec.readyCommand : undefined],
     [directory.container, containerSettings(spec)],
-    [directory.seed, plan.hasSeed ? await buildSeed(request, host, made) : undefined],
+    [directory.seed, plan.hasSeed ? buildSeed(request, made) : undefined],
   ] as const;
   const user = host.confinement.userOf(vmId);
   await withStorageErrors(async () => {
@@ -263,15 +263,17 @@ async function writeGuestFiles(
   });
 }
 
-async function buildSeed(
-  request: LaunchRequest,
-  host: OfferingHost,
-  { network: { network } }: MadeParts,
-): Promise<Buffer> {
+function buildSeed(request: LaunchRequest, { network: { network } }: MadeParts): Buffer {
   const { vmId, spec } = request;
   const { sshKeys, userData } = spec;
-  const agent = needsAgent(request) ? await readFile(host.guestAgentPath, "utf8") : undefined;
-  return buildCloudInitSeed({ vmId, hostname: hostnameOf(request), sshKeys, userData, network, agent });
+  return buildCloudInitSeed({
+    vmId,
+    hostname: hostnameOf(request),
+    sshKeys,
+    userData,
+    network,
+    hasTelemetry: hasTelemetry(request),
+  });
 }
 
 /** Without a reply, it is unknown whether the guest runs, so it is ended. */

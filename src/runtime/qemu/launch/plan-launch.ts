@@ -7,6 +7,7 @@ import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
 import { FIRST_VERSION_WITH_DISK_THREAD } from "../monitor/nbd-server.ts";
 import type { LaunchRequest } from "../../runtime.ts";
+import { POWER_OFF_LINE } from "../channel/frames.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import { requireTscFrequency } from "../host/host-tsc.ts";
 import type { DiskAccess } from "../host/host-io.ts";
@@ -16,6 +17,7 @@ import type { InstanceNote } from "../plan/instance-note.ts";
 import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import {
+  AGENT_CHANNEL,
   machineTypeFor,
   nodeOfDisk,
   planChannels,
@@ -199,7 +201,7 @@ function planCommand(
 /** A guest with an agent may have no power button. */
 function planPowerOff({ expectsAgent }: InstanceNote): PowerOff {
   return expectsAgent
-    ? { channel: "agent", line: JSON.stringify({ type: "poweroff", id: "guardian" }) }
+    ? { channel: AGENT_CHANNEL, line: POWER_OFF_LINE }
     : { channel: "qmp", line: JSON.stringify({ execute: "system_powerdown" }) };
 }
 
@@ -209,6 +211,10 @@ export function hostnameOf({ spec, vmName }: LaunchRequest): string {
 
 export function needsUefi({ kernelPath, disk }: MaterializedImage): boolean {
   return kernelPath === undefined && disk?.firmware === "uefi";
+}
+
+export function hasTelemetry({ spec }: LaunchRequest): boolean {
+  return spec.guestAgent !== false;
 }
 
 export function hasEgress({ spec: { network } }: LaunchRequest): boolean {
@@ -227,6 +233,6 @@ function hasSsh(request: LaunchRequest): boolean {
 }
 
 /** The user requested Blixard's agent, and the image does not contain it. */
-export function needsAgent({ image, spec }: LaunchRequest): boolean {
+function needsAgent({ image, spec }: LaunchRequest): boolean {
   return spec.guestAgent === true && !image.guestAgent;
 }

@@ -27,7 +27,6 @@ export interface LaunchHost {
   /** Version of QEMU, which an upgrade may have replaced since the start. */
   readonly readVersion: () => Promise<string>;
   readonly qemuPath: string;
-  readonly guestAgentPath: string;
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly confinement: Confinement;

@@ -86,6 +86,8 @@ export function performEffect(parts: MachineParts, effect: MachineEffect): void 
         parts.end.onExit(effect.exit);
         parts.events.push({ kind: "exited", exit: effect.exit });
       }
+      // Otherwise, the guest would end its commands only when the next daemon greets it.
+      agent.restart(effect.exit === undefined ? "the node stops" : "the guest has ended, or has left this node");
       lifetime.abort();
       parts.pause.close();
       parts.link.disconnect();

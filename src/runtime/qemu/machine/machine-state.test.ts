@@ -28,24 +28,23 @@ function follow(state: ReturnType<typeof machineWith>, ...inputs: readonly Machi
 describe("a guest", () => {
   test("is reported as ready once, when the expected sign shows", () => {
     const effects = follow(machineWith({}), begun, { kind: "sign", source: "ssh" }, reported, reported);
-    assert.deepEqual(effects, ["watch_port", "", "report record", ""]);
+    assert.deepEqual(effects, ["watch_port greet_agent", "", "report record", ""]);
     assert.equal(bootMsOf(stepMachine(machineWith({}), reported, 100).state), 60);
   });
 
   test("that boots from its disk has its firmware watched, and its QEMU guest agent asked", () => {
     const state = machineWith({ kernelCommandLine: undefined, expectsAgent: false, mayReport: true });
     const effects = follow(state, begun, { kind: "channel_opened", label: QEMU_AGENT_CHANNEL });
-    assert.deepEqual(effects, ["watch_firmware watch_port", "watch_qemu_agent"]);
+    assert.deepEqual(effects, ["watch_firmware watch_port greet_agent", "watch_qemu_agent"]);
   });
 
   test("from a template is only watched when it has its own identity", () => {
     assert.deepEqual(follow(machineWith({ readyPort: 80 }, "private"), begun, reported), ["greet_agent", "watch_port"]);
   });
 
-  test("that was suspended or has moved gets the right time when it is ready", () => {
-    for (const memory of ["state", "arriving"]) {
-      assert.equal(follow(machineWith({}, memory), begun, reported)[1], "report correct_clock record");
-    }
+  test("that was suspended or has moved begins a new session with its agent, which also corrects its clock", () => {
+    for (const memory of ["state", "arriving"])
+      assert.match(follow(machineWith({}, memory), begun)[0] ?? "", /greet_agent/);
   });
 
   test("is said to have a clock that is behind after a pause or a suspension, unless its agent corrects it", () => {
@@ -54,12 +53,14 @@ describe("a guest", () => {
     const [alone, resumed] = [{ expectsAgent: false }, { kind: "resumed" } as const];
     assert.deepEqual([warns(machineWith(alone), resumed), warns(machineWith(alone, "state"), begun)], [true, true]);
     assert.deepEqual([warns(machineWith({}), resumed), warns(machineWith({}, "state"), reported)], [false, false]);
+    const withCloudInit = stepMachine(machineWith({ ...alone, mayReport: true }), reported, 100).state;
+    assert.equal(warns(withCloudInit, resumed), false, "cloud-init has started the agent");
     assert.equal(warns(machineWith(alone), begun), false, "it has only booted");
   });
 
   test("that an earlier daemon saw ready is not waited for", () => {
-    const adopted = { kind: "adopted", known, activity: "running" } as const;
-    assert.deepEqual(follow(machineWith({}), adopted), ["report greet_agent correct_clock"]);
+    const adopted = { kind: "adopted", known } as const;
+    assert.deepEqual(follow(machineWith({}), adopted), ["report greet_agent"]);
   });
 
   test("causes nothing after the daemon has let it go", () => {

@@ -11,7 +11,7 @@ import type { GuestBoot, MachineEvent } from "../../runtime.ts";
 import { decideReadiness, type Readiness } from "../guest/guest-readiness.ts";
 import type { GuestActivity } from "../monitor/run-state.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { QEMU_AGENT_CHANNEL, sshChannels } from "../plan/qemu-arguments.ts";
+import { QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
 
 export interface MachineState {
   readonly note: InstanceNote;
@@ -31,9 +31,9 @@ export type MachineInput =
   /** The virtual CPUs are about to start, or have started. */
   | { readonly kind: "beginning" | "begun" }
   /** An earlier daemon started them. `known`: it saw that the guest was ready. */
-  | { readonly kind: "adopted"; readonly known: Readiness | undefined; readonly activity: GuestActivity }
+  | { readonly kind: "adopted"; readonly known: Readiness | undefined }
   | { readonly kind: "sign"; readonly source: ReadinessSource }
-  | { readonly kind: "agent_reported"; readonly boot: GuestBoot }
+  | { readonly kind: "agent_reported"; readonly boot: GuestBoot | undefined }
   | { readonly kind: "channel_opened"; readonly label: unknown }
   /** The guest runs again. Its clock stopped while it was halted. */
   | { readonly kind: "continued" }
@@ -70,15 +70,9 @@ export function stepMachine(state: MachineState, input: MachineInput, timeMs: nu
     case "beginning":
       return stepTo({ ...state, beginTimeMs: timeMs });
     case "begun":
-      // A guest that boots reports by itself.
-      return followedBy(watch(state, undefined, timeMs), originOf(state) !== "boot" && { kind: "greet_agent" });
+      return followedBy(watch(state, undefined, timeMs), { kind: "greet_agent" });
     case "adopted":
-      // The earlier daemon may have crashed before it corrected the clock.
-      return followedBy(
-        watch(state, input.known, timeMs),
-        { kind: "greet_agent" },
-        input.activity === "running" && { kind: "correct_clock" },
-      );
+      return followedBy(watch(state, input.known, timeMs), { kind: "greet_agent" });
     case "sign":
       return see(state, input.source, timeMs);
     case "agent_reported": {
@@ -90,8 +84,6 @@ export function stepMachine(state: MachineState, input: MachineInput, timeMs: nu
       );
     }
     case "channel_opened":
-      // The guest opens this channel when users can log in.
-      if (input.label === sshChannels[0]) return see(state, "ssh", timeMs);
       return stepTo(
         state,
         input.label === QEMU_AGENT_CHANNEL && state.ready === undefined && { kind: "watch_qemu_agent" },
@@ -169,17 +161,20 @@ function see(before: MachineState, sign: ReadinessSource, timeMs: number): Machi
 }
 
 function becomeReady(state: MachineState, ready: Readiness): MachineStep {
-  const wasHalted = originOf(state) === "suspension" || originOf(state) === "other_host";
   const event = { kind: "ready", ...ready } as const;
-  const warning = originOf(state) === "suspension" && warnOfClock(state, ready.timeMs);
-  return stepTo({ ...state, ready }, { kind: "report", event }, wasHalted && { kind: "correct_clock" }, warning);
+  const warning = originOf(state) === "suspension" && warnOfClock({ ...state, ready }, ready.timeMs);
+  return stepTo({ ...state, ready }, { kind: "report", event }, warning);
 }
 
 /** Only Blixard's agent corrects the clock of its guest. */
-function warnOfClock({ note }: MachineState, timeMs: number): MachineEffect | false {
+function warnOfClock({ note, signs, ready }: MachineState, timeMs: number): MachineEffect | false {
   const message =
     "The guest's clock stood still while it was halted, and is behind until the guest synchronizes it. With --guest-agent yes, the node corrects it.";
-  return !note.expectsAgent && { kind: "report", event: { kind: "warned", message, timeMs } };
+  const hasAnswered = [...signs, ready?.source].some((source) => source === "guest" || source === "ssh");
+  return (
+    !note.expectsAgent &&
+    !(note.mayReport && hasAnswered) && { kind: "report", event: { kind: "warned", message, timeMs } }
+  );
 }
 
 /** An effect that is false is left out. */

@@ -23,10 +23,8 @@ const usualMeanings: Readonly<Record<number, string>> = {
 
 /** @param agentTail the last output of the guest's agent. Undefined if it has no such report */
 export function findProgramExit(agentTail: string): Omit<VmExit, "timeMs"> | undefined {
-  const report = agentTail
-    .split("\n")
-    .map((line) => matchJson(exitReport, line))
-    .findLast((each) => each !== undefined);
+  // Earlier lines may be the output of a command.
+  const report = matchJson(exitReport, /\n([^\n]*)\n$/.exec(`\n${agentTail}`)?.[1] ?? "");
   if (report === undefined) return undefined;
   const { code, signal, outOfMemory, stopped } = report;
   const how =

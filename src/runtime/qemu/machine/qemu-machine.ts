@@ -14,17 +14,17 @@ import { BlixardError } from "#base/errors.ts";
 import type { VmExit } from "#model/vm/vm.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
+import { vmChannelFaults } from "#gen/telemetry/metrics.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { createMachineEvents } from "../../machine-events.ts";
 import type { Machine } from "../../runtime.ts";
 import { createMachineBackups, type MachineBackups } from "../backup/machine-backups.ts";
+import type { ChannelFault } from "../channel/agent-port.ts";
 import { hasRoom } from "../disks/vm-disks.ts";
 import { whileFrozenByAgent } from "../guest/freeze-file-systems.ts";
-import { createAgentLink } from "../guest/agent-link.ts";
+import { AgentLink } from "../guest/agent-link.ts";
 import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
 import { bestReadiness, readReadiness } from "../guest/guest-readiness.ts";
-import { withoutAgent } from "../guest/without-agent.ts";
-import { createGuestSsh } from "../guest/guest-ssh.ts";
 import type { RenewingGuest } from "../guest/renewal-queue.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
@@ -33,6 +33,7 @@ import type { Execute } from "../monitor/qmp-client.ts";
 import { settleRunState } from "../monitor/state-stream.ts";
 import type { ConnectedGuest } from "../monitor/stay-connected.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
+import { AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
 import { createConnectionTransfer } from "../transfer/connection-transfer.ts";
 import { createGuestMigration } from "../transfer/guest-migration.ts";
 import { createDiskMirror } from "../transfer/mirror-disks.ts";
@@ -127,20 +128,20 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
   const connections =
     network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
 
-  const guest = withoutAgent;
   const snapshots = createMachineSnapshots(shared);
   const backups = createMachineBackups({
     ...shared,
     disks: () => note.disks.map((name, index) => ({ name, node: note.diskNodes[index] ?? "" })),
     // A guest that is halted cannot answer.
     whileFrozen: (work) =>
-      pause.isHalted ? work().then(() => false) : whileFrozenByAgent(guest, snapshots, work, lifetime),
+      pause.isHalted ? work().then(() => false) : whileFrozenByAgent(agent, snapshots, work, lifetime),
     thaw: snapshots.thaw,
     whileHalted: pause.whileHalted,
   });
   const migration = createGuestMigration({
     ...shared,
     connections,
+    holdPort: agent.hold,
     pause,
     readiness: readinessOf(() => state),
     begin,
@@ -153,6 +154,10 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     const next = stepMachine(state, input, clock.now());
     state = next.state;
     for (const effect of next.effects) performEffect(parts, effect);
+  }
+
+  function withQuietPort(work: HaltedWork): HaltedWork {
+    return (halted) => agent.hold().then(() => work(halted));
   }
 
   async function begin(): Promise<void> {
@@ -172,7 +177,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
         await assembleMachine(parts);
         return begin();
       case "watch":
-        dispatch({ kind: "adopted", known, activity });
+        dispatch({ kind: "adopted", known });
         if (awaitsChannel(state)) await findOpenChannels(parts);
         return pause.adopt(activity);
     }
@@ -210,14 +215,14 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     renewed: agent.renewed,
     adopt,
     async whileFrozen(work) {
-      if (agent.current === undefined || state.ready === undefined || pause.isHalted || state.life === "ended") {
+      if (state.ready === undefined || pause.isHalted || state.life === "ended") {
         throw new BlixardError("VM_STATE_CONFLICT", "only a guest that is ready and runs can be saved", {
           hint: "Wait until the VM is running, then try again.",
         });
       }
-      await pause.whileFrozen(agent.current, work);
+      await pause.whileFrozen(agent, withQuietPort(work));
     },
-    halt: pause.halt,
+    halt: (work) => pause.halt(withQuietPort(work)),
     execute,
     warn: (message) => parts.events.push({ kind: "warned", message, timeMs: clock.now() }),
     end: (exit) => dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) }),
@@ -233,7 +238,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
       send: (...args) => backups.without("a move", () => migration.send(...args)),
     },
     diskCopy: { ...diskCopy, begin: (...args) => backups.without("a new copy", () => diskCopy.begin(...args)) },
-    guest,
+    guest: agent,
     pause: pause.pause,
     resume: pause.resume,
     shutdown: end.shutdown,
@@ -244,7 +249,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
       return { ...(await readMachineUsage({ vmId, pid, note, execute })), uptimeSeconds: ageSecondsOf(report) };
     },
     throttledSeconds: () => readThrottledSeconds(report.identity?.pid),
-    ssh: createGuestSsh({ isSupported: note.hasSsh, openChannel, clock }).connect,
+    ssh: (signal) => agent.ssh(signal),
     async console(signal) {
       return openConsole({ client: await client(), vmId, instanceId, logDir: directory.root, signal });
     },
@@ -277,6 +282,10 @@ function createParts(
         logger.error("a disk read failed, and the guest got an I/O error", attributes, cause);
       }
       if (name === "VSERPORT_CHANGE" && data["open"] === true) dispatch({ kind: "channel_opened", label: data["id"] });
+      if (name === "VSERPORT_CHANGE" && data["open"] === false && data["id"] === AGENT_CHANNEL) {
+        agent.restart("the guest's agent has ended");
+      }
+      if (name === "RESUME") agent.release();
       pause.onEvent({ name, data });
     },
     onAgentChannel: (stream) => agent.connect(stream),
@@ -297,16 +306,17 @@ function createParts(
     onRunning: () => dispatch({ kind: "continued" }),
     onBroken: () => dispatch({ kind: "failed", reason: "cannot_continue" }),
   });
-  const agent = createAgentLink({
+  const agent = new AgentLink({
     vmId,
     note,
-    session,
-    limits: { memoryBytes: note.memoryBytes, ageSeconds: () => ageSecondsOf(report) },
+    ageSeconds: () => ageSecondsOf(report),
     clock,
     readiness: readinessOf(state),
     beginTimeMs: () => state().beginTimeMs,
     isHalted: () => pause.isHalted || hasEnded(),
     onReport: (boot) => dispatch({ kind: "agent_reported", boot }),
+    onSsh: () => dispatch({ kind: "sign", source: "ssh" }),
+    onFault: createFaultCounter(options.telemetry, attributes),
     onRenewalFailed(cause) {
       logger.error("a guest could not get an identity of its own, and is stopped", attributes, cause);
       dispatch({ kind: "failed", reason: "start_failed" });
@@ -317,6 +327,17 @@ function createParts(
   const end = createMachineEnd({ instanceId, client, clock, askToPowerOff: ask, warn });
   const openChannel = async (name: string): Promise<Duplex> => (await client()).openChannel(instanceId, name);
   return { instanceId, note, directory, link, pause, agent, end, events, lifetime, clock, openChannel, dispatch, warn };
+}
+
+/** A guest may repeat its fault without end, so only the first of each kind is logged. */
+function createFaultCounter({ metrics, logger }: Telemetry, vm: { readonly "blixard.vm.id": string }) {
+  const logged = new Set<ChannelFault>();
+  return (fault: ChannelFault): void => {
+    const kind = { "blixard.vm.channel.fault": fault };
+    metrics.bind(vmChannelFaults, kind).add(1);
+    if (!logged.has(fault)) logger.warn("a guest's agent misbehaves", { ...vm, ...kind });
+    logged.add(fault);
+  };
 }
 
 function readinessOf(state: () => MachineState) {

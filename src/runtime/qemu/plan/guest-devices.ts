@@ -54,6 +54,7 @@ export function planDevices(input: DeviceInput): GuestDevices {
     watchdog: spec.watchdog === true,
     networkQueues: networkQueuesOf({ spec, saved }),
     vhost: hasTap(spec) && hasVhost,
+    sharedPort: true,
   };
 }
 

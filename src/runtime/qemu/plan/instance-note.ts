@@ -14,7 +14,7 @@ export interface InstanceNote {
   readonly expectsAgent: boolean;
   /** It has SSH keys, so it is ready when its ssh server is. */
   readonly expectsSsh: boolean;
-  /** It has channels for ssh. */
+  /** It may serve ssh. */
   readonly hasSsh: boolean;
   /** Something in it may report that it is ready. */
   readonly mayReport: boolean;

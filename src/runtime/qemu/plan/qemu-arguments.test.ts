@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { noDevices } from "./guest-devices.ts";
 import { planChannels, planOpenedFiles, planQemuArguments, type QemuPlan, stateAddress } from "./qemu-arguments.ts";
 
 const plan: QemuPlan = {
@@ -99,18 +100,25 @@ describe("QEMU's command line", () => {
     assert.deepEqual(planOpenedFiles({ ...plan, kernel: undefined, disks }), ["disk"]);
   });
 
-  it("adds data for cloud-init after all disks, and channels for SSH, without showing the data on the host", () => {
+  it("adds data for cloud-init after all disks, and a port for the QEMU guest agent, without showing the data on the host", () => {
     const base = { format: "qcow2" } as const;
     const disks = [{ name: "root", fileName: "root.qcow2", format: "qcow2", base }] as const;
     const whole: QemuPlan = { ...plan, disks, hasSeed: true, hasSsh: true };
     const argv = planQemuArguments(whole);
-    assert.deepEqual(planChannels(whole), ["qmp", "agent", "ssh0", "ssh1", "ssh2", "ssh3", "qemu-agent"]);
+    assert.deepEqual(planChannels(whole), ["qmp", "agent", "qemu-agent"]);
     assert.deepEqual(planOpenedFiles(whole), ["kernel", "initrd", "disk", "seed"]);
     const [, seed = ""] = valuesOf(argv, "-blockdev");
-    // After 0 to 2, seven channels, and three other files.
-    assert.match(seed, /"read-only":true.*"\/proc\/self\/fd\/13"/);
-    assert.match(argv.join(" "), /socket,id=ssh0,fd=5 .*name=org\.blixard\.ssh\.0/);
-    assert.match(argv.join(" "), /socket,id=qemu-agent,fd=9 .*name=org\.qemu\.guest_agent\.0/);
+    // After 0 to 2, three channels, and three other files.
+    assert.match(seed, /"read-only":true.*"\/proc\/self\/fd\/9"/);
+    assert.match(argv.join(" "), /socket,id=qemu-agent,fd=5 .*name=org\.qemu\.guest_agent\.0/);
+  });
+
+  it("has ports for SSH only for a guest that an earlier version started with them", () => {
+    const portsOf = (sharedPort: boolean) =>
+      planQemuArguments({ ...plan, hasSsh: true, devices: { ...noDevices, sharedPort } })
+        .join(" ")
+        .match(/org\.blixard\.ssh/g);
+    assert.deepEqual([portsOf(false)?.length, portsOf(true)], [4, null]);
   });
 
   it("contains a systemd unit for guests without cloud-init, on machines that support this", () => {

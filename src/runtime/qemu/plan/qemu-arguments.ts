@@ -14,13 +14,12 @@ import type { DiskAccess } from "../host/host-io.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
 import { deviceArguments, noDevices, tapOptions } from "./guest-devices.ts";
 
-/** Each channel has one connection at a time. */
-export const sshChannels = ["ssh0", "ssh1", "ssh2", "ssh3"] as const;
+/** Channel of Blixard's agent. */
+export const AGENT_CHANNEL = "agent";
 /** Channel of the QEMU guest agent. */
 export const QEMU_AGENT_CHANNEL = "qemu-agent";
 const FIRST_DESCRIPTOR = 3;
 const QMP_DESCRIPTOR = FIRST_DESCRIPTOR;
-const AGENT_DESCRIPTOR = FIRST_DESCRIPTOR + 1;
 
 /** Variables of the guest's UEFI, relative to the working directory. */
 export const UEFI_VARIABLES = "uefi-variables.fd";
@@ -60,7 +59,7 @@ export interface QemuPlan {
   readonly hasContainerSettings?: boolean;
   /** One of the opened files contains data for cloud-init. Such guests may also have the QEMU guest agent. */
   readonly hasSeed: boolean;
-  /** The guest may serve ssh on its channels. */
+  /** The guest may serve ssh. */
   readonly hasSsh: boolean;
   /** The guest continues from a saved state. Otherwise it boots. */
   readonly memory?: SavedMemory | undefined;
@@ -129,8 +128,8 @@ const DISK_THREAD = "disk-thread";
 const VOLUME_SUFFIX = ".v";
 
 /** Channels that the guardian holds, in the order of their descriptors. */
-export function planChannels({ hasSeed, hasSsh }: Pick<QemuPlan, "hasSeed" | "hasSsh">): readonly string[] {
-  return ["qmp", "agent", ...(hasSsh ? sshChannels : []), ...(hasSeed ? [QEMU_AGENT_CHANNEL] : [])];
+export function planChannels({ hasSeed }: Pick<QemuPlan, "hasSeed">): readonly string[] {
+  return ["qmp", AGENT_CHANNEL, ...(hasSeed ? [QEMU_AGENT_CHANNEL] : [])];
 }
 
 export function planQemuArguments(plan: QemuPlan): string[] {
@@ -145,8 +144,6 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...option("-chardev", "stdio,id=serial,signal=off", "-serial", "chardev:serial"),
     ...option("-chardev", `socket,id=qmp,fd=${QMP_DESCRIPTOR}`, "-qmp", "chardev:qmp"),
     ...option("-device", "virtio-serial-pci,max_ports=8"),
-    ...option("-chardev", `socket,id=agent,fd=${AGENT_DESCRIPTOR}`),
-    ...option("-device", "virtserialport,chardev=agent,name=org.blixard.agent"),
     ...guestChannelArguments(plan),
     ...option("-device", "pvpanic-pci"),
     ...option("-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"),
@@ -293,18 +290,16 @@ function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] 
 }
 
 function guestChannelArguments(plan: QemuPlan): string[] {
-  const names = new Map<string, string>([
-    ...sshChannels.map((id, index) => [id, `org.blixard.ssh.${index}`] as const),
-    [QEMU_AGENT_CHANNEL, "org.qemu.guest_agent.0"],
-  ]);
-  return planChannels(plan).flatMap((id, index) => {
-    const name = names.get(id);
-    if (name === undefined) return [];
-    return [
-      ...option("-chardev", `socket,id=${id},fd=${FIRST_DESCRIPTOR + index}`),
-      ...option("-device", `virtserialport,chardev=${id},id=${id},name=${name}`),
-    ];
-  });
+  const socket = (id: string): string => `socket,id=${id},fd=${FIRST_DESCRIPTOR + planChannels(plan).indexOf(id)}`;
+  const port = (id: string, name: string, chardev = socket(id)): readonly string[] =>
+    option("-chardev", chardev, "-device", `virtserialport,chardev=${id},id=${id},name=${name}`);
+  // A guest that an earlier version started only continues if it finds its ports. Nobody uses them.
+  const oldPorts = plan.hasSsh && plan.devices?.sharedPort !== true ? [0, 1, 2, 3] : [];
+  return [
+    ...port(AGENT_CHANNEL, "org.blixard.agent"),
+    ...oldPorts.flatMap((index) => port(`ssh${index}`, `org.blixard.ssh.${index}`, `ringbuf,id=ssh${index}`)),
+    ...(plan.hasSeed ? port(QEMU_AGENT_CHANNEL, "org.qemu.guest_agent.0") : []),
+  ];
 }
 
 /** Comes after all other disks, so that their names in the guest do not change. */

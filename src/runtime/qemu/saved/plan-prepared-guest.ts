@@ -8,6 +8,7 @@ import type { MaterializedImage, SavedMachine } from "#model/image/image.ts";
 import { sharedSettings } from "#model/image/template.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import { findDifferences, type MachineHost } from "../plan/machine-compatibility.ts";
+import { agentBuildSum } from "../seed/agent-program.ts";
 
 export interface PreparedGuestInput {
   readonly image: MaterializedImage;
@@ -29,7 +30,8 @@ export function planPreparedGuest({ image, spec, host, offered, warmStart }: Pre
   if (!isWanted || !canBeSaved(image, spec)) return undefined;
   // The clock is compared later, with a tolerance.
   const machine = { ...offered, tscKhz: 0 };
-  const identity = JSON.stringify([image.digest, sharedSettings(spec), machine]);
+  // Guests with cloud-init get the agent from the node.
+  const identity = JSON.stringify([image.digest, sharedSettings(spec), machine, agentBuildSum]);
   return createHash("sha256").update(identity).digest("hex");
 }
 

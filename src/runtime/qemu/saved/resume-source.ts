@@ -78,13 +78,19 @@ async function findTemplate(
   if (guest === undefined || (await stat(directory.continued).catch(() => undefined)) !== undefined) return undefined;
   // They were changed before the first start, so the VM boots from the template's disk.
   if (findOtherSetting(spec, guest) !== undefined) return undefined;
+  const attributes = { "blixard.vm.id": vmId, "blixard.vm.name": vmName };
+  if (guest.machine.devices?.sharedPort !== true) {
+    const reason = `template ${spec.image} has the guest agent of an earlier version, so the VM boots. Create the template again.`;
+    host.telemetry.logger.warn(reason, attributes);
+    return undefined;
+  }
   const differences = findDifferences(guest.machine, host);
   if (differences.length > 0) {
     const next = guest.fromImage
       ? "The node prepares it again for the next VMs."
       : "Create the template again: it was made from a running VM, which no node can repeat.";
     const reason = `template ${spec.image} was saved on another machine (${differences.join("; ")}), so the VM boots. ${next}`;
-    host.telemetry.logger.warn(reason, { "blixard.vm.id": vmId, "blixard.vm.name": vmName });
+    host.telemetry.logger.warn(reason, attributes);
     return undefined;
   }
   await withStorageErrors(() => openToGuests(guest.memoryPath, host.confinement.templateGroupOf(image.digest)));

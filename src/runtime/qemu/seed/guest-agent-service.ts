@@ -1,48 +1,103 @@
 /**
- * Starts Blixard's agent in a guest with cloud-init: a shell script that runs at every boot and installs nothing. The
- * agent reports after cloud-init has applied the user data.
+ * Starts Blixard's agent in a guest with cloud-init: a shell script that runs early at every boot, and installs nothing.
+ * The agent reports that the guest is ready after cloud-init has applied the user data.
  */
-import { renewProgram } from "./renew-program.ts";
+import { agentHooksScript } from "./agent-hooks.ts";
+import { agentProgram } from "./agent-program.ts";
 
-/** @param agent the agent's own script, `images/demo/agent` */
-export function agentServiceScript(agent: string): string {
-  return `# Blixard: reports that the guest is ready, how it booted and how much memory it has, and shuts it down on request.
-modprobe qemu_fw_cfg 2>/dev/null
-mkdir -p /run/blixard
-cat >/run/blixard/agent <<'END'
-${FUNCTIONS}
-${agent}
+/** @param hasTelemetry the agent listens on the OTLP ports, and programs learn of them */
+export function agentServiceScript(hasTelemetry: boolean): string {
+  return `# Blixard's agent: reports that the guest is ready, runs commands, serves ssh and relays telemetry, without a network.
+state=/run/blixard telemetry=${hasTelemetry ? "4317,4318" : ""}
+${PREPARE}
+base64 -d >$state/bin/blixard-agent <<'END'
+${agentProgram.replace(/.{76}/g, "$&\n").trimEnd()}
 END
+cat >$state/hooks <<'END'
+${HOOKS}${agentHooksScript}END
 ${START}
 `;
 }
 
-const FUNCTIONS = String.raw`# when PROPERTY [UNIT]: a time stamp of systemd, in seconds since the kernel started
+const PREPARE = String.raw`modprobe -a qemu_fw_cfg virtio_console 2>/dev/null
+[ ! -e $state/hooks ] || exit 0
+# /run may forbid to start programs.
+mkdir -p $state/bin && mount -t tmpfs -o mode=700,size=256k blixard $state/bin`;
+
+const START = String.raw`chmod 700 $state/bin/blixard-agent
+echo $PPID >$state/cloud-init.pid
+variables=
+[ -z "$telemetry" ] || variables="OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318 OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
+set -- $state/bin/blixard-agent serve state=$state telemetry=$telemetry
+[ ! -e /sys/fs/cgroup/cgroup.controllers ] || set -- "$@" groups=/sys/fs/cgroup
+! systemctl show-environment 2>/dev/null | grep -qE '^OTEL_EXPORTER_OTLP_(ENDPOINT|PROTOCOL)=' || variables=
+echo "$variables" >$state/variables
+printf '%s\000' root '' $variables >$state/defaults
+if [ -d /run/systemd/system ]; then
+	read -r traceparent 2>/dev/null </sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/traceparent/raw
+	# Only variables that are set in this way can be removed again. Those of a unit come first.
+	[ -z "$variables" ] || systemctl set-environment $variables
+	[ -z "$traceparent" ] || systemctl set-environment "TRACEPARENT=$traceparent"
+	# It starts before the services and ends after them, so it relays all of their telemetry. In the root slice, it goes
+	# on while the others are frozen for a template.
+	systemd-run --quiet --no-block --unit=blixard-agent --slice=-.slice --description='Agent of Blixard' \
+		--property=DefaultDependencies=no --property=Restart=on-failure "$@" renewal=hold
+else
+	setsid "$@" </dev/null >/dev/null 2>&1 &
+fi`;
+
+const HOOKS = String.raw`state=/run/blixard
+has_systemd() { [ -d /run/systemd/system ]; }
+
+# await_units UNIT...: returns when those that are starting have started
+await_units() {
+	systemd-run --quiet --service-type=oneshot --property=After="$*" true
+}
+
+# The first user who may log in with a key. Commands run as this user too.
+find_user() {
+	user=root
+	while IFS=: read -r name _ uid _ _ home _; do
+		[ "$uid" -ge 1000 ] && [ "$uid" -lt 60000 ] && [ -s "$home/.ssh/authorized_keys" ] || continue
+		user=$name
+		break
+	done </etc/passwd
+}
+
+await_users() {
+	if has_systemd; then
+		# cloud-init 24.3 has renamed the first service.
+		await_units cloud-init.service cloud-init-network.service systemd-user-sessions.service
+	else
+		# cloud-init starts the agent before it creates the users, and ends after that.
+		while [ -d "/proc/$(cat $state/cloud-init.pid)" ]; do sleep 1; done
+	fi
+	find_user
+	printf '%s\000' "$user" '' $(cat $state/variables) >$state/defaults.$$ && mv $state/defaults.$$ $state/defaults
+}
+
+# when PROPERTY [UNIT]: a time stamp of systemd, in seconds since the kernel started
 when() {
 	time=$(systemctl show --value --property="$@" 2>/dev/null)
 	printf %07d "$((time + 0))" | sed 's/......$/.&/'
 }
-mark_init=$(when UserspaceTimestampMonotonic)
-mark_modules=$(when ActiveEnterTimestampMonotonic sysinit.target)
-mark_network=$(when ActiveEnterTimestampMonotonic network.target)
-announced() { :; }
-run_check() { sh -c "$1"; }
+
+await_boot() {
+	await_users
+	if has_systemd; then
+		await_units cloud-final.service
+	else
+		until [ -e /var/lib/cloud/instance/boot-finished ]; do sleep 1; done
+	fi
+	marks="init=$(when UserspaceTimestampMonotonic) modules=$(when ActiveEnterTimestampMonotonic sysinit.target)"
+	marks="$marks network=$(when ActiveEnterTimestampMonotonic network.target)"
+}
+
+# Otherwise, a service that restarts weeks later would join the trace of the boot.
+announced() { ! has_systemd || systemctl unset-environment TRACEPARENT; }
+run_script() { sh -c "$1"; }
 power_off() { systemctl poweroff 2>/dev/null || poweroff; }
 
-# Templates need a guest with systemd, whose programs are all in control groups. /run may forbid to start programs.
-own_group= interface= renewal=hold
-if [ -d /run/systemd/system ] && mkdir -p /run/blixard/bin && mount -t tmpfs -o mode=700,size=64k renew /run/blixard/bin; then
-	echo ${renewProgram} | base64 -d >/run/blixard/bin/renew
-	chmod 700 /run/blixard/bin/renew
-	PATH=$PATH:/run/blixard/bin
-	own_group=blixard.slice
-	run_check() { systemd-run --quiet --scope sh -c "$1"; }
-fi
-for device in /sys/class/net/*/device; do
-	[ -e "$device" ] || continue
-	interface=$(basename "$(dirname "$device")")
-	break
-done
 # All other programs are frozen meanwhile, also systemd.
 become_another() {
 	read -r name </proc/sys/kernel/hostname
@@ -54,15 +109,30 @@ become_another() {
 	(
 		until ! grep -q 1 /sys/fs/cgroup/system.slice/cgroup.freeze; do sleep 0.1; done
 		systemctl try-restart ssh.service sshd.service
-	) >/dev/null 2>&1 3>&- &
+	) &
+}
+
+# Alpine's package with support for PAM has a program of its own, which its service prefers.
+find_sshd() { sshd=$(command -v sshd.pam || command -v sshd); }
+
+await_host_keys() {
+	until ls /etc/ssh/ssh_host_*_key.pub >/dev/null 2>&1; do sleep 1; done
+}
+
+await_ssh() { find_sshd && await_users && await_host_keys; }
+
+describe_ssh() {
+	find_sshd && await_host_keys || return
+	find_user
+	printf 'user=%s' "$user"
+	for file in /etc/ssh/ssh_host_*_key.pub; do
+		read -r type key _ <"$file" && printf ' %s=%s' "$type" "$key"
+	done
+}
+
+serve_ssh() {
+	find_sshd && mkdir -p -m 755 /run/sshd
+	# sshd looks up a name several times. The name servers may be those of the machine's former network.
+	RES_OPTIONS='timeout:1 attempts:1' exec "$sshd" -i 2>/dev/null
 }
 `;
-
-const START = String.raw`if [ -d /run/systemd/system ]; then
-	systemd-run --quiet --no-block --unit=blixard-agent --slice=blixard.slice --description='Agent of Blixard' \
-		--property=After=cloud-final.service --property=Restart=on-failure \
-		/bin/sh /run/blixard/agent
-else
-	done=/var/lib/cloud/instance/boot-finished
-	setsid sh -c "until [ -e $done ]; do sleep 1; done; exec sh /run/blixard/agent" </dev/null >/dev/null 2>&1 &
-fi`;

@@ -20,6 +20,8 @@ export interface GuestMigrationOptions {
   readonly readiness: { readonly isReady: boolean; readonly bootMs: number };
   /** Only in a private network. */
   readonly connections: ConnectionTransfer | undefined;
+  /** See `SendGuestOptions`. */
+  readonly holdPort: () => Promise<void>;
   /** Starts the virtual CPUs. */
   readonly begin: () => Promise<void>;
   /** Aborted when the guest has ended, or when the daemon stops. */
@@ -48,6 +50,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
           ...place,
           execute,
           whileLeaving: pause.leave,
+          holdPort: options.holdPort,
           haltsFirst: await losesWrites(note, execute),
           diskNodes: note.diskNodes,
           connect,

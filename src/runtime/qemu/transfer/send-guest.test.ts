@@ -30,6 +30,7 @@ async function send({ enoughPercent = 0, haltsFirst = false, gibibytesPerPass = 
   const clock: Clock = { ...createManualClock(), delay: async () => undefined };
   const outcome = await sendGuest({
     ...{ directory, user: undefined, basePath: "", diskNodes: [], execute, haltsFirst, clock },
+    holdPort: async () => {},
     whileLeaving: (work) => work(execute),
     connect: () => assert.fail("this QEMU connects to nothing"),
     signal: AbortSignal.timeout(10_000),

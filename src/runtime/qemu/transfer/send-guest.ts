@@ -22,6 +22,8 @@ export interface SendGuestOptions extends GuestPlace {
   readonly execute: Execute;
   /** Does `work` and leaves the guest halted. If it fails, the guest continues. */
   readonly whileLeaving: (work: HaltedWork) => Promise<void>;
+  /** Called when the guest is halted. Resolves when its agent's port no longer changes its memory. */
+  readonly holdPort: () => Promise<void>;
   /** The guest must be halted before its memory is sent. */
   readonly haltsFirst: boolean;
   readonly diskNodes: readonly string[];
@@ -182,7 +184,7 @@ async function sendMemory(options: SendGuestOptions, relay: Relay, disks: readon
     }
     if (state.status === "pre-switchover" && !isLeaving) {
       haltTimeMs ??= clock.now();
-      await Promise.all(disks.map(async (disk) => finishDisk(options, disk)));
+      await Promise.all([options.holdPort(), ...disks.map(async (disk) => finishDisk(options, disk))]);
       isLeaving = true;
       await execute("migrate-continue", { state: "pre-switchover" });
     }

@@ -1,0 +1,200 @@
+// The parts of the agent. README.md says how they work together.
+#pragma once
+
+#include "system.h"
+
+#include <poll.h>
+
+// --- main.c
+
+// From the command line. Texts that are not given are empty.
+extern struct settings {
+  // Empty: the virtio-serial port. "-": standard input, which must be a socket.
+  const char *port;
+  // A directory in memory with the files `hooks`, `defaults` and `ready`.
+  const char *state;
+  // The root of a container image.
+  const char *root;
+  // Where control groups of version 2 are mounted.
+  const char *groups;
+  // Has the programs that the guest lacks.
+  const char *busybox;
+  // TCP ports on 127.0.0.1, separated by commas.
+  const char *telemetry;
+  // "go", "dhcp" or "hold": see renewal.c. Empty: the guest cannot become a template.
+  const char *renewal;
+} settings;
+
+// --- port.c: sessions and frames
+
+enum frame_type { OPEN = 1, STARTED, DATA, END, CREDIT, SIGNAL, RESIZE, RESULT, CLOSE };
+
+struct header {
+  uint16_t type;
+  // For DATA, END and CREDIT: 0 is a stream's input, 1 and 2 are its outputs.
+  uint16_t lane;
+  uint32_t stream;
+  uint32_t length;
+};
+
+enum {
+  // With header and trailer, it fills the largest buffer of the kernel's driver.
+  MAXIMUM_DATA = 32 * 1024 - 16,
+  MAXIMUM_REQUEST = 128 * 1024,
+  MAXIMUM_WORDS = 16 * 1024,
+  // The bytes of a lane that may be on their way.
+  WINDOW = 128 * 1024,
+};
+
+bool open_port(void);
+struct pollfd watch_port(void);
+// Handles all that has arrived.
+void read_port(void);
+void flush_port(void);
+// Whether there is room for DATA. The remaining room is kept for other frames.
+bool port_takes_data(void);
+// Where to put the payload of the next frame, at most MAXIMUM_DATA bytes.
+char *next_payload(void);
+// Sends the frame whose payload is there.
+void send_frame(enum frame_type type, uint16_t lane, uint32_t stream, size_t length);
+// Sends a RESULT, which ends its stream.
+void send_result(uint32_t stream, const char *const *words);
+void send_error(uint32_t stream, long error, const char *step);
+
+// --- streams.c
+
+enum stream_kind {
+  AWAITING_READINESS,
+  AWAITING_CONNECTION,
+  CONNECTION,
+  // If its stream is closed, it is killed with everything that it has started.
+  COMMAND,
+  // Our own code or a hook. If its stream is closed, it gets SIGTERM and the end of its input, and can clean up.
+  WORKER,
+};
+
+// What a process writes to its report pipe if it cannot do its work.
+struct failure {
+  int error;
+  char step[28];
+};
+
+struct stream {
+  // 0: this entry is free.
+  uint32_t id;
+  enum stream_kind kind;
+  // Descriptors are -1 when they are closed.
+  struct input {
+    int file;
+    // A ring of WINDOW bytes, for data that the file has not taken yet.
+    char *buffer;
+    uint32_t start, length;
+    // Bytes that the file has taken, and for which the node has no new credit yet.
+    uint32_t taken;
+    bool has_ended;
+  } input;
+  struct output {
+    int file;
+    uint32_t credit;
+    uint32_t bytes_since_exit;
+  } outputs[2];
+  struct process {
+    // 0: there is none.
+    int id;
+    // The number of its own control group. 0: it has none.
+    uint32_t group;
+    // The pipe is closed without data when the process has started its work.
+    int report;
+    struct failure failure;
+    bool was_signalled, has_exited;
+    int status;
+  } process;
+};
+
+// NULL: there are too many, and the node has got the error.
+struct stream *add_stream(uint32_t id, enum stream_kind kind);
+void fail_stream(struct stream *stream, long error, const char *step);
+void close_all_streams(void);
+// False: the frame breaks the protocol.
+bool handle_frame(const struct header *header, char *payload);
+void listen_for_telemetry(void);
+// Waits until a stream or one of the other descriptors can continue, and continues the streams.
+void poll_streams(struct pollfd *others, size_t count);
+void note_exit(int process, int status);
+
+// --- requests.c
+
+// False: the payload is not a list of words.
+bool handle_request(uint32_t stream, char *payload, size_t length);
+// Answers if the guest is ready.
+bool answer_readiness(uint32_t stream);
+void power_off(const char *grace_seconds);
+
+// --- processes.c
+
+enum { REPORT_FILE = 3 };
+
+struct launch {
+  enum stream_kind kind;
+  enum { PIPES, SOCKET, TERMINAL } connection;
+  // Only for a terminal.
+  uint16_t columns, rows;
+  const char *root;
+  // It keeps running while all other programs are frozen.
+  bool stays_with_agent;
+};
+
+// Like fork: returns true in the new process, whose standard descriptors belong to the new stream.
+bool fork_for_stream(uint32_t id, const struct launch *launch);
+// In such a process: ends it, and its stream with this error.
+_Noreturn void fail(long error, const char *step);
+// Returns the result of a system call, unless it is an error.
+long or_fail(long result, const char *step);
+// For a stream that ends.
+void release_process(const struct stream *stream);
+void reap_children(void);
+void make_command_group(void);
+
+_Noreturn void become_hook(const char *const *words);
+// Its output is dropped. Returns the ID of its process, or a negative error.
+int start_hook(const char *const *words, bool stays_with_agent);
+// Blocks the agent. Returns whether the hook has succeeded.
+bool run_hook(const char *name);
+
+// --- users.c
+
+struct user {
+  long id, group;
+  // Those of the account, if there is one.
+  const char *name, *home, *shell;
+};
+
+// Becomes `USER` or `USER:GROUP`, by name or number, and gives it the standard descriptors. Fails the process otherwise.
+struct user become_user(const char *text);
+
+// --- commands.c
+
+// Enters the root, the user and the directory of commands. Empty texts choose the defaults.
+void enter_guest(const char *user, const char *directory, bool is_outside);
+void run_command(uint32_t stream, char **words);
+// Executes a program on the PATH. If that fails, exits as a shell would. `busybox` may be empty.
+_Noreturn void become_program(char **arguments, char **environment, const char *busybox);
+
+// --- files.c
+
+void serve_file(uint32_t stream, char **words);
+
+// --- mounts.c
+
+void report_figures(uint32_t stream, char **words);
+void freeze_file_systems(uint32_t stream, char **words);
+bool grow_file_system(const char *directory, const char *blocks);
+
+// --- renewal.c
+
+void freeze_programs(uint32_t stream, char **words);
+void thaw_programs(uint32_t stream, char **words);
+void renew_identity(uint32_t stream, char **words);
+
+#define BOOT_ID "/proc/sys/kernel/random/boot_id"
+#define DEFAULT_PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

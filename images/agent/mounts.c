@@ -1,0 +1,110 @@
+// The file systems on the guest's disks: measures, freezes and grows them.
+
+#include "agent.h"
+
+#include <linux/fs.h>
+#include <signal.h>
+#include <sys/statfs.h>
+#include <time.h>
+
+// The same in all kernels, but not in all of their headers.
+#define EXT4_IOC_RESIZE_FS _IOW('f', 16, uint64_t)
+
+enum { MAXIMUM_MOUNTS = 64, MAXIMUM_REPORTED = 16, MAXIMUM_REPORTED_PATH = 256 };
+
+struct mount {
+  const char *device, *path, *type;
+};
+
+// The kernel writes a space as \040.
+static char *unescape(char *text) {
+  char *to = text;
+  for (const char *from = text; *from != 0; from++) {
+    bool is_escape = from[0] == '\\' && from[1] != 0 && from[2] != 0 && from[3] != 0;
+    *to++ = is_escape ? (from[1] - '0') << 6 | (from[2] - '0') << 3 | (from[3] - '0') : *from;
+    if (is_escape) from += 3;
+  }
+  if (*to != 0) *to = 0;
+  return text;
+}
+
+// The first mount of each device that can be written. The texts are valid until the next call.
+static size_t list_mounts(struct mount mounts[static MAXIMUM_MOUNTS]) {
+  static char table[128 * 1024];
+  size_t count = 0;
+  read_text("/proc/self/mounts", table, sizeof table);
+  for (char *lines = table; lines != NULL && count < MAXIMUM_MOUNTS;) {
+    char *fields = split(&lines, '\n');
+    struct mount *mount = &mounts[count];
+    mount->device = split(&fields, ' ');
+    mount->path = unescape(split(&fields, ' '));
+    mount->type = split(&fields, ' ');
+    // A program serves a FUSE file system, and may never answer.
+    if (!after(mount->device, "/dev/") || after(mount->type, "fuse") || !after(split(&fields, ' '), "rw")) continue;
+    size_t first = 0;
+    while (!equal(mounts[first].device, mount->device)) first++;
+    if (first == count) count++;
+  }
+  return count;
+}
+
+// figures → UNIX_MS LOADAVG MEMINFO, and for each file system: DEVICE PATH TYPE TOTAL FREE AVAILABLE
+void report_figures(uint32_t stream, char **) {
+  char load[64], memory[256], *payload = next_payload();
+  read_text("/proc/loadavg", load, sizeof load);
+  read_text("/proc/meminfo", memory, sizeof memory);
+  size_t length = pack(payload, MAXIMUM_DATA, WORDS("done", decimal(now_ms(CLOCK_REALTIME)).text, load, memory));
+
+  struct mount mounts[MAXIMUM_MOUNTS];
+  size_t count = list_mounts(mounts), reported = 0;
+  for (struct mount *mount = mounts; mount < mounts + count && reported < MAXIMUM_REPORTED; mount++) {
+    struct statfs space;
+    const char *path = after(mount->path, settings.root);
+    if (path == NULL || length_of(path) > MAXIMUM_REPORTED_PATH || sys(statfs, mount->path, &space) != 0) continue;
+    length += pack(payload + length, MAXIMUM_DATA - length,
+                   WORDS(mount->device, *path == 0 ? "/" : path, mount->type,
+                         decimal(space.f_blocks * space.f_frsize).text, decimal(space.f_bfree * space.f_frsize).text,
+                         decimal(space.f_bavail * space.f_frsize).text));
+    reported++;
+  }
+  send_frame(RESULT, 0, stream, length);
+}
+
+// freeze-file-systems TIMEOUT_MS → WAIT_STATUS
+// The stream has started when they are frozen. They are thawed when its input ends, also because the session or the
+// agent has ended. The status is 0 if that was in time.
+void freeze_file_systems(uint32_t stream, char **words) {
+  long timeout_ms;
+  if (!parse_number(words[0], INT_MAX, &timeout_ms)) return send_error(stream, -EINVAL, "request");
+  if (!fork_for_stream(stream, &(struct launch){.kind = WORKER, .stays_with_agent = true})) return;
+  uint64_t all = ~0UL;
+  sys(rt_sigprocmask, SIG_SETMASK, &all, NULL, sizeof all);
+
+  struct mount mounts[MAXIMUM_MOUNTS];
+  int frozen[MAXIMUM_MOUNTS];
+  size_t frozen_count = 0;
+  long result = 0;
+  // The last first, because it may be in a file on an earlier one.
+  for (size_t left = list_mounts(mounts); left > 0 && result == 0; left--) {
+    int file = open_file(mounts[left - 1].path, O_RDONLY);
+    result = file < 0 ? file : sys(ioctl, file, FIFREEZE);
+    if (result == 0) frozen[frozen_count++] = file;
+    // Such as FAT, which firmware needs.
+    if (result == -EOPNOTSUPP) result = MINIMUM(0, sys(syncfs, file));
+  }
+  bool is_in_time = false;
+  if (result == 0) {
+    sys(close, REPORT_FILE);
+    is_in_time = sys(poll, &((struct pollfd){0, POLLIN, 0}), 1, timeout_ms) > 0;
+  }
+  // It fails if another program has thawed it.
+  while (frozen_count > 0) is_in_time &= sys(ioctl, frozen[--frozen_count], FITHAW) == 0;
+  or_fail(result, "freeze");
+  exit_with(!is_in_time);
+}
+
+bool grow_file_system(const char *directory, const char *blocks) {
+  long count;
+  return parse_number(blocks, LONG_MAX, &count) &&
+         sys(ioctl, open_file(directory, O_RDONLY), EXT4_IOC_RESIZE_FS, &count) == 0;
+}

@@ -1,0 +1,103 @@
+// What the node can ask for. A request is a list of words, of which the first is its name. It opens a stream, and a
+// RESULT ends that: "done" with more words, or "error" with a number and the step that has failed.
+
+#include "agent.h"
+
+#include <time.h>
+
+#define FIRMWARE(name) "/sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/" name "/raw"
+
+// status → BOOT_ID UNIX_MS
+static void report_status(uint32_t stream, char **) {
+  char boot_id[64];
+  read_line(BOOT_ID, boot_id, sizeof boot_id);
+  send_result(stream, WORDS("done", boot_id, decimal(now_ms(CLOCK_REALTIME)).text));
+}
+
+// step-clock [-]MILLISECONDS. Unlike a time, a difference is still right if it arrives late.
+static void step_clock(uint32_t stream, char **words) {
+  bool is_back = *words[0] == '-';
+  long step;
+  if (!parse_number(words[0] + is_back, LONG_MAX, &step)) return send_error(stream, -EINVAL, "request");
+  long result = set_clock(now_ms(CLOCK_REALTIME) + (is_back ? -step : step));
+  if (result < 0) return send_error(stream, result, "clock");
+  send_result(stream, WORDS("done"));
+}
+
+bool answer_readiness(uint32_t stream) {
+  char path[PATH_MAX], marks[512], boot_id[64], traceparent[64], baggage[1026];
+  if (*read_line(JOIN(path, settings.state, "/ready"), marks, sizeof marks) == 0) return false;
+  send_result(stream, WORDS("done", read_line(BOOT_ID, boot_id, sizeof boot_id), decimal(now_ms(CLOCK_BOOTTIME)).text,
+                            marks, read_line(FIRMWARE("traceparent"), traceparent, sizeof traceparent),
+                            read_line(FIRMWARE("baggage"), baggage, sizeof baggage)));
+  flush_port();
+  int announced = open_file(JOIN(path, settings.state, "/announced"), O_WRONLY | O_CREAT);
+  close_file(&announced);
+  return true;
+}
+
+// await-ready → BOOT_ID UPTIME_MS MARKS TRACEPARENT BAGGAGE
+static void await_readiness(uint32_t stream, char **) {
+  if (!answer_readiness(stream)) add_stream(stream, AWAITING_READINESS);
+}
+
+// accept: the stream becomes the next connection to a telemetry port.
+static void await_connection(uint32_t stream, char **) {
+  add_stream(stream, AWAITING_CONNECTION);
+}
+
+// hook NAME ARGUMENT… → WAIT_STATUS. Its standard input and output are one socket, which an SSH server needs.
+static void serve_hook(uint32_t stream, char **words) {
+  if (fork_for_stream(stream, &(struct launch){.kind = WORKER, .connection = SOCKET}))
+    become_hook((const char *const *)words);
+}
+
+void power_off(const char *grace_seconds) {
+  flush_port();
+  start_hook(WORDS("power-off", grace_seconds), true);
+}
+
+// power-off GRACE_SECONDS
+static void accept_power_off(uint32_t stream, char **words) {
+  send_result(stream, WORDS("done"));
+  power_off(words[0]);
+}
+
+static const struct {
+  const char *name;
+  // Further words are for later versions, unless the request says otherwise.
+  size_t minimum_words;
+  void (*handle)(uint32_t stream, char **words);
+} requests[] = {
+    {"status", 0, report_status},
+    {"step-clock", 1, step_clock},
+    {"await-ready", 0, await_readiness},
+    {"accept", 0, await_connection},
+    {"hook", 1, serve_hook},
+    {"power-off", 1, accept_power_off},
+    {"run", 6, run_command},
+    {"file", 4, serve_file},
+    {"figures", 0, report_figures},
+    {"freeze-file-systems", 1, freeze_file_systems},
+    {"freeze", 0, freeze_programs},
+    {"thaw", 0, thaw_programs},
+    {"renew", 10, renew_identity},
+};
+
+bool handle_request(uint32_t stream, char *payload, size_t length) {
+  static char *words[MAXIMUM_WORDS + 1];
+  if (length == 0 || payload[length - 1] != 0) return false;
+  size_t count = 0;
+  for (char *word = payload; word < payload + length; word += length_of(word) + 1) {
+    if (count == MAXIMUM_WORDS) return false;
+    words[count++] = word;
+  }
+  words[count] = NULL;
+
+  size_t index = 0;
+  while (index < COUNT_OF(requests) && !equal(words[0], requests[index].name)) index++;
+  if (index == COUNT_OF(requests)) send_error(stream, -ENOSYS, "request");
+  else if (count - 1 < requests[index].minimum_words) send_error(stream, -EINVAL, "request");
+  else requests[index].handle(stream, words + 1);
+  return true;
+}

@@ -1,0 +1,188 @@
+/**
+ * One request to the guest's agent, with an input and two outputs. Each lane carries only as many bytes as its receiver
+ * has granted, so the stream holds at most a window of each.
+ *
+ *   open ─► started? ─► data, end, credit … ─► result        or at any time: closed by us, or with its session
+ */
+import { Readable, Writable } from "node:stream";
+import { refusal, type Subjects } from "./channel-errors.ts";
+import { decodeWords, encodeNumber, firstPieceOf, type Frame, WINDOW_BYTES } from "./frames.ts";
+
+export interface StreamCarrier {
+  send(type: Frame["type"], lane: number, payload: Buffer): void;
+  /** Data has to wait until `AgentStream.continueInput` is called. */
+  isCongested(): boolean;
+  /** The stream has ended, and needs no more frames. */
+  forget(): void;
+}
+
+const NOTHING = Buffer.alloc(0);
+
+/** The streams emit no errors. After a failure, the outputs end early, the input is dropped, and `result` rejects. */
+export class AgentStream {
+  readonly input: Writable;
+  readonly #outputs: readonly [OutputLane, OutputLane];
+  readonly #carrier: StreamCarrier;
+  readonly #subjects: Subjects;
+  readonly #started = Promise.withResolvers<void>();
+  readonly #result = Promise.withResolvers<readonly string[]>();
+  #credit = WINDOW_BYTES;
+  #unsent: { data: Buffer; readonly done: () => void } | undefined;
+  #hasEnded = false;
+  #failure: unknown;
+
+  constructor(carrier: StreamCarrier, subjects: Subjects) {
+    this.#carrier = carrier;
+    this.#subjects = subjects;
+    const laneOf = (lane: number): OutputLane =>
+      new OutputLane((bytes) => this.#send("credit", lane, encodeNumber(bytes)));
+    this.#outputs = [laneOf(1), laneOf(2)];
+    this.input = new Writable({
+      write: (data: Buffer, _, done) => {
+        this.#unsent = { data, done };
+        this.continueInput();
+      },
+      final: (done) => {
+        this.#send("end", 0, NOTHING);
+        done();
+      },
+    }).on("error", () => {});
+    // Not every caller waits for both.
+    for (const { promise } of [this.#started, this.#result]) promise.catch(() => {});
+  }
+
+  get output(): Readable {
+    return this.#outputs[0];
+  }
+
+  get errorOutput(): Readable {
+    return this.#outputs[1];
+  }
+
+  /** Resolves when the guest has begun its work. */
+  get started(): Promise<void> {
+    return this.#started.promise;
+  }
+
+  /** The words after "done". All output has arrived then. */
+  get result(): Promise<readonly string[]> {
+    return this.#result.promise;
+  }
+
+  /** What `result` rejects with, or undefined. */
+  get failure(): unknown {
+    return this.#failure;
+  }
+
+  /** @param type `signal` or `resize` */
+  control(type: Frame["type"], value: number): void {
+    this.#send(type, 0, encodeNumber(value));
+  }
+
+  /** Tells the guest to give up, unless the stream has ended. */
+  close(reason: unknown): void {
+    this.#send("close", 0, NOTHING);
+    this.fail(reason);
+  }
+
+  /** For the session: the stream has ended with it. */
+  fail(reason: unknown): void {
+    if (this.#hasEnded) return;
+    this.#failure = reason;
+    this.#started.reject(reason);
+    this.#result.reject(reason);
+    this.#end();
+  }
+
+  /** For the session. False: the frame breaks the protocol. */
+  receive({ type, lane, payload }: Frame): boolean {
+    const output = this.#outputs[lane - 1];
+    if (type === "data") return output?.receive(payload) ?? false;
+    if (type === "end") output?.finish();
+    else if (type === "started") this.#started.resolve();
+    else if (type === "result") this.#finish(decodeWords(payload));
+    else if (type === "credit" && payload.length === 4) {
+      this.#credit += payload.readUInt32LE();
+      if (this.#credit > WINDOW_BYTES) return false;
+      this.continueInput();
+    } else return false;
+    return true;
+  }
+
+  continueInput(): void {
+    const unsent = this.#unsent;
+    if (unsent === undefined) return;
+    while (unsent.data.length > 0 && !this.#hasEnded) {
+      if (this.#credit === 0 || this.#carrier.isCongested()) return;
+      const piece = firstPieceOf(unsent.data, this.#credit);
+      this.#credit -= piece.length;
+      unsent.data = unsent.data.subarray(piece.length);
+      this.#send("data", 0, piece);
+    }
+    this.#unsent = undefined;
+    unsent.done();
+  }
+
+  #send(type: Frame["type"], lane: number, payload: Buffer): void {
+    if (!this.#hasEnded) this.#carrier.send(type, lane, payload);
+  }
+
+  #finish([outcome, ...words]: readonly string[]): void {
+    if (outcome !== "done") return this.fail(refusal(words, this.#subjects));
+    this.#started.resolve();
+    this.#result.resolve(words);
+    this.#end();
+  }
+
+  #end(): void {
+    this.#hasEnded = true;
+    this.#carrier.forget();
+    for (const output of this.#outputs) output.finish();
+    this.continueInput();
+  }
+}
+
+class OutputLane extends Readable {
+  readonly #grant: (bytes: number) => void;
+  /** Bytes that have arrived since the last credit. */
+  #owedBytes = 0;
+  #isFinished = false;
+
+  constructor(grant: (bytes: number) => void) {
+    super();
+    this.#grant = grant;
+    this.on("error", () => {});
+  }
+
+  /** False: the guest had no credit for it. */
+  receive(data: Buffer): boolean {
+    this.#owedBytes += data.length;
+    if (this.#isFinished || this.#owedBytes > WINDOW_BYTES) return false;
+    // A copy, because one byte would keep the whole buffer that it came in.
+    if (this.destroyed) this.#grantOwed();
+    else this.push(Buffer.from(data));
+    return true;
+  }
+
+  finish(): void {
+    if (!this.#isFinished) this.push(null);
+    this.#isFinished = true;
+  }
+
+  override _read(): void {
+    this.#grantOwed();
+  }
+
+  /** The rest is dropped. */
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#grantOwed();
+    done(error);
+  }
+
+  #grantOwed(): void {
+    if (this.#isFinished || this.#owedBytes < WINDOW_BYTES / 4) return;
+    const bytes = this.#owedBytes;
+    this.#owedBytes = 0;
+    this.#grant(bytes);
+  }
+}

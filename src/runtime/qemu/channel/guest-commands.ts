@@ -1,0 +1,69 @@
+/** Runs commands in a guest. images/agent/commands.c is the other end. */
+import { BlixardError } from "#base/errors.ts";
+import type { GuestCommand, GuestProcess, GuestProcessExit, TerminalSize } from "../../guest-channel.ts";
+import type { StreamRequest } from "./agent-port.ts";
+import type { AgentStream } from "./agent-stream.ts";
+import { interrupted } from "./channel-errors.ts";
+
+/** Opens a stream as soon as there is a session. The signal closes it. */
+export type OpenStream = (request: StreamRequest, signal: AbortSignal) => Promise<AgentStream>;
+
+const LAST_SIGNAL = 64;
+
+export async function runCommand(open: OpenStream, command: GuestCommand, signal: AbortSignal): Promise<GuestProcess> {
+  const { argv, user = "", directory = "", environment = {}, terminal, isOutsideContainer = false } = command;
+  const variables = Object.entries(environment).map(([name, value]) => {
+    if (name !== "" && !name.includes("=")) return `${name}=${value}`;
+    throw new BlixardError("INVALID_ARGUMENT", `"${name}" is not a valid name of a variable`);
+  });
+  const { columns, rows } = terminal === undefined ? { columns: 0, rows: 0 } : limitSize(terminal);
+  const settings = [user, directory, isOutsideContainer ? "outside" : "", columns, rows, variables.length].map(String);
+  const subjects = { directory, ...(user === "" ? {} : { user, group: user }) };
+  const stream = await open({ kind: "process", words: ["run", ...settings, ...variables, ...argv], subjects }, signal);
+  await stream.started;
+  const exit = stream.result.then(parseWaitStatus);
+  exit.catch(() => {});
+  return {
+    stdin: stream.input,
+    stdout: stream.output,
+    stderr: stream.errorOutput,
+    exit,
+    kill(number) {
+      if (Number.isInteger(number) && number >= 1 && number <= LAST_SIGNAL) stream.control("signal", number);
+    },
+    resize(wanted) {
+      const size = limitSize(wanted);
+      if (terminal !== undefined) stream.control("resize", size.rows * 2 ** 16 + size.columns);
+    },
+    [Symbol.dispose]: () => stream.close(interrupted("the command was given up")),
+  };
+}
+
+function limitSize({ columns, rows }: TerminalSize): TerminalSize {
+  const limit = (count: number, usual: number): number => (count >= 1 ? Math.min(Math.floor(count), 0xffff) : usual);
+  return { columns: limit(columns, 80), rows: limit(rows, 24) };
+}
+
+/** As wait(2) reports it. */
+export function parseWaitStatus([text = ""]: readonly string[]): GuestProcessExit {
+  if (!/^\d{1,5}$/.test(text)) throw interrupted("the guest has not said how the command ended");
+  const signal = Number(text) & 0x7f;
+  return signal === 0 ? { kind: "exited", code: (Number(text) >> 8) & 0xff } : { kind: "killed", signal };
+}
+
+/** For the agent's own workers and hooks. @throws BlixardError GUEST_REQUEST_FAILED, and the errors of the stream */
+export async function requireSuccess(stream: AgentStream, what: string): Promise<void> {
+  const exit = parseWaitStatus(await stream.result);
+  if (exit.kind === "exited" && exit.code === 0) return;
+  const how = exit.kind === "exited" ? `ended with exit code ${exit.code}` : `was killed by signal ${exit.signal}`;
+  throw new BlixardError("GUEST_REQUEST_FAILED", `${what} ${how}`);
+}
+
+/** The beginning of an output as text. Resolves when it has ended. */
+export async function readStart(output: AsyncIterable<Buffer>, maximumBytes: number): Promise<string> {
+  let start = Buffer.alloc(0);
+  for await (const chunk of output) {
+    if (start.length < maximumBytes) start = Buffer.concat([start, chunk]).subarray(0, maximumBytes);
+  }
+  return start.toString();
+}

@@ -1,0 +1,181 @@
+/**
+ * The channel into a real guest. images/agent/agent.test.ts tests the same program on the host, in more detail; here is
+ * what needs a guest's kernel, QEMU or the guardian.
+ */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import type { Duplex } from "node:stream";
+import { after, before, test } from "node:test";
+import type { QemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
+import type { LaunchRequest, Machine } from "#runtime/runtime.ts";
+import { contentOf, firstLineOf, outputOf, piecesOf, resultOf, startScript } from "#test/support/guest-commands.ts";
+import {
+  createQemuScene,
+  launchRequest,
+  never,
+  nextEvent,
+  type QemuScene,
+  saveTemplate,
+  testImage,
+} from "#test/support/qemu-scene.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+let scene: QemuScene;
+let runtime: QemuRuntime;
+let request: LaunchRequest;
+// One guest for all tests, because a boot is slow without KVM.
+let machine: Machine;
+
+async function launchReady(wanted: LaunchRequest): Promise<Machine> {
+  const launched = await runtime.launch(wanted, never);
+  assert.equal((await nextEvent(launched.events[Symbol.asyncIterator]())).kind, "ready");
+  return launched;
+}
+
+before(async () => {
+  scene = await createQemuScene();
+  ({ runtime } = await scene.startRuntime());
+  request = launchRequest(await testImage());
+  machine = await launchReady(request);
+});
+
+after(() => scene.end());
+
+const isInterrupted = { code: "GUEST_STREAM_INTERRUPTED" };
+const COUNT = "i=0; while :; do echo $((i += 1)); done";
+
+async function untilNoneRuns({ guest }: Machine, pattern: string): Promise<void> {
+  await waitFor(`the end of ${pattern}`, async () => !(await outputOf(guest, "ps")).includes(pattern));
+}
+
+/** Checks the output of `COUNT` while it arrives. */
+function followCount(output: AsyncIterable<Buffer>): { readonly last: number; readonly ended: Promise<void> } {
+  const progress = { last: 0, ended: Promise.resolve() };
+  progress.ended = (async () => {
+    let rest = "";
+    for await (const chunk of output) {
+      const lines = (rest + chunk.toString()).split("\n");
+      rest = lines.pop() ?? "";
+      for (const line of lines) assert.equal(Number(line), ++progress.last);
+    }
+  })();
+  return progress;
+}
+
+test("a command runs as root or another user, with a terminal, and knows where to send telemetry", async () => {
+  const { guest } = machine;
+  const description = await outputOf(guest, "id -u; pwd; echo $OTEL_EXPORTER_OTLP_ENDPOINT $TRACEPARENT");
+  assert.equal(description, "0\n/root\nhttp://127.0.0.1:4318\n");
+  assert.equal(await outputOf(guest, "id -u >/dev/fd/1 || id -u; id -g", { user: "70:80" }), "70\n80\n");
+  assert.equal(await outputOf(guest, "stty size", { terminal: { columns: 100, rows: 30 } }), "30 100\r\n");
+  const missing = await resultOf(await guest.run({ argv: ["no-such-program"] }, never));
+  assert.deepEqual(missing.exit, { kind: "exited", code: 127 });
+});
+
+test("ending a command ends what it started, also in another session", async () => {
+  const command = await startScript(machine.guest, "(setsid sleep 7001 &); echo started; sleep 7002");
+  await firstLineOf(command);
+  command[Symbol.dispose]();
+  await untilNoneRuns(machine, "sleep 700");
+});
+
+test("64 commands run at once", async () => {
+  const start = () => machine.guest.run({ argv: ["cat"] }, never);
+  const commands = await Promise.all(Array.from({ length: 64 }, start));
+  for (const [index, { stdin }] of commands.entries()) stdin.end(String(index));
+  const results = await Promise.all(commands.map(resultOf));
+  assert.deepEqual(
+    results.map(({ stdout }) => Number(stdout)),
+    [...commands.keys()],
+  );
+});
+
+test("a file arrives and returns unchanged", async () => {
+  const content = randomBytes(4 * 2 ** 20);
+  await machine.guest.files().write("/tmp/data", piecesOf(content), 0o600, never);
+  assert.ok(content.equals(await contentOf(machine.guest, "/tmp/data")));
+  await outputOf(machine.guest, "rm /tmp/data");
+});
+
+test("a program reaches the node on both OTLP ports without a network", async () => {
+  machine.guest.acceptTelemetry((connection: Duplex) => {
+    connection.on("error", () => {}).once("data", (data: Buffer) => connection.end(`got ${data.toString()}`));
+  });
+  const output = await outputOf(machine.guest, "for port in 4317 4318; do echo $port | nc 127.0.0.1 $port; done");
+  assert.equal(output, "got 4317\ngot 4318\n");
+});
+
+test("a pause only delays a command, and the guest's clock is right afterwards", async () => {
+  using command = await startScript(machine.guest, COUNT);
+  const count = followCount(command.stdout);
+  await outputOf(machine.guest, "date -s @1000000000");
+  await machine.guest.figures(never).catch(() => undefined);
+  await machine.pause();
+  await machine.resume();
+  const before = count.last;
+  await waitFor("more output", () => count.last > before + 100);
+  const isRight = async () => Math.abs(Number(await outputOf(machine.guest, "date +%s")) - Date.now() / 1000) < 10;
+  await waitFor("the right time", isRight);
+});
+
+test("a command goes on while its guest is saved, and is gone in a clone, which has another boot ID", async () => {
+  using command = await startScript(machine.guest, COUNT);
+  // It waits for its reader, so the guest is quiet.
+  const template = await saveTemplate(scene, runtime, request.vmId, request);
+  const count = followCount(command.stdout);
+  await waitFor("more output than the channel holds", () => count.last > 70_000);
+
+  const clone = await launchReady(launchRequest(template));
+  await untilNoneRuns(clone, "echo $((i");
+  assert.equal(await outputOf(clone.guest, "cat /proc/sys/kernel/random/boot_id"), `${clone.guest.bootId}\n`);
+  assert.notEqual(clone.guest.bootId, machine.guest.bootId);
+  await clone.shutdown({ timeoutMs: 0, force: true });
+});
+
+test("a restart of the daemon ends a command with an error, and the next daemon gets none of its output", async () => {
+  const command = await startScript(machine.guest, COUNT);
+  const count = followCount(command.stdout);
+  await waitFor("output", () => count.last > 0);
+  const { bootId } = machine.guest;
+  await runtime.stop();
+  await assert.rejects(command.exit, isInterrupted);
+  await count.ended;
+
+  ({ runtime } = await scene.startRuntime());
+  const [recovered] = await runtime.recover();
+  assert.ok(recovered?.kind === "running");
+  ({ machine } = recovered);
+  assert.equal(await outputOf(machine.guest, "echo only this"), "only this\n");
+  await untilNoneRuns(machine, "echo $((i");
+  assert.equal(machine.guest.bootId, bootId);
+});
+
+test("a suspension in the middle of a transfer ends it with an error, and leaves no half file", async () => {
+  const sent = Promise.withResolvers<void>();
+  async function* endless(): AsyncGenerator<Uint8Array> {
+    yield* piecesOf(randomBytes(2 ** 20));
+    sent.resolve();
+    for (;;) yield Buffer.from("x");
+  }
+  const write = assert.rejects(machine.guest.files().write("/tmp/half", endless(), undefined, never), isInterrupted);
+  const flood = await startScript(machine.guest, "cat /dev/zero");
+  flood.stdout.resume();
+  await sent.promise;
+  await runtime.suspend(request.vmId);
+  await machine.shutdown({ timeoutMs: 0, force: true });
+  await Promise.all([write, assert.rejects(flood.exit, isInterrupted)]);
+
+  machine = await launchReady(launchRequest(request.image, {}, { vmId: request.vmId }));
+  await waitFor("an empty directory", async () => (await outputOf(machine.guest, "ls -A /tmp")) === "");
+});
+
+test("a guest that sends garbage instead of its agent is counted, and works again with a new agent", async () => {
+  const takeOver = `
+    port=/dev/$(ls /sys/class/virtio-ports); agent=$(pidof blixard-agent); arguments=$(tr '\\0' ' ' </proc/$agent/cmdline)
+    (kill $agent; until head -c 20000000 /dev/zero >$port; do usleep 10000; done; exec $arguments) &
+    sleep 7003`;
+  await assert.rejects((await startScript(machine.guest, `exec >/dev/null 2>&1; ${takeOver}`)).exit, isInterrupted);
+  const works = () => outputOf(machine.guest, "echo again").catch(() => undefined);
+  assert.equal(await waitFor("the new agent", works), "again\n");
+  assert.match(JSON.stringify(scene.telemetry.logs), /agent misbehaves.*flood/);
+});
