@@ -52,12 +52,16 @@ const MODULES = [
   "virtio_net",
   "virtio_pci",
   "virtio_rng",
+  // For volumes; see disks.
+  "sd_mod",
+  "virtio_scsi",
 ];
 
 const GUEST_FILES = [
   { source: "init", path: "init" },
   { source: "ask-for-address", path: "bin/ask-for-address" },
   { source: "container", path: "bin/container" },
+  { source: "disks", path: "bin/blixard-disks" },
   { source: "enter-container", path: "bin/enter-container" },
   { source: "ssh-session", path: "bin/ssh-session" },
   { source: "telemetry", path: "bin/telemetry" },

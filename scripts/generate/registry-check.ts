@@ -21,6 +21,7 @@ const subsystems = [
   "network",
   "project",
   "backup",
+  "volume",
   "scheduler",
   "telemetry",
 ];

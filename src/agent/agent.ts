@@ -83,6 +83,7 @@ export interface Agent extends Machines, Guests {
    */
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
   readonly appendLog: LogCourier["receive"];
+  readonly readVolume: Runtime["volumes"]["read"];
   /** Connections of another node to the machine for its guest, or to the copy of its disks. @throws BlixardError VM_NOT_ON_NODE */
   openChannel(vmId: string, fromNodeId: string, channel: number): Promise<Duplex>;
 }
@@ -148,6 +149,7 @@ export function createAgent(options: AgentOptions): Agent {
     resolveImage: (name) => controlPlane.resolveImage(name),
     endMigration: (vmId, epoch, end) => controlPlane.endMigration(vmId, epoch, end),
     changeDiskCopy: (vmId, change) => controlPlane.changeDiskCopy(vmId, change),
+    changeVolume: (change) => controlPlane.changeVolume(change),
     peerNodes: options.peerNodes,
     logs,
     services: options.services ?? { checksOf: () => undefined, leave: () => Promise.resolve() },
@@ -245,6 +247,7 @@ export function createAgent(options: AgentOptions): Agent {
       yield* readVmLog({ logFiles, vmId, epoch, clock }, logOptions, signal);
     },
     appendLog: logs.receive,
+    readVolume: (file) => runtime.volumes.read(file),
     openConsole: async (vmId, signal) => requireMachine(vmId).console(signal),
     openSsh: async (vmId, signal) => requireActiveMachine(vmId).ssh(signal),
     async runCommand(vmId, command, signal) {

@@ -13,6 +13,7 @@ import type { LogDestination, LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import type { VmAssignment, VmMigration, VmStatus } from "#model/vm/vm.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
+import type { VolumeChange, VolumeVersion } from "#model/vm/vm-volumes.ts";
 
 /** Last confirmed heartbeat. */
 export interface Heartbeat extends ConfirmedHeartbeat {
@@ -62,6 +63,8 @@ export interface ControlPlane {
    * until there is an answer: whether the node may act on the change.
    */
   changeDiskCopy(vmId: string, change: DiskCopyChange): Promise<boolean>;
+  /** This node has done its part for a volume. The answer says whether that still counts. */
+  changeVolume(change: VolumeChange): Promise<boolean>;
   /** Where this node sends what it has of the serial log of a VM that is not here. */
   findLogDestination(vmId: string): Promise<LogDestination>;
   /** @throws BlixardError IMAGE_NOT_FOUND */
@@ -81,6 +84,8 @@ export interface PeerNodes {
   prepareMigration(vmId: string, migration: VmMigration, state: GuestState, signal: AbortSignal): Promise<void>;
   /** Connections to that machine, or to a copy of the VM's disks. */
   connect(vmId: string, route: Pick<VmMigration, "toNodeId" | "toAddress">): ConnectChannel;
+  /** As `Agent.readVolume` of the node at this address. */
+  readVolume(address: string, file: VolumeVersion, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** As `Agent.appendLog` of the node at this address. */
   appendLog(
     vmId: string,

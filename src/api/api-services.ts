@@ -65,6 +65,8 @@ import { createTemplateHandler, type TemplateHandlerOptions } from "./handlers/t
 import { createNodeUsageHandler, createUsageHandler, type NodeUsageHandlerOptions } from "./handlers/usage-handler.ts";
 import { createVmHandler, type VmHandlerOptions } from "./handlers/vm-handler.ts";
 import type { ServedService } from "./routes.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { createTrashHandler, type TrashHandlerOptions } from "./handlers/trash-handler.ts";
 
 export interface ApiServicesOptions
   extends
@@ -76,6 +78,7 @@ export interface ApiServicesOptions
     ClusterHandlerOptions,
     TelemetryHandlerOptions,
     OrphanHandlerOptions,
+    TrashHandlerOptions,
     Omit<ConnectionHandlerOptions, "cache">,
     NodeNetworkHandlerOptions,
     ObjectHandlerOptions,
@@ -136,6 +139,7 @@ export const apiServices: readonly ApiService[] = [
   service(ExplainService, createExplainHandler),
   service(ConnectionService, createConnectionHandler),
   service(OrphanService, createOrphanHandler),
+  service(TrashService, createTrashHandler),
   service(ClusterService, createClusterHandler),
   service(AccessService, createAccessHandler),
   service(MembershipService, createMembershipHandler),

@@ -9,6 +9,7 @@ import type { DiskFirmware, ImageManifest, ImageReference, SavedGuest } from "#m
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestSave, GuestState } from "#runtime/runtime.ts";
+import type { VolumeVersion } from "#model/vm/vm-volumes.ts";
 
 /**
  * Returns a client for another node.
@@ -23,6 +24,8 @@ export interface GuestReceiver {
   receiveGuest(vmId: string, epoch: number, state: GuestState): Promise<void>;
   /** Stores a piece of a VM's serial log, if there is one. Returns how much this node has of each part. */
   appendLog(vmId: string, piece: LogPiece | undefined): Promise<readonly LogPart[]>;
+  /** The file of a detached volume. @throws BlixardError DISK_MISSING */
+  readVolume(file: VolumeVersion): AsyncIterable<Uint8Array>;
 }
 
 /** Chunks of images on this node. */

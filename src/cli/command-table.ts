@@ -234,6 +234,17 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
       },
     },
   },
+  trash: {
+    summary: "deleted VMs and volumes that can still be restored",
+    verbs: {
+      list: { summary: "Lists them.", load: async () => (await import("./commands/trash.ts")).trashList },
+      restore: { summary: "Undoes a deletion.", load: async () => (await import("./commands/trash.ts")).trashRestore },
+      purge: {
+        summary: "Deletes the data for good.",
+        load: async () => (await import("./commands/trash.ts")).trashPurge,
+      },
+    },
+  },
   orphan: {
     summary: "VMs that are on a node but not in the cluster's records",
     verbs: {
@@ -403,6 +414,20 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
 
 /** By kind: commands that it has besides or instead of the usual ones. */
 export const kindVerbs: Readonly<Record<string, NounEntry["verbs"]>> = {
+  volume: {
+    attach: {
+      summary: "Gives a VM a volume.",
+      load: async () => (await import("./commands/volume/attach.ts")).volumeAttach,
+    },
+    detach: {
+      summary: "Takes a volume from its VM.",
+      load: async () => (await import("./commands/volume/attach.ts")).volumeDetach,
+    },
+    delete: {
+      summary: "Deletes a volume.",
+      load: async () => (await import("./commands/volume/delete.ts")).volumeDelete,
+    },
+  },
   network: {
     allow: {
       summary: "Allows connections between VMs, by their labels.",

@@ -4,6 +4,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import type { CommandContext } from "./context.ts";
 import { printable } from "./output/text.ts";
 import { usageError } from "./usage-error.ts";
+import { flag } from "./command.ts";
 
 /**
  * @param loss what is lost, in full sentences. It is always shown
@@ -18,4 +19,16 @@ export async function confirm({ io, signal }: CommandContext, loss: string, isCo
   const line = await unlessAborted(io.stdin.read()[Symbol.asyncIterator]().next(), signal);
   const answer = line.done === true ? "" : Buffer.from(line.value).toString();
   if (!/^y(es)?$/i.test(answer.trim())) throw new BlixardError("CANCELLED", "nothing was changed");
+}
+
+/** For commands that delete data. Scripts are not asked, because the trash lets them undo it. */
+export const deletionOptions = {
+  purge: flag("Delete the data for good. Otherwise, it stays in the trash for a day."),
+  yes: flag("Do not ask.", { short: "y" }),
+};
+
+/** @param what is deleted @throws as `confirm` */
+export function confirmDeletion(context: CommandContext, what: string, isForGood: boolean): Promise<void> {
+  const undoing = isForGood ? "That cannot be undone." : "`blixard trash restore` can undo that for a day.";
+  return confirm(context, `This deletes ${what}. ${undoing}`, false);
 }

@@ -19,6 +19,8 @@ import { createOperationReconciler } from "./loop/operation-reconciler.ts";
 import { createPlacementReconciler } from "./scheduler/placement-reconciler.ts";
 import type { Reconciler } from "./loop/reconciler.ts";
 import { createOlderDisksReconciler } from "./disks/older-disks-reconciler.ts";
+import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
+import { createVolumeReconciler } from "./disks/volume-reconciler.ts";
 
 export interface ReconcilersOptions {
   readonly store: KeyValueStore;
@@ -31,13 +33,15 @@ export function createReconcilers({ store, ...options }: ReconcilersOptions): re
   const assignments = createAssignmentRepository(store);
   const placements = createPlacementRepository(store);
   const migrations = createMigrationRepository(store);
+  const diskCopies = createDiskCopyRepository(store);
   return [
     createPlacementReconciler({ ...options, placements }),
     createOlderDisksReconciler({ ...options, placements, assignments }),
     createAssignmentReconciler({ ...options, assignments, migrations }),
     createDeletionReconciler({ ...options, vms: createVmRepository(store) }),
     createDrainReconciler({ ...options, assignments, migrations, nodes: createNodeRepository(store) }),
-    createDiskCopyReconciler({ ...options, diskCopies: createDiskCopyRepository(store) }),
+    createDiskCopyReconciler({ ...options, diskCopies }),
+    createVolumeReconciler({ ...options, diskCopies, volumes: createVolumeRepository(store) }),
     createNodeHistoryReconciler({ ...options, histories: createNodeHistoryRepository(store) }),
     createOperationReconciler({
       clock: options.clock,

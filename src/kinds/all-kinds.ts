@@ -7,6 +7,7 @@ import { memberKind, peerKind } from "./network-members.ts";
 import { projectKind } from "./project.ts";
 import { ruleKind } from "./rule.ts";
 import { serviceKind } from "./service.ts";
+import { volumeKind } from "./volume.ts";
 
 /** Each kind comes after those that it uses. */
 export const allKinds: readonly Kind[] = [
@@ -14,6 +15,7 @@ export const allKinds: readonly Kind[] = [
   networkKind,
   ruleKind,
   serviceKind,
+  volumeKind,
   backupTargetKind,
   backupPolicyKind,
 ];

@@ -8,7 +8,7 @@
  */
 import type { DescField, DescMessage, DescMethod, DescService, Message, MessageInitShape } from "@bufbuild/protobuf";
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
-import type { Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
+import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Right } from "#model/access/principal.ts";
 import type { Usage } from "#model/quota.ts";
 import type { Node } from "#model/cluster/node.ts";
@@ -51,6 +51,9 @@ export type Field =
   | ChoiceField
   | TermsField
   | WordsField;
+
+/** In place of the project of a deleted object that can still be restored. No request can name it. */
+export const TRASH = ".trash";
 
 export interface ObjectName {
   readonly kind: string;
@@ -96,6 +99,7 @@ export interface KindView {
   usageOf(project: string): Usage;
   /** IDs of placed VMs with published ports whose numbers are fixed. */
   readonly publishingVmIds: ReadonlySet<string>;
+  node(nodeId: string): Node | undefined;
   nodes(): readonly Node[];
   /** In the order of their names, from the first name after `after`. */
   vmsByName(project: string, after?: string): IteratorObject<Vm>;
@@ -138,6 +142,13 @@ interface KindRules<T extends KindMessage> {
    */
   assign?(object: ObjectOf<T>, view: KindView): InitOf<T["assigned"]>;
   claims?(object: ObjectOf<T>): readonly Claim[];
+  /** What it counts towards the quotas of its project. */
+  usage?(spec: SpecOf<T>): Usage;
+  /**
+   * What remains of an object that a user deletes: nothing, or an object in the project `TRASH`.
+   * @throws BlixardError to refuse the request
+   */
+  remains?(object: ObjectOf<T>, change: Change): ObjectOf<T> | undefined;
   /** Computes the part `status` for get, list and watch. */
   status?(object: ObjectOf<T>, view: KindView): InitOf<T["status"]>;
   /** Columns of lists, after the name. */
@@ -153,6 +164,8 @@ interface KindRules<T extends KindMessage> {
     /** If true, every node needs the whole group. */
     isEverywhere?(object: ObjectOf<T>): boolean;
   };
+  /** Instead of `delivery`: only these nodes get the object. */
+  deliverTo?(object: ObjectOf<T>): readonly string[];
 }
 
 export interface KindDeclaration<T extends KindMessage> extends KindRules<T> {

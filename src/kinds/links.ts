@@ -1,5 +1,5 @@
 /** What ties an object or a VM to others: what it uses, and the unique values that it holds. Pure. */
-import type { Claim, Kind, ObjectName, ObjectOf } from "./kind.ts";
+import { type Claim, type Kind, type ObjectName, type ObjectOf, TRASH } from "./kind.ts";
 import { projectKind } from "./project.ts";
 
 export interface UsedObject extends ObjectName {
@@ -25,6 +25,6 @@ export function usesOf(kind: Kind, project: string, spec: ObjectOf["spec"]): rea
 }
 
 export function linksOf(kind: Kind, object: ObjectOf | undefined): Links {
-  if (object === undefined) return noLinks;
+  if (object === undefined || object.metadata.project === TRASH) return noLinks;
   return { uses: usesOf(kind, object.metadata.project, object.spec), claims: kind.claims?.(object) ?? [] };
 }

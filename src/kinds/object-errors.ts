@@ -55,7 +55,10 @@ export function objectInUse(object: ObjectName, users: ReadonlyMap<string, Objec
   const rest = users.size > named.length ? ` and ${users.size - named.length} more` : "";
   const relation = object.kind === projectKind.name ? "still has" : "is used by";
   return new BlixardError("OBJECT_IN_USE", `${describeObject(object)} ${relation} ${named.join(", ")}${rest}`, {
-    hint: `Delete ${users.size === 1 ? "it" : "them"} first.`,
+    hint:
+      object.kind === "volume"
+        ? `Detach it first: ${commandFor(object, `detach ${object.name} --wait`)}.`
+        : `Delete ${users.size === 1 ? "it" : "them"} first.`,
   });
 }
 

@@ -100,16 +100,22 @@ export function planUpdate<T extends KindMessage>(
   return { before, after: complete(view, kind, { ...before, metadata: next, spec: { ...spec, ...unknown } }) };
 }
 
-/** @throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, OBJECT_CHANGED, OBJECT_IN_USE */
-export function planDelete<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectPlan<T> {
+/** @throws BlixardError INVALID_ARGUMENT, OBJECT_NOT_FOUND, OBJECT_CHANGED, OBJECT_IN_USE; errors of `remains` */
+export function planDelete<T extends KindMessage>(
+  view: KindView,
+  kind: Kind<T>,
+  target: ObjectTarget,
+  change: Change,
+): ObjectPlan<T> {
   const before = findGeneration(view, kind, target);
   const name = nameOf(kind, before);
   if (name.name === kind.builtIn) {
     throw invalid("name", `the ${nounOf(kind.name)} ${name.name} always exists`, "Delete the objects in it instead.");
   }
+  const after = kind.remains?.(before, change);
   const users = view.usersOf(name);
   if (users.size > 0) throw objectInUse(name, users);
-  return { before, after: undefined };
+  return { before, after };
 }
 
 function findGeneration<T extends KindMessage>(view: KindView, kind: Kind<T>, target: ObjectTarget): ObjectOf<T> {

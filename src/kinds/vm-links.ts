@@ -1,12 +1,15 @@
-/** What ties a VM to objects: its project, its network, and its address in it. Pure. */
+/** What ties a VM to objects: its project, its volumes, its network, and its address in it. Pure. */
 import type { VmIntent } from "#model/vm/vm.ts";
 import type { KindView } from "./kind.ts";
 import { type Links, noLinks, useOfProject } from "./links.ts";
 import { claimOfAddress, findNetwork, planAddress, useOfNetwork } from "./network.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { volumeKind } from "./volume.ts";
 
 /** What the links of a VM follow from. An apply has this before the VM exists. */
 interface LinkedVm extends Pick<VmIntent, "project" | "pending" | "networkAddress"> {
-  readonly spec: Pick<VmIntent["spec"], "network">;
+  readonly spec: Pick<VmIntent["spec"], "network" | "volumes" | "disks">;
 }
 
 /** The network of pending settings counts too, so that it still exists when the VM starts in it. */
@@ -16,9 +19,18 @@ export function linksOfVm(intent: LinkedVm | undefined): Links {
   const networks = [spec.network, pending?.spec.network].flatMap((network) =>
     network?.kind === "private" ? [{ ...useOfNetwork(network.network), project }] : [],
   );
+  // A volume stays with the VM until it is detached.
+  const volumes = [...new Set([...spec.volumes.map(splitVolume), ...volumeDisksOf(spec)].map(({ name }) => name))];
   return {
-    uses: [useOfProject(project), ...networks],
-    claims: networkAddress === undefined ? [] : [claimOfAddress(networkAddress.networkId, networkAddress.address)],
+    uses: [
+      useOfProject(project),
+      ...networks,
+      ...volumes.map((name) => ({ kind: volumeKind.name, project, name, field: "spec.volumes" })),
+    ],
+    claims: [
+      ...(networkAddress === undefined ? [] : [claimOfAddress(networkAddress.networkId, networkAddress.address)]),
+      ...volumes.map((name) => ({ scope: `volume of ${project}`, value: name, description: `volume ${name}` })),
+    ],
   };
 }
 

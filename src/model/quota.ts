@@ -5,6 +5,7 @@ import type { VmShare } from "./cluster/node.ts";
 import { resourcesOf } from "./cluster/vm-resources.ts";
 import type { ImageManifest } from "./image/image.ts";
 import type { VmIntent, VmSettings } from "./vm/vm.ts";
+import { volumeDisksOf } from "./vm/vm-volumes.ts";
 
 export type Usage = VmShare;
 export type Resource = keyof Usage;
@@ -49,13 +50,15 @@ export function grows(growth: Usage): boolean {
 }
 
 /**
- * A VM holds this until it is deleted, whether it runs or not, so it can always start. Every copy of its disks counts.
+ * A VM holds this until it is deleted, whether it runs or not, so it can always start. Every copy of its disks counts,
+ * but for those that its volumes count themselves.
  * While settings are pending, the larger value counts.
  */
 export function usageOfVm(vm: Pick<VmIntent, "spec" | "imageDiskBytes" | "pending">): Usage {
   const usageOf = (settings: Pick<VmSettings, "spec" | "imageDiskBytes">): Usage => {
     const { vcpus, memoryBytes, diskBytes } = resourcesOf(settings);
-    return { vmCount: 1, vcpus, memoryBytes, diskBytes: diskBytes * settings.spec.diskCopies };
+    const ofVolumes = volumeDisksOf(settings.spec).reduce((sum, disk) => sum + disk.sizeBytes * disk.volume.copies, 0);
+    return { vmCount: 1, vcpus, memoryBytes, diskBytes: diskBytes * settings.spec.diskCopies - ofVolumes };
   };
   return vm.pending === undefined ? usageOf(vm) : combine(usageOf(vm), usageOf(vm.pending), Math.max);
 }

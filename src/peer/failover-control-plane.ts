@@ -89,6 +89,7 @@ export function createFailoverControlPlane(options: FailoverControlPlaneOptions)
     },
     reportStatus: (report, signal) => call((controlPlane) => controlPlane.reportStatus(report, signal)),
     endMigration: (vmId, epoch, end) => call((controlPlane) => controlPlane.endMigration(vmId, epoch, end)),
+    changeVolume: (change) => call((controlPlane) => controlPlane.changeVolume(change)),
     changeDiskCopy: (vmId, change) => call((controlPlane) => controlPlane.changeDiskCopy(vmId, change)),
     resolveImage: (name) => read((controlPlane) => controlPlane.resolveImage(name)),
     listImageDeletions: () => read((controlPlane) => controlPlane.listImageDeletions()),

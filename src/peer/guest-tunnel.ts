@@ -9,7 +9,7 @@ import type { PeerNodes } from "#agent/control-plane.ts";
 import { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { KEEP_ALIVE } from "#base/keep-alive.ts";
-import { translateRpcErrors } from "#wire/rpc-error.ts";
+import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import { savedMachineToMessage } from "#wire/template-codec.ts";
 import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
 import type { PeerConnections } from "./peer-connections.ts";
@@ -34,6 +34,14 @@ export function createPeerNodes(peers: Pick<PeerConnections, "client" | "openTun
       };
       const { receiveGuest } = peers.client(MachineService, toAddress);
       await translateRpcErrors(() => receiveGuest(request, { signal, timeoutMs: PREPARATION_TIMEOUT_MS }));
+    },
+    async *readVolume(address, { volumeId, version }, signal) {
+      const { readVolume } = peers.client(MachineService, address);
+      try {
+        for await (const { data } of readVolume({ volumeId, version: BigInt(version) }, { signal })) yield data;
+      } catch (error) {
+        throw fromRpcError(error);
+      }
     },
     async appendLog(vmId, address, piece, signal) {
       const request = { vmId, ...(piece && { piece: logPositionToMessage(piece) }) };

@@ -71,6 +71,11 @@ export function createRemoteControlPlane({ client, instanceId, tracing }: Remote
         const failed = change.kind === "ended" && change.hasFailed === true;
         return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), endReason, failed })).accepted;
       }),
+    changeVolume: (change) =>
+      translateRpcErrors(async () => {
+        const epoch = BigInt("epoch" in change ? change.epoch : 0);
+        return (await client.changeVolume({ ...change, version: BigInt(change.version), epoch })).accepted;
+      }),
     async findLogDestination(vmId) {
       const { kind, address } = await translateRpcErrors(() => client.findLogDestination({ vmId }));
       if (kind === "owner" || kind === "relay") return { kind, address };

@@ -27,6 +27,7 @@ import type {
 import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";
+import type { Volumes } from "./volumes.ts";
 
 export interface RuntimeCapabilities {
   readonly driver: RuntimeDriver;
@@ -119,6 +120,7 @@ export interface Runtime {
   checkCopy(vmId: string, when: "idle" | "start"): Promise<string | undefined>;
   readonly diskSets: DiskSets;
   readonly backups: DiskBackups;
+  readonly volumes: Volumes;
   /** IDs of the VMs that have data here, with or without a machine. */
   keptVmIds(): Promise<readonly string[]>;
   /** Description of a VM's data. Undefined: there is none. */
@@ -165,6 +167,7 @@ export interface DiskSets {
   /** To which life the disks in the VM's directory belong. Undefined: they have no mark. */
   readMark(vmId: string): Promise<SetAsideDisks | undefined>;
   writeMark(vmId: string, mark: SetAsideDisks): Promise<void>;
+  removeMark(vmId: string): Promise<void>;
   /** Whether the VM's directory contains a disk. */
   hasDisks(vmId: string): Promise<boolean>;
   /** Moves the VM's directory away, under a number that is free. The VM must have no machine. */

@@ -12,6 +12,8 @@ import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { enumText } from "./enum-text.ts";
 import { shortDuration, timestampText } from "./time.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { ownDisksOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 
 /** `running` */
 export function stateName(state: VmState | undefined): string {
@@ -149,6 +151,7 @@ function cpuText(wanted: string, given: string): string {
 
 function fieldText(name: VmFieldName, spec: VmSpec): string {
   const [value, field] = [spec[name], vmFields[name]];
+  if (name === "volumes") return volumeDisksOf(spec).map(diskText).join(", ");
   switch (field.kind) {
     case "integer":
       return Number(value) === 0 ? "" : String(Number(value));
@@ -178,10 +181,30 @@ function fieldText(name: VmFieldName, spec: VmSpec): string {
     case "document":
       return "";
     case "disks":
-      return spec.disks.map((disk) => `${disk.name} ${approximateSize(disk.sizeBytes)} ${disk.kind}`).join(", ");
+      return ownDisksOf(spec).map(diskText).join(", ");
     case "network":
       return networkText(spec.network);
   }
+}
+
+const volumeStateTexts = {
+  waiting: "not here yet",
+  arriving: "attaching",
+  attached: "",
+  leaving: "detaching",
+  released: "detaching",
+};
+
+function diskText({ name, sizeBytes, kind, path, volume }: VmDisk): string {
+  const state = volume === undefined ? "" : volumeStateTexts[volume.state];
+  const parts = [
+    name,
+    approximateSize(sizeBytes),
+    volume === undefined && kind,
+    path && `at ${path}`,
+    state && `(${state})`,
+  ];
+  return parts.filter(Boolean).join(" ");
 }
 
 /** `ada@laptop`, or the fingerprint of a key without a comment. */

@@ -38,6 +38,7 @@ export function assignmentFromMessage(
     ...(message.diskCopy === undefined ? {} : { diskCopy: diskCopyFromRecord(message.diskCopy) }),
     ...(message.restoredEpoch === undefined ? {} : { restoredEpoch: Number(message.restoredEpoch) }),
     ...(message.obsoleteDisks.length === 0 ? {} : { obsoleteDisks: message.obsoleteDisks.map(Number) }),
+    ...(message.purgeTime && { purgeTimeMs: timeFromMessage(message.purgeTime) }),
     ...(message.commonCpu === "" ? {} : { commonCpu: message.commonCpu }),
   };
 }
@@ -66,6 +67,7 @@ export function assignmentToMessage(assignment: VmAssignment): AssignmentRecord 
     diskCopy: assignment.diskCopy && diskCopyToRecord(assignment.diskCopy),
     restoredEpoch: assignment.restoredEpoch === undefined ? undefined : BigInt(assignment.restoredEpoch),
     obsoleteDisks: assignment.obsoleteDisks?.map(BigInt) ?? [],
+    purgeTime: assignment.purgeTimeMs === undefined ? undefined : timeToMessage(assignment.purgeTimeMs),
     commonCpu: assignment.commonCpu ?? "",
   });
 }

@@ -39,9 +39,9 @@ export function savedMachineFromMessage(message = create(SavedMachineSchema)): S
 }
 
 function devicesFromMessage(message: GuestDevicesMessage): GuestDevices {
-  const { balloon, generationId, watchdog, networkQueues, vhost, sharedPort } = message;
+  const { balloon, generationId, watchdog, networkQueues, vhost, sharedPort, scsi } = message;
   return keepUnknown(
-    { balloon, generationId, watchdog, networkQueues, vhost, ...(sharedPort && { sharedPort }) },
+    { balloon, generationId, watchdog, networkQueues, vhost, ...(sharedPort && { sharedPort }), ...(scsi && { scsi }) },
     message,
   );
 }

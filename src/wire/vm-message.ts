@@ -12,7 +12,7 @@ import { type Change, ChangeSchema, type Metadata, MetadataSchema } from "#gen/a
 import type { TraceContext } from "#base/trace-context.ts";
 import type { Vm, VmDiskCopy, VmIntent, VmMigration, VmOperation } from "#model/vm/vm.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
-import { needsStop } from "#model/vm/vm-intent.ts";
+import { isBeingDeleted, needsStop } from "#model/vm/vm-intent.ts";
 import { differingFields, findRootChange } from "#model/vm/vm-update.ts";
 import { timeToMessage, traceContextToMessage } from "./common-codec.ts";
 import { desiredVmStateCodec } from "./enum-codec.ts";
@@ -23,6 +23,7 @@ import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import { olderDisksToMessage } from "./older-disks-codec.ts";
+import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 
 export function vmToMessage(vm: Vm): VmMessage {
   return Object.assign(listedVmToMessage(vm), { metadata: metadataOf(vm.intent) });
@@ -38,7 +39,7 @@ export function listedVmToMessage({ intent, placement, status }: Vm): VmMessage 
     project: intent.project,
     name: intent.name,
     spec: vmSpecToReply(intent.spec),
-    desiredState: desiredVmStateCodec.toWire(intent.desiredState),
+    desiredState: desiredVmStateCodec.toWire(isBeingDeleted(intent) ? "deleted" : intent.desiredState),
     generation: BigInt(intent.generation),
     createTime: timeToMessage(intent.createTimeMs),
     // The time is that of the last state that the node has reported, not that of its loss.
@@ -52,6 +53,7 @@ export function listedVmToMessage({ intent, placement, status }: Vm): VmMessage 
     diskCopy: diskCopy && diskCopyToMessage(diskCopy),
     olderDisks: olderDisksOf(placement).map(olderDisksToMessage),
     pending: pendingToMessage(intent),
+    volumesSettled: areVolumesSettled(intent.spec, status),
   });
 }
 
@@ -110,6 +112,7 @@ export function estimateVmBytes({ intent, placement, status }: Vm): number {
   for (const term of [...spec.constraints, ...spec.affinity, ...spec.antiAffinity]) bytes += 4 + 3 * term.length;
   bytes += spec.cpu.length;
   bytes += spec.commandLine.length + spec.hostname.length + spec.disks.length * 40 + status.publishedPorts.length * 40;
+  for (const { path = "", volume } of spec.disks) bytes += 2 * path.length + (volume === undefined ? 0 : 100);
   for (const key of spec.sshKeys) bytes += 4 + 3 * key.length;
   for (const [key, value] of Object.entries(spec.labels)) bytes += 8 + key.length + 3 * value.length;
   bytes += 3 * (status.message.length + (status.lastExit?.detail.length ?? 0));

@@ -7,11 +7,13 @@ import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wk
 import {
   type Disk as DiskMessage,
   DiskSchema,
+  type DiskVolume as DiskVolumeMessage,
+  DiskVolumeSchema,
   type VmNetwork as NetworkMessage,
   type VmSpec as VmSpecMessage,
   VmSpecSchema,
 } from "#gen/api/blixard/v1/vm_pb.ts";
-import type { VmDisk, VmDiskInput } from "#model/vm/vm-disk.ts";
+import { type DiskVolume, diskVolumeStates, type VmDisk, type VmDiskInput } from "#model/vm/vm-disk.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
 import {
   requestFieldName,
@@ -166,6 +168,8 @@ function diskFromMessage(message: DiskMessage): VmDisk {
     name: message.name,
     sizeBytes: Number(message.sizeBytes),
     kind: message.kind.case === "persistent" ? "persistent" : "ephemeral",
+    ...(message.path !== "" && { path: message.path }),
+    ...(message.volume && { volume: volumeFromMessage(message.volume) }),
   };
   const kept = keepUnknown(disk, message);
   return message.kind.value === undefined ? kept : keepUnknown(kept, message.kind.value, "kind");
@@ -176,6 +180,8 @@ function diskToMessage(disk: VmDisk): DiskMessage {
     name: disk.name,
     sizeBytes: BigInt(disk.sizeBytes),
     kind: { case: disk.kind, value: {} },
+    path: disk.path ?? "",
+    volume: disk.volume && volumeToMessage(disk.volume),
   });
   if (message.kind.value !== undefined) restoreUnknown(disk, message.kind.value, "kind");
   return restoreUnknown(disk, message);
@@ -183,5 +189,20 @@ function diskToMessage(disk: VmDisk): DiskMessage {
 
 /** For requests, without validation, which is done by the model. */
 function diskInputFromMessage(disk: DiskMessage): VmDiskInput {
-  return { name: disk.name, sizeBytes: disk.sizeBytes, kind: disk.kind.case };
+  const { name, sizeBytes, kind, path, volume } = disk;
+  return { name, sizeBytes, kind: kind.case, ...(path !== "" && { path }), ...(volume && { volume }) };
+}
+
+function volumeFromMessage(message: DiskVolumeMessage): DiskVolume {
+  const { id, slot, copies } = message;
+  // In a state of a newer version, no guest starts and nothing is done to the file.
+  const state = diskVolumeStates.find((known) => known === message.state) ?? "waiting";
+  const [version, timeMs] = [Number(message.version), Number(message.timeMs)];
+  return keepUnknown({ id, slot, copies, state, version, timeMs }, message);
+}
+
+function volumeToMessage(volume: DiskVolume): DiskVolumeMessage {
+  const { id, slot, copies, state } = volume;
+  const [version, timeMs] = [BigInt(volume.version), BigInt(volume.timeMs)];
+  return restoreUnknown(volume, create(DiskVolumeSchema, { id, slot, copies, state, version, timeMs }));
 }

@@ -17,6 +17,7 @@ import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 
 const document = readFileSync(resolve(import.meta.dirname, "../../docs/reference/api.md"), "utf8");
 
@@ -32,6 +33,7 @@ const services = [
   AccessService,
   ExplainService,
   OrphanService,
+  TrashService,
   TelemetryService,
   Health,
 ];

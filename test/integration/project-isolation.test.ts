@@ -112,6 +112,11 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["TelemetryService/ListTraceRules", nothing],
   ["TelemetryService/CreateTraceRule", aboutVm({ duration: { seconds: 60n } })],
   ["TelemetryService/DeleteTraceRule", ({ ruleId }) => [{ ruleId }]],
+  ["TrashService/ListTrash", nothing],
+  ...withNames("TrashService", "RestoreFromTrash PurgeFromTrash", ({ vm, objects }) => [
+    { item: vm },
+    { item: objects.get("volume") },
+  ]),
   ["OrphanService/ListOrphans", nothing],
   ...withNames("OrphanService", "AdoptOrphan DeleteOrphan", aboutOrphan),
   ["ImageService/ListImages", () => [{}, { pageSize: 1 }]],

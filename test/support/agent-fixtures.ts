@@ -111,6 +111,7 @@ export function createFakeControlPlane(image: ImageManifest = anImage()): FakeCo
     // The VM stays. The assignment says so later.
     endMigration: async () => true,
     changeDiskCopy: async () => true,
+    changeVolume: async () => true,
     findLogDestination: async () => ({ kind: "discard" }),
     listImageDeletions: async () => [],
     listImages: async () => [image],
@@ -218,4 +219,7 @@ export const noPeerNodes: PeerNodes = {
   prepareMigration: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   appendLog: () => Promise.reject(new BlixardError("NODE_UNREACHABLE", "there is no other node")),
   connect: () => () => Promise.reject(new Error("not asked for here")),
+  readVolume() {
+    throw new BlixardError("NODE_UNREACHABLE", "there is no other node");
+  },
 };

@@ -71,7 +71,7 @@ import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
 import type { NodePlanes } from "#network/network-plane.ts";
 import { createVmWriter, type VmWriter } from "#store/writes/vm-writer.ts";
-import { createQuotaGate } from "#store/writes/quota-gate.ts";
+import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { backupServices } from "./no-backups.ts";
 import { openImageStore } from "./image-files.ts";
@@ -79,6 +79,9 @@ import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createObjectDelivery, type ObjectDelivery } from "#control/objects/object-delivery.ts";
+import { createTrash } from "#control/disks/trash.ts";
+import { createTrashRepository } from "#store/repositories/trash-repository.ts";
+import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 
 export interface ApiFixture {
   readonly directory: string;
@@ -126,6 +129,9 @@ export const noMachines: Machines & GuestReceiver = {
   listSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   changeSnapshots: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
   appendLog: async () => [],
+  readVolume: () => {
+    throw new BlixardError("DISK_MISSING", "the volume is not on this node");
+  },
   receiveGuest: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
 };
 
@@ -271,7 +277,7 @@ export async function startApi(
   const server = createApiServer({
     socketPath: join(directory, "run", "api.sock"),
     tcp: { host: "127.0.0.1", port: 0, tokenFile: join(directory, "token"), ...(tls === undefined ? {} : { tls }) },
-    services: createServices({ ...fixture, ...trust, clock, ownAddress, writeVm, delivery }, options),
+    services: createServices({ ...fixture, ...trust, clock, ownAddress, writeVm, withinQuota, delivery }, options),
     telemetry,
     clock,
     projects: () => projectDirectoryOf(cache.snapshot()),
@@ -310,12 +316,14 @@ interface ServiceParts extends Omit<ApiFixture, "server" | "addresses" | "token"
   readonly clock: Clock;
   readonly ownAddress: () => string;
   readonly writeVm: VmWriter;
+  readonly withinQuota: QuotaGate;
 }
 
 /** What `start-server.ts` does for a server, but without other nodes. */
 function createServices(parts: ServiceParts, options: ApiFixtureOptions): ReturnType<typeof createApiServices> {
   const { store, cache, clock, telemetry, vms, nodes, manifests, images, ownAddress, access, membership } = parts;
   const writing = { cache, clock, telemetry, newOperationId: (): string => randomUUID() };
+  const { writeVm, withinQuota } = parts;
   const machines = options.machines ?? noMachines;
   const migrations = createMigrationRepository(store);
   return createApiServices({
@@ -329,12 +337,16 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     migrations: createMigrations({ ...writing, repository: migrations, maximumVmsPerNode: 1000 }),
     objects: createObjectAdmission({
       ...writing,
-      repository: createObjectRepository(store, cache, clock),
+      repository: createObjectRepository(store, cache, clock, withinQuota),
       newObjectId: randomUUID,
     }),
     ...backupServices(store, writing),
+    trash: createTrash({
+      ...writing,
+      repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
+    }),
     applyLocks: createApplyLocks(store, clock),
-    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, parts.writeVm) }),
+    orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, writeVm) }),
     traceRules: createTraceRules({
       ...writing,
       repository: createTraceRuleRepository(store),
@@ -352,6 +364,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
         images: manifests,
         migrations,
         diskCopies: createDiskCopyRepository(store),
+        volumes: createVolumeRepository(store),
         clock,
         objects: parts.delivery,
         portRoutes: createPortRoutes({ cache, clock }),

@@ -115,6 +115,9 @@ function play(goal: VmGoal, world: World): boolean {
     case "receive":
     case "continue":
       return assert.fail("no other node has a part in it");
+    case "follow_volumes":
+    case "await_volume":
+      return assert.fail("it has no volumes");
     case "settle":
       world.observed = settle(
         step.state === undefined ? observed : restStopped(observed, wanted, false, nowMs),

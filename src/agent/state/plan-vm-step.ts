@@ -21,6 +21,8 @@ import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
 import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type VmObservation } from "./vm-observation.ts";
 import { COPY_DAMAGED } from "#model/vm/older-disks.ts";
+import { findAwaitedVolume } from "#model/vm/vm-volumes.ts";
+import { volumesDueAtMs, WAITING_FOR_VOLUME } from "./volume-observation.ts";
 
 export type VmGoal =
   | { readonly kind: "assigned"; readonly assignment: VmAssignment }
@@ -58,6 +60,10 @@ export type VmAction =
   /** Gives the machine the VM's limits: when it is new or was adopted, and when they have changed. */
   | { readonly kind: "limit" }
   | { readonly kind: "delete_older_disks" }
+  /** Does what the states of its volumes ask for: takes, attaches, grows, detaches and releases them. */
+  | { readonly kind: "follow_volumes" }
+  /** Reports that the guest starts only when this volume has arrived. */
+  | { readonly kind: "await_volume"; readonly name: string }
   /** Finds out what data the node has of an orphan, and reports it. */
   | { readonly kind: "keep" };
 
@@ -93,11 +99,29 @@ function planOrphan(observed: VmObservation): VmStep {
 
 /** Limits are applied, and obsolete disks are deleted, when there is nothing else to do. */
 function planAssigned(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
-  const step = planAssignment(assignment, observed, nowMs);
+  const step = planVolumes(planAssignment(assignment, observed, nowMs), assignment, observed, nowMs);
   if (step.kind !== "none" && step.kind !== "wait") return step;
   if (needsLimits(assignment, observed)) return { kind: "limit" };
   const hasObsolete = observed.setAsideDisks.some(({ epoch }) => assignment.obsoleteDisks?.includes(epoch) === true);
   return hasObsolete ? { kind: "delete_older_disks" } : step;
+}
+
+/** Volumes come before a launch, and otherwise when there is nothing else to do. */
+function planVolumes(step: VmStep, assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
+  const { spec, desiredState } = assignment;
+  const isOwner = desiredState !== "deleted" && !isReceiver(assignment) && diskCopyOfKeeper(assignment) === undefined;
+  if (!isOwner || (step.kind !== "launch" && step.kind !== "none" && step.kind !== "wait")) return step;
+  const dueAtMs = volumesDueAtMs(spec, observed);
+  if (dueAtMs !== undefined && dueAtMs <= nowMs) return { kind: "follow_volumes" };
+  if (step.kind === "launch") {
+    const awaited = findAwaitedVolume(spec);
+    if (awaited === undefined) return step;
+    const isReported = observed.reason === WAITING_FOR_VOLUME && observed.observedGeneration === assignment.generation;
+    if (!isReported) return { kind: "await_volume", name: awaited.name };
+    if (dueAtMs === undefined) return { kind: "none", reason: "a volume has not arrived" };
+  }
+  if (dueAtMs === undefined || (step.kind === "wait" && step.untilMs < dueAtMs)) return step;
+  return { kind: "wait", untilMs: dueAtMs, reason: "a volume could not be attached or detached" };
 }
 
 function needsLimits({ spec }: VmAssignment, { machine }: VmObservation): boolean {

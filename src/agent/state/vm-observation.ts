@@ -60,6 +60,17 @@ export type Rest =
   /** It stays stopped until a user starts it. */
   | { readonly kind: "ended"; readonly generation: number };
 
+export interface FollowedVolumes {
+  /** `volumesKeyOf` the spec. */
+  readonly key: string;
+  /** Of the machine that the VM had then. */
+  readonly instanceId: string | undefined;
+  /** What has failed, and is tried again at `retryAtMs`. */
+  readonly problems: readonly string[];
+  readonly failures: number;
+  readonly retryAtMs: number | undefined;
+}
+
 export interface VmObservation {
   readonly state: VmState;
   readonly reason: string;
@@ -95,6 +106,8 @@ export interface VmObservation {
   readonly migrationPauseMs?: number | undefined;
   /** The disks are a copy of those on another node, and are checked again at this time. Undefined: they are not ready. */
   readonly copyCheckAtMs: number | undefined;
+  /** The last time that the node followed the volumes of its assignment. Undefined: this daemon has not done so. */
+  readonly volumes?: FollowedVolumes | undefined;
   /** Disks of the VM's earlier lives on this node. */
   readonly setAsideDisks: readonly SetAsideDisks[];
   readonly removed: boolean;

@@ -66,8 +66,8 @@ export async function removeVm(context: StepContext, { assignment, trace }: Step
   const { diskSets } = runtime;
   const { vmId } = assignment;
   const remove = async (): Promise<void> => {
-    // Otherwise, the VM only leaves this node.
-    const isDeleted = assignment.operationKind === "delete";
+    // Otherwise, the VM only leaves this node, or goes to the trash.
+    const isDeleted = assignment.operationKind === "delete" && assignment.purgeTimeMs === undefined;
     if (!isDeleted) await setDisksAside(diskSets, assignment);
     await runtime.remove(vmId);
     if (isDeleted) for (const { epoch } of await diskSets.list(vmId)) await diskSets.remove(vmId, epoch);

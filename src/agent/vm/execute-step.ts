@@ -28,6 +28,8 @@ import {
 import { copyUnusable } from "../state/copy-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks, deleteOlderDisks, keepCopy, removeVm } from "./disk-steps.ts";
+import { awaitsVolume } from "../state/volume-observation.ts";
+import { followVolumes } from "./volume-steps.ts";
 
 /** @param superseded aborted when the VM should do something else */
 export async function executeStep(
@@ -62,6 +64,12 @@ export async function executeStep(
       return removeVm(context, order);
     case "delete_older_disks":
       return deleteOlderDisks(context, order);
+    case "follow_volumes":
+      return followVolumes(context, order);
+    case "await_volume":
+      return context.vm.observe(
+        awaitsVolume(context.vm.life.observed, order.assignment, step.name, context.environment.clock.now()),
+      );
     case "limit":
       return limit(context, order);
     case "settle":

@@ -24,6 +24,7 @@ import type { VmEnvironment } from "./vm-environment.ts";
 import type { VmImage } from "./vm-image.ts";
 import type { StopPurpose } from "../state/machine-observation.ts";
 import type { StepTrace } from "./vm-operation.ts";
+import { guestSpecOf } from "#model/vm/vm-volumes.ts";
 
 /** The assignment behind a step, and the trace of its span. */
 export interface StepOrder {
@@ -41,7 +42,8 @@ export async function launchMachine(
 ): Promise<Machine> {
   const { clock, freePorts, launches, newInstanceId, runtime, vmTelemetry } = environment;
   const { tracing } = vmTelemetry.telemetry;
-  const { vmId, project, vmName, spec, rootResetTimeMs } = assignment;
+  const { vmId, project, vmName, rootResetTimeMs } = assignment;
+  const spec = guestSpecOf(assignment.spec);
   const queued = { vm: assignment, reason: "launch_slot", parent: boot, startTimeMs: clock.now() } as const;
   const launch = async (both: AbortSignal): Promise<Machine> => {
     const wait = planWaitSpan({ ...queued, endTimeMs: clock.now() });

@@ -19,6 +19,7 @@ export interface VmEnvironment {
   readonly resolveImage: ControlPlane["resolveImage"];
   readonly endMigration: ControlPlane["endMigration"];
   readonly changeDiskCopy: ControlPlane["changeDiskCopy"];
+  readonly changeVolume: ControlPlane["changeVolume"];
   readonly peerNodes: PeerNodes;
   readonly logs: Pick<LogCourier, "leave">;
   readonly services: Pick<NodeServices, "checksOf" | "leave">;

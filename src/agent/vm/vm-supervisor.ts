@@ -42,6 +42,7 @@ import { createVmSignals } from "./vm-signals.ts";
 import { identityOf, olderDiskBytesOf, statusOf, type VmLife } from "./vm-status.ts";
 import { adoptMachine } from "./step-effects.ts";
 import { readSetAsideDisks } from "./disk-steps.ts";
+import { volumesKeyOf } from "#model/vm/vm-volumes.ts";
 
 export interface VmSupervisor {
   readonly vmId: string;
@@ -360,10 +361,11 @@ function isOlder(assignment: VmAssignment, known: VmAssignment): boolean {
   return assignment.generation < known.generation && !isAnotherLife(assignment, known);
 }
 
-/** Limits change without a new generation, and another node can get a part in the VM, or lose it. */
+/** Limits and volumes change without a new generation, and another node can get a part in the VM, or lose it. */
 function isNews(assignment: VmAssignment, before: VmAssignment): boolean {
   if (assignment.generation === before.generation) {
     if (!haveSameLimits(assignment.spec, before.spec)) return true;
+    if (volumesKeyOf(assignment.spec) !== volumesKeyOf(before.spec)) return true;
     if (!isDeepStrictEqual(assignment.migration, before.migration)) return true;
     if (!isDeepStrictEqual(assignment.diskCopy, before.diskCopy)) return true;
     if (!isDeepStrictEqual(assignment.obsoleteDisks, before.obsoleteDisks)) return true;

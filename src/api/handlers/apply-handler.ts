@@ -26,6 +26,7 @@ import { listedVmToMessage } from "#wire/vm-message.ts";
 import { principalOf } from "../call/call.ts";
 import { rulesOf } from "../call/method-rules.ts";
 import { createImageDeletion, type ImageHandlerOptions } from "./image-handler.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 
 export interface ApplyHandlerOptions extends Omit<ImageHandlerOptions, "listCatalog"> {
   readonly admission: VmAdmission;
@@ -52,7 +53,7 @@ export function createApplyHandler(options: ApplyHandlerOptions): ServiceImpl<ty
     const view = cache.snapshot();
     const vms = [
       ...targets.flatMap(({ kind, name, project }) => (kind === "vm" ? (view.findVm(name, project) ?? []) : [])),
-      ...prunedVmIds.flatMap((id) => view.vm(id) ?? []).filter(({ intent }) => intent.desiredState === "deleted"),
+      ...prunedVmIds.flatMap((id) => view.vm(id) ?? []).filter(({ intent }) => isBeingDeleted(intent)),
     ];
     const unsettledVms = await flatMapInTurns(vms.filter(isUnsettled), createTurns(clock, signal), listedVmToMessage);
     const changes = steps.map(({ change }) => change);

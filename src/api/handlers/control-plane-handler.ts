@@ -28,6 +28,9 @@ import { vmStatusRecordFromMessage, vmStatusRecordToMessage } from "#wire/vm-sta
 import { callingNode, callKey } from "../call/call.ts";
 import { toConnectError } from "../call/errors.ts";
 import type { DeliveredObject } from "#kinds/delivered-object.ts";
+import { parseVmReference } from "#model/names.ts";
+import { parseChoice } from "#model/vm/vm-field-kinds.ts";
+import { volumeChangeKinds } from "#model/vm/vm-volumes.ts";
 
 export interface ControlPlaneHandlerOptions {
   /** The same port that this node's own agent uses. */
@@ -124,6 +127,15 @@ export function createControlPlaneHandler({
     async changeDiskCopy({ vmId, epoch, endReason: reason, failed: hasFailed }, context) {
       const change = reason === "" ? ({ kind: "complete" } as const) : ({ kind: "ended", reason, hasFailed } as const);
       return { accepted: await portOf(context).changeDiskCopy(vmId, { ...change, epoch: Number(epoch) }) };
+    },
+    async changeVolume({ volumeId, vmId, ...request }, context) {
+      const kind = parseChoice(request.kind, volumeChangeKinds, "kind") ?? "absent";
+      const file = { volumeId, version: Number(request.version) };
+      const isAboutVm = kind === "taken" || kind === "unplugged";
+      const change = isAboutVm
+        ? { ...file, kind, vmId: parseVmReference(vmId), epoch: Number(request.epoch) }
+        : { ...file, kind };
+      return { accepted: await portOf(context).changeVolume(change) };
     },
     findLogDestination: ({ vmId }, context) => portOf(context).findLogDestination(vmId),
     async resolveImage({ name }, context) {

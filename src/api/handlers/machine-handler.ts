@@ -77,6 +77,9 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
     diagnose: (_request, { signal }) => options.diagnose(signal),
     ping: () => ({ nodeId: options.nodeId, unixTimeMs: options.clock.now() }),
     readChunk: async ({ sha256 }) => ({ data: await images.readChunk(sha256) }),
+    async *readVolume({ volumeId, version }) {
+      for await (const data of machines.readVolume({ volumeId, version: Number(version) })) yield { data };
+    },
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
     readTrace({ traceId }) {
       const trace = traces.trace(traceId);

@@ -6,7 +6,7 @@ import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
 import { maySee } from "#model/access/principal.ts";
 import { parseLabels } from "#model/names.ts";
-import { type Kind, nameOf, type ObjectOf, pathOf, type Verb } from "#kinds/kind.ts";
+import { type Kind, nameOf, type ObjectOf, pathOf, TRASH, type Verb } from "#kinds/kind.ts";
 import type { ObjectCalls, ObjectEvent, ObjectFilter } from "#kinds/object-calls.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
 import { findObject, projectOf, withStatus } from "#kinds/plan-object.ts";
@@ -39,7 +39,8 @@ export function createObjectHandler(
         signal,
       );
       // A status may need what the object uses, which may be gone after a deletion or before a repeated request.
-      const exists = cache.snapshot().objectById(kind, object.metadata.id) !== undefined;
+      const exists =
+        cache.snapshot().objectById(kind, object.metadata.id)?.metadata.project === object.metadata.project;
       return exists ? present(object) : object;
     };
 
@@ -53,6 +54,7 @@ export function createObjectHandler(
     return {
       project,
       matches: ({ metadata }) =>
+        metadata.project !== TRASH &&
         (project === undefined ? maySee(principalOf(values), metadata.project) : metadata.project === project) &&
         labels.every(([key, value]) => metadata.labels[key] === value),
     };

@@ -68,12 +68,12 @@ export function createVmHandler({
   const change =
     (kind: ChangeKind) =>
     async (
-      request: VmRequest & { operationId: string; force?: boolean; fromDisk?: boolean; file?: string },
+      request: VmRequest & { operationId: string; force?: boolean; fromDisk?: boolean; purge?: boolean; file?: string },
       context: HandlerContext,
     ) => {
-      const { vm, force, fromDisk, file = "" } = request;
+      const { vm, force, fromDisk, purge, file = "" } = request;
       const { caller, ...rest } = requestOf(request, context);
-      const input = { vm, force, fromDisk, ...rest, caller: callerWithFile(caller, parseOrigin(file, "file")) };
+      const input = { vm, force, fromDisk, purge, ...rest, caller: callerWithFile(caller, parseOrigin(file, "file")) };
       return { vm: vmToMessage(await admission.changeVm(kind, input, context.signal)) };
     };
 
@@ -134,9 +134,17 @@ export function createVmHandler({
       const request = { vm, node, epoch: Number(epoch), ...requestOf(rest, context) };
       return { vm: vmToMessage(await olderDisks.delete(request, context.signal)) };
     },
-    async updateVm({ vm, spec, removedLabels, expectedNetwork: expected, replaceRootDisk, ...request }, context) {
+    async updateVm({ vm, spec, expectedNetwork: expected, ...request }, context) {
+      const { removedLabels, removedVolumes, replaceRootDisk } = request;
       const expectedNetwork = networkInputFromMessage(expected);
-      const input = { vm, spec: vmSpecInputFromMessage(spec), removedLabels, expectedNetwork, replaceRootDisk };
+      const input = {
+        vm,
+        spec: vmSpecInputFromMessage(spec),
+        removedLabels,
+        removedVolumes,
+        expectedNetwork,
+        replaceRootDisk,
+      };
       return {
         vm: vmToMessage(await admission.updateVm({ ...input, ...requestOf(request, context) }, context.signal)),
       };

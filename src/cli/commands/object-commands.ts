@@ -89,6 +89,7 @@ function updateCommand(kind: Kind): Command {
         Object.entries(specOptions(changeable)).map(([name, each]) => [name, withoutDefault(each)]),
       ),
       ...(values.length > 0 && { reset }),
+      ...(resettable.has("protect") && { unprotect: flag("Allow its deletion again.") }),
       label: labelOption("Label to add or replace."),
       removeLabel: repeated("KEY", "Label to remove.", anyText),
       ...changeOptions,
@@ -103,6 +104,7 @@ function updateCommand(kind: Kind): Command {
       const given: Readonly<Record<string, unknown>> = options;
       const { label, removeLabel: removedLabels, operationId = "" } = options;
       const resetFields = ((given["reset"] ?? []) as readonly string[]).map(fieldOf);
+      if (given["unprotect"] === true) resetFields.push("protect");
       const hasSetting = changeable.some((field) => given[propertyOf(field)] !== undefined);
       if (!hasSetting && label.length + removedLabels.length + resetFields.length === 0)
         usageError("there is nothing to change", `\`blixard ${nounOf(kind.name)} update --help\` shows the settings.`);
@@ -201,8 +203,9 @@ function explainCommand(kind: Kind): Command {
           ? []
           : [{ time: change.time, actor: change.caller, message, traceId: change.trace?.traceId ?? "" }];
       const file = appliedFrom === "" ? "" : `, and was applied from ${appliedFrom}`;
+      const now = (kind.warnings?.(object) ?? []).map((warning) => ` Warning: ${warning}.`).join("");
       const timeline = create(ExplainVmResponseSchema, {
-        summary: `The ${describeObject(nameOf(kind, object))} has generation ${generation}${file}.`,
+        summary: `The ${describeObject(nameOf(kind, object))} has generation ${generation}${file}.${now}`,
         entries: [
           ...entryOf(created, "created it"),
           ...(generation > 1 ? entryOf(updated, "made the last change") : []),

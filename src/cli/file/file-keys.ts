@@ -116,6 +116,7 @@ const diskKeys = {
   name: required(text(), "Name of the disk, which is also its serial number in the guest."),
   size: required(sizeKind(diskSizeLimits), "Size of the disk."),
   persistent: withDefault(boolean, false, "Keep the disk and its content on its node."),
+  path: optional(text(), "Where a container image mounts it."),
 } as const;
 const diskRows = tableList(diskKeys, { noun: "disk", maximumItems: MAXIMUM_DISKS });
 
@@ -130,22 +131,23 @@ const disksValue: FileValue = {
         name: { type: "string", description: diskKeys.name.description },
         size: { ...sizeSchema, description: diskKeys.size.description },
         persistent: { type: "boolean", description: diskKeys.persistent.description },
+        path: { type: "string", description: diskKeys.path.description },
       },
       required: ["name", "size"],
       additionalProperties: false,
     },
   },
   write(disks: readonly VmDisk[]) {
-    const rows = disks.map(({ name, sizeBytes, kind }) => {
+    const rows = disks.map(({ name, sizeBytes, kind, path }) => {
       const persistent = kind === "persistent" ? ", persistent = true" : "";
-      return `{ name = ${quote(name)}, size = ${quote(formatSize(sizeBytes))}${persistent} }`;
+      return `{ name = ${quote(name)}, size = ${quote(formatSize(sizeBytes))}${persistent}${path === undefined ? "" : `, path = ${quote(path)}`} }`;
     });
     return `[${rows.join(", ")}]`;
   },
 };
 
-function diskOf({ name, sizeBytes, persistent }: ObjectOf<typeof diskKeys>): VmDisk {
-  return { name, sizeBytes, kind: persistent ? "persistent" : "ephemeral" };
+function diskOf({ name, sizeBytes, persistent, path }: ObjectOf<typeof diskKeys>): VmDisk {
+  return { name, sizeBytes, kind: persistent ? "persistent" : "ephemeral", ...(path !== undefined && { path }) };
 }
 
 type PlainField = Field | Exclude<VmField, { readonly kind: "network" }>;

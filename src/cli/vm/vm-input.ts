@@ -49,10 +49,11 @@ export function parseDisk(text: string): VmDisk | undefined {
   const name = values.get("name");
   const sizeBytes = parseSize(values.get("size") ?? "");
   const known =
-    parts.every((part) => /^(name=|size=|(persistent|ephemeral)$)/.test(part)) && values.size === parts.length;
+    parts.every((part) => /^(name=|size=|path=|(persistent|ephemeral)$)/.test(part)) && values.size === parts.length;
   if (name === undefined || name === "" || sizeBytes === undefined || !known) return undefined;
   if (values.has("persistent") && values.has("ephemeral")) return undefined;
-  return { name, sizeBytes, kind: values.has("persistent") ? "persistent" : "ephemeral" };
+  const path = values.get("path");
+  return { name, sizeBytes, kind: values.has("persistent") ? "persistent" : "ephemeral", ...(path && { path }) };
 }
 
 /** Public keys from a text, or from the file that it names. @throws BlixardError USAGE */

@@ -117,10 +117,13 @@ function optionsOf(name: VmFieldName, field: Exclude<VmField, { readonly kind: "
       return single(option(placeholder ?? "FILE", description, readUserData, { complete: "file" }));
     case "disks":
       return {
-        ...single(repeated("SPEC", `${description} Write name=NAME,size=SIZE[,persistent].`, diskOf)),
+        ...single(repeated("SPEC", `${description} Write name=NAME,size=SIZE[,persistent][,path=PATH].`, diskOf)),
         read: (values) => nonEmpty(values[property]),
       };
     default:
+      if (name === "protect")
+        return { ...single(flag(`${field.summary}.`)), read: ({ protect }) => protect === true || undefined };
+      if (name === "volumes") return single({ ...fieldOption(field), complete: { kind: "volume" } });
       if (name !== "environment") return single(fieldOption(field));
       return {
         ...single(repeatedByKey(placeholder ?? "", description, anyText, hints)),
@@ -165,7 +168,8 @@ function portsOf(text: string) {
 }
 
 function diskOf(text: string) {
-  const disk = parseDisk(text) ?? usageError(`"${text}" is not a disk`, "Write name=NAME,size=SIZE[,persistent].");
+  const disk =
+    parseDisk(text) ?? usageError(`"${text}" is not a disk`, "Write name=NAME,size=SIZE[,persistent][,path=PATH].");
   const size = text.split(",").find((part) => part.startsWith("size=")) ?? text;
   requireWithin(diskSizeLimits, disk.sizeBytes, size, formatSize);
   return disk;

@@ -11,7 +11,7 @@ import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import type { VmFieldName } from "#model/vm/vm-fields.ts";
-import { wantedSettings } from "#model/vm/vm-intent.ts";
+import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import { decideVmSpec, MAXIMUM_COUNT, parseVmSpecValues } from "#model/vm/vm-spec.ts";
 import { differingFields } from "#model/vm/vm-update.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -27,7 +27,7 @@ export async function exportProject(
 ): Promise<readonly Declaration[]> {
   const prefix = isOneOfMany && project !== DEFAULT_PROJECT ? `${project}.` : "";
   const vms = view.vmsByName(project).map(({ intent }) => ({ ...intent, ...wantedSettings(intent) }));
-  const kept = vms.filter(({ desiredState, restoreJobId }) => desiredState !== "deleted" && !restoreJobId).toArray();
+  const kept = vms.filter((intent) => !isBeingDeleted(intent) && !intent.restoreJobId).toArray();
   const imageOf = (vm: VmIntent): ImageManifest | undefined => view.images.get(imageOfVm(vm))?.value;
   // Also the shared ones that its VMs use, because another cluster may lack them.
   const own = view.images.values().flatMap(({ value }) => (value.project === project ? [value] : []));

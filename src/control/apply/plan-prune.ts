@@ -1,7 +1,7 @@
 /** Finds what an earlier apply of the same files has created, and what they no longer declare. Changes nothing. */
 import type { ApplyHeader } from "#gen/api/blixard/v1/apply_pb.ts";
 import { create } from "@bufbuild/protobuf";
-import { ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
+import { ChangeSchema, ObjectReferenceSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { allKinds, kindNamed } from "#kinds/all-kinds.ts";
 import { nameOf, type ObjectName, pathOf } from "#kinds/kind.ts";
@@ -14,6 +14,9 @@ import { type ProjectObject, qualifiedName } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
+import { dataOf, isEmpty, volumeKind } from "#kinds/volume.ts";
+import { isBeingDeleted, requireUnprotected } from "#model/vm/vm-intent.ts";
+import { withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 
 /** Values of `appliedFrom`: `set shop`, or a name and a location such as `shop.toml#0123456789ab`. */
 export interface ApplySet {
@@ -61,9 +64,9 @@ function findOtherCheckouts(
   const created = new Map<string, Set<string>>();
   for (const project of new Set(targets.map((target) => target.project))) {
     for (const { intent } of view.vmsByName(project)) {
-      const { appliedFrom = "", desiredState } = intent;
+      const { appliedFrom = "" } = intent;
       if (appliedFrom === here) return [];
-      if (appliedFrom.startsWith(`${name}#`) && desiredState !== "deleted")
+      if (appliedFrom.startsWith(`${name}#`) && !isBeingDeleted(intent))
         created.getOrInsertComputed(appliedFrom, () => new Set()).add(seriesOf(intent));
     }
   }
@@ -129,7 +132,7 @@ export function findPruned({ view, targets, principal }: Planning, set: ApplySet
     .filter((object) => set.all.has(object.appliedFrom) && !targets.has(pathOf(object)));
 }
 
-/** @throws BlixardError DISK_WOULD_BE_LOST, OBJECT_IN_USE, PERMISSION_DENIED */
+/** @throws BlixardError DELETION_PROTECTED, DISK_WOULD_BE_LOST, OBJECT_IN_USE, PERMISSION_DENIED */
 export function planDeletion(
   planning: Planning,
   object: StoredObject,
@@ -153,24 +156,35 @@ export function planDeletion(
   if (kind === undefined)
     return [stepFor("delete", object, (writers, _request, signal) => writers.deleteImage(object, signal))];
   planning.authorize(kind, "delete", object.project);
-  const named = { name: object.name, generation: view.object(kind, object.project, object.name)?.metadata.generation };
+  const found = view.object(kind, object.project, object.name);
+  // Refuses what is protected.
+  if (found !== undefined) kind.remains?.(found, create(ChangeSchema));
+  const volume = kind.name === volumeKind.name ? view.object(volumeKind, object.project, object.name) : undefined;
+  const lostDisks = volume === undefined || isEmpty(dataOf(volume)) ? [] : [object.name];
+  if (lostDisks.length > 0 && !deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);
+  const named = { name: object.name, generation: found?.metadata.generation };
   return [
-    stepFor("delete", object, ({ objects }, request, signal) => objects.delete(kind, { ...request, ...named }, signal)),
+    stepFor(
+      "delete",
+      object,
+      ({ objects }, request, signal) => objects.delete(kind, { ...request, ...named }, signal),
+      {
+        lostDisks,
+      },
+    ),
   ];
 }
 
 function planVmDeletion(object: ObjectName, { intent }: Vm, deleteDisks: boolean): readonly Step[] {
-  const { id, spec, imageDiskBytes, desiredState } = intent;
-  if (desiredState === "deleted") return [];
+  const { id, spec, imageDiskBytes } = withoutVolumeDisks(intent);
+  if (isBeingDeleted(intent)) return [];
+  requireUnprotected(intent);
   const lostDisks = [
     ...(imageDiskBytes > 0 && spec.rootDisk === "persistent" ? ["root"] : []),
     ...spec.disks.filter(({ kind }) => kind === "persistent").map(({ name }) => name),
   ];
   if (lostDisks.length > 0 && !deleteDisks) {
-    const message = `--prune would delete ${describeObject(object)} with its persistent disks: ${lostDisks.join(", ")}`;
-    throw new BlixardError("DISK_WOULD_BE_LOST", message, {
-      hint: "Declare it again. To accept the loss, add --delete-disks.",
-    });
+    throw wouldLoseData(`${describeObject(object)} with its persistent disks: ${lostDisks.join(", ")}`);
   }
   return [
     stepFor("delete", object, ({ vms }, request, signal) => vms.changeVm("delete", { ...request, vm: id }, signal), {
@@ -179,10 +193,16 @@ function planVmDeletion(object: ObjectName, { intent }: Vm, deleteDisks: boolean
   ];
 }
 
+function wouldLoseData(what: string): BlixardError {
+  return new BlixardError("DISK_WOULD_BE_LOST", `--prune would delete ${what}`, {
+    hint: "Declare it again. To accept the loss, add --delete-disks.",
+  });
+}
+
 /** Without VMs that are being deleted. */
 function usersOf(view: StoreView, object: ObjectName): readonly ObjectName[] {
   const { kind, project } = object;
-  const isLeaving = (vm: Vm | undefined): boolean => vm?.intent.desiredState === "deleted";
+  const isLeaving = (vm: Vm | undefined): boolean => vm !== undefined && isBeingDeleted(vm.intent);
   if (kind === projectKind.name)
     return objectsIn(view, project).filter((each) => each.kind !== kind && !isLeaving(each.vm));
   if (kindNamed(kind) !== undefined)

@@ -20,10 +20,10 @@ import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-im
 import { invalid } from "#model/names.ts";
 import type { Vm, VmIntent, VmSettings, VmSpec } from "#model/vm/vm.ts";
 import { requestFieldName, type VmFieldName, type VmSpecValues } from "#model/vm/vm-fields.ts";
-import { wantedSettings } from "#model/vm/vm-intent.ts";
+import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
 import { fixedPortsOf } from "#model/vm/vm-network.ts";
 import { decideVmSpec, guestAgentOf, secretFields, type VmSpecInput } from "#model/vm/vm-spec.ts";
-import { costOf, differingFields, findRootChange } from "#model/vm/vm-update.ts";
+import { costOf, differingFields, findRootChange, hasDataOnRoot } from "#model/vm/vm-update.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { createPortClaims, publisherOfService } from "../scheduler/port-claims.ts";
@@ -33,6 +33,10 @@ import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
 import { createQuotaCheck } from "./plan-quotas.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
+import { volumeKind } from "#kinds/volume.ts";
+import { requireFreeVolume } from "#kinds/volume-changes.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 
 /** What all VMs of one declaration have in common. */
 interface Wanted {
@@ -74,11 +78,24 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
 
   /** A network must have addresses for all its new VMs. */
   function claimAddress(target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
-    const vm = { id: before?.id ?? vmIdOf(pathOf(target)), project: target.project, spec };
+    const vm = { id: before?.id ?? vmIdOf(pathOf(target)), project: target.project, spec: { ...spec, volumes: [] } };
     const { network } = spec;
     // A network that is missing here is declared, and has a problem of its own.
     if (network.kind !== "private" || !planning.planned.object(networkKind, vm.project, network.network)) return;
     planning.claim({ ...target, id: vm.id }, noLinks, linksOfVm(withAddress(planning.planned, before, vm)));
+  }
+
+  /** One apply does not move a volume between VMs: the first one may still have it when the second is written. */
+  function claimVolumes(target: Target, before: VmIntent | undefined, { spec }: VmSettings): void {
+    const { project } = target;
+    const { claims } = linksOfVm({ project, spec });
+    const held = new Set(linksOfVm(before).claims.map(({ description }) => description));
+    for (const { name } of spec.volumes.map(splitVolume)) {
+      const volume = view.object(volumeKind, project, name);
+      if (volume !== undefined && !held.has(`volume ${name}`)) requireFreeVolume(view, volume);
+    }
+    const added = claims.filter(({ description }) => !held.has(description));
+    planning.claim({ ...target, id: before?.id ?? vmIdOf(pathOf(target)) }, noLinks, { uses: [], claims: added });
   }
 
   function planCreation(target: Target, { declared, input, values, image, settings }: Wanted): Step {
@@ -87,6 +104,7 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
     requireHostAccess(principal, values.network);
     requireQuota(target, undefined, settings);
     claimAddress(target, undefined, settings);
+    claimVolumes(target, undefined, settings);
     const { template, stopped, secretReferences } = declared;
     const vm = {
       name: target.name,
@@ -101,7 +119,7 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
 
   function planChange(target: Target, vm: Vm, wanted: Wanted): Step | undefined {
     const { intent } = vm;
-    if (intent.desiredState === "deleted") throw stateConflict("update", vm);
+    if (isBeingDeleted(intent)) throw stateConflict("update", vm);
     const { declared, input, values, image, settings, differences } = wanted;
     const before = wantedSettings(intent);
     const changed = differences.getOrInsertComputed(before.spec, () => differingFields(before.spec, settings.spec));
@@ -111,7 +129,8 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
     if (changed.length > 0) {
       requireHostAccess(principal, values.network, before.spec.network);
       claimAddress(target, intent, settings);
-      if (image === undefined) planSettings(intent, settings, { replaceRootDisk, timeMs });
+      claimVolumes(target, intent, settings);
+      if (image === undefined) planSettings(withoutVolumeDisks(intent), settings, { replaceRootDisk, timeMs });
       requireQuota(
         target,
         intent,
@@ -188,9 +207,10 @@ function guessSettings(
 }
 
 function losesRootDisk(intent: VmIntent, next: VmSettings): boolean {
-  const hasData = intent.imageDiskBytes > 0 && intent.spec.rootDisk === "persistent";
   return (
-    hasData && findRootChange(intent, next) !== undefined && findRootChange(wantedSettings(intent), next) !== undefined
+    hasDataOnRoot(intent) &&
+    findRootChange(intent, next) !== undefined &&
+    findRootChange(wantedSettings(intent), next) !== undefined
   );
 }
 

@@ -25,6 +25,7 @@ import { createNodeGateway } from "./node-gateway.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { createPortRoutes } from "./port-routes.ts";
 import { createObjectDelivery } from "../objects/object-delivery.ts";
+import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 
 /** @param arrival changes reach the cache only afterwards */
 async function aStore(context: TestContext, arrival?: Promise<void>) {
@@ -57,6 +58,7 @@ async function aStore(context: TestContext, arrival?: Promise<void>) {
       images: createImageRepository(store),
       migrations: createMigrationRepository(store),
       diskCopies: createDiskCopyRepository(store),
+      volumes: createVolumeRepository(store),
       clock,
       objects: createObjectDelivery({ store, cache, clock }),
       portRoutes: createPortRoutes({ cache, clock }),

@@ -28,6 +28,9 @@ import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { planLogDestination } from "./plan-log-destination.ts";
 import type { PortRoutes } from "./port-routes.ts";
 import type { ObjectDelivery } from "../objects/object-delivery.ts";
+import { nameOf } from "#kinds/kind.ts";
+import { volumeKind } from "#kinds/volume.ts";
+import type { VolumeRepository } from "#store/repositories/volume-repository.ts";
 
 export interface NodeGatewayOptions {
   readonly nodeId: string;
@@ -39,6 +42,7 @@ export interface NodeGatewayOptions {
   readonly images: Pick<ImageRepository, "get" | "list" | "deletions">;
   readonly migrations: Pick<MigrationRepository, "end">;
   readonly diskCopies: Pick<DiskCopyRepository, "change">;
+  readonly volumes: Pick<VolumeRepository, "change">;
   readonly objects: Pick<ObjectDelivery, "watch">;
   readonly portRoutes: Pick<PortRoutes, "watch">;
   readonly clock: Pick<Clock, "now">;
@@ -167,6 +171,10 @@ export function createNodeGateway(options: NodeGatewayOptions): ControlPlane {
     async changeDiskCopy(vmId, change) {
       if (change.kind === "complete") requireReportedDisks(cache.snapshot(), vmId, change.epoch);
       return diskCopies.change({ vmId, nodeId, change, timeMs: clock.now() });
+    },
+    async changeVolume(change) {
+      const volume = cache.snapshot().objectById(volumeKind, change.volumeId);
+      return volume !== undefined && options.volumes.change(nameOf(volumeKind, volume), nodeId, change);
     },
     findLogDestination: async (vmId) => planLogDestination(cache.snapshot(), vmId, nodeId),
     async resolveImage(name) {

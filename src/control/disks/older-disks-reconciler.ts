@@ -43,7 +43,7 @@ export function createOlderDisksReconciler(options: OlderDisksReconcilerOptions)
         const message = `the copy of VM ${vm.value.name} is unusable; the VM goes back to its disks on ${placement.nodeId}`;
         telemetry.logger.warn(message, { "blixard.vm.id": vm.value.id });
       }
-      const deletions = await flatMapInTurns(all, turns, (vmId) => planDeletions(view(), vmId));
+      const deletions = await flatMapInTurns(all, turns, (vmId) => planDeletions(view(), vmId, clock.now()));
       return joinOutcomes([
         outcomeOfBatch("changed", changed),
         outcomeOfBatch("released", await assignments.apply(term, deletions)),

@@ -11,6 +11,7 @@ import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts
 import { createPlacementPlanner, type PlacementPlanner } from "../scheduler/plan-placements.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import { damageOf } from "./plan-older-disks.ts";
+import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 
 export type DiskCopyPlan =
   | { readonly kind: "none" }
@@ -56,6 +57,7 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     if (status.state !== "running" || currentMigration(placement) !== undefined) return NONE;
     // Until it has restarted, its guest may have other disks than its settings say.
     if (status.observedRestartGeneration < intent.restartGeneration) return NONE;
+    if (!areVolumesSettled(intent.spec, status)) return NONE;
     const decision = plannerFor(view, from).place(pendingOf(view, intent));
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return NONE;

@@ -20,6 +20,7 @@ import type { AssignmentWrite } from "#store/repositories/assignment-repository.
 import type { PlacementWrite } from "#store/repositories/placement-repository.ts";
 import { commonCpuOf } from "../scheduler/common-cpu.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 
 export interface PlacedVm {
   readonly vm: Versioned<VmIntent>;
@@ -53,7 +54,7 @@ export function planPlacement(view: StoreView, vmId: string, timeMs: number): Pl
 }
 
 /** Assignments that tell nodes which disks they may delete. */
-export function planDeletions(view: StoreView, vmId: string): readonly AssignmentWrite[] {
+export function planDeletions(view: StoreView, vmId: string, timeMs: number): readonly AssignmentWrite[] {
   const vm = view.intents.get(vmId);
   const isDeleted = vm === undefined || vm.value.desiredState === "deleted";
   const placement = isDeleted ? undefined : view.placements.get(vmId)?.value;
@@ -63,6 +64,8 @@ export function planDeletions(view: StoreView, vmId: string): readonly Assignmen
     const previous = view.assignment(nodeId, vmId);
     // Only this assignment shows that a user has deleted the VM, and not that the store has forgotten it.
     if (previous === undefined || (isDeleted && previous.value.desiredState !== "deleted")) return [];
+    // They are in the trash.
+    if (isDeleted && timeMs < (previous.value.purgeTimeMs ?? 0)) return [];
     const obsolete = obsoleteDisks(placement, report);
     if (obsolete.every((epoch) => previous.value.obsoleteDisks?.includes(epoch) === true)) return [];
     return { nodeId, vm, previous, assignment: { ...previous.value, obsoleteDisks: obsolete } };
@@ -109,8 +112,10 @@ export function planRestore(
 export function whyNotRestorable(
   view: StoreView,
   { intent, placement }: Vm,
-  { nodeId }: OlderDisks,
+  { nodeId, timeMs }: OlderDisks,
 ): string | undefined {
+  const later = volumeDisksOf(intent.spec).find(({ volume }) => volume.state === "attached" && volume.timeMs > timeMs);
+  if (later !== undefined) return `they are from before volume ${later.name} was attached, so detach it first`;
   const node = view.node(nodeId);
   if (node?.alive !== true) return `${nodeId} does not answer`;
   const isReserved = nodeId === placement?.nodeId || nodeId === completeDiskCopy(placement)?.toNodeId;

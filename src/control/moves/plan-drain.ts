@@ -15,7 +15,7 @@ import { CANCELLED, currentMigration, GUEST_SENT } from "#model/vm/vm-migration.
 import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { isSuspended } from "../vm/operation-legality.ts";
+import { isSuspended } from "#model/vm/vm-intent.ts";
 import { type MigrationRequest, planMigration } from "./plan-migration.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { type PlacementDecision, planPlacements } from "../scheduler/plan-placements.ts";

@@ -15,6 +15,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
+import { requireSettledVolumes } from "../vm/operation-legality.ts";
 
 export interface MigrationRequest {
   /** Undefined: the node on which the VM fits best. */
@@ -94,6 +95,7 @@ function requireMovable(view: StoreView, vm: Vm): Node {
   }
   const isAsWanted = status.observedGeneration === intent.generation && intent.desiredState === "running";
   if (node === undefined || status.state !== "running" || !isAsWanted) throw notReady(vm);
+  requireSettledVolumes("migrate", vm);
   if (status.snapshots.length > 0) {
     throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} has snapshots, which cannot move`, {
       field: "vm",

@@ -116,7 +116,8 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
     },
     update: (kind, input, signal) =>
       accept("update", kind, input, signal, (view, change) => planUpdate(view, kind, input, change)),
-    delete: (kind, input, signal) => accept("delete", kind, input, signal, (view) => planDelete(view, kind, input)),
+    delete: (kind, input, signal) =>
+      accept("delete", kind, input, signal, (view, change) => planDelete(view, kind, input, change)),
   };
 }
 

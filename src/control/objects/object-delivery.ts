@@ -40,6 +40,11 @@ interface Item extends DeliveredObject {
   readonly isEverywhere: boolean;
 }
 
+/** An object that names its nodes itself. */
+interface AddressedObject extends DeliveredObject {
+  readonly nodeIds: readonly string[];
+}
+
 interface Watcher {
   readonly nodeId: string;
   groups: ReadonlySet<string>;
@@ -52,8 +57,10 @@ const NODES = "nodes";
 
 export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDelivery {
   const { store, cache, clock, kinds = { stored: allKinds, derived: derivedKinds } } = options;
-  const stored = kinds.stored.filter(({ delivery }) => delivery !== undefined);
+  const stored = kinds.stored.filter((kind) => kind.delivery !== undefined || kind.deliverTo !== undefined);
+  const grouped = stored.filter(({ delivery }) => delivery !== undefined);
   const items = new Map<string, Item>();
+  const addressed = new Map<string, AddressedObject>();
   const itemsOfGroup = new Map<string, Set<Item>>();
   const itemsEverywhere = new Set<Item>();
   const watchers = new Set<Watcher>();
@@ -82,6 +89,11 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
 
   function refreshObject(kind: Kind, id: string): void {
     const object = cache.snapshot().objectById(kind, id);
+    if (kind.deliverTo !== undefined) {
+      const value = object && toBinary(kind.schema, object);
+      const nodeIds = object === undefined ? [] : kind.deliverTo(object);
+      return setAddressed(addressed, watchers, { kind: kind.name, id, value, nodeIds });
+    }
     if (object === undefined || kind.delivery === undefined) return setItem(kind.name, id, undefined);
     const group = pathOf({ ...kind.delivery.group(object), project: object.metadata.project });
     const isEverywhere = kind.delivery.isEverywhere?.(object) === true;
@@ -120,7 +132,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
 
   function groupsOfVm(vmId: string): readonly string[] {
     const paths = [...cache.snapshot().pathsUsedBy(vmId)];
-    return paths.filter((path) => stored.some(({ name }) => path.startsWith(`${name}/`)));
+    return paths.filter((path) => grouped.some(({ name }) => path.startsWith(`${name}/`)));
   }
 
   const groupsEverywhere = (): ReadonlySet<string> => new Set(itemsEverywhere.values().map(({ group }) => group));
@@ -153,8 +165,17 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
         .map(({ id }) => id),
     ];
     const objects = stored.flatMap((kind) => {
+      const sent = () =>
+        addressed
+          .values()
+          .filter((each) => each.kind === kind.name)
+          .map(({ id }) => id);
       const ids = everything
-        ? [...known((item) => item.kind === kind.name), ...view.objects(kind).map(({ metadata }) => metadata.id)]
+        ? [
+            ...known((item) => item.kind === kind.name),
+            ...sent(),
+            ...view.objects(kind).map(({ metadata }) => metadata.id),
+          ]
         : (objectIds.get(kind.name) ?? []);
       return [...new Set(ids)].map((id) => ({ kind, id }));
     });
@@ -210,6 +231,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
     try {
       watchers.add(watcher);
       setGroups(watcher, neededGroups(nodeId));
+      for (const object of addressed.values()) if (object.nodeIds.includes(nodeId)) queue(watcher, object, true);
       yield take(true);
       while (!signal.aborted) {
         await watcher.wake.wait(signal);
@@ -224,7 +246,19 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
   return { watch, follow };
 }
 
-function queue({ pending }: Watcher, { kind, id, value }: Item, isNeeded: boolean): void {
+function setAddressed(all: Map<string, AddressedObject>, watchers: Iterable<Watcher>, object: AddressedObject): void {
+  const [key, { nodeIds }] = [keyOf(object), object];
+  const before = all.get(key);
+  if (nodeIds.length === 0) all.delete(key);
+  else all.set(key, object);
+  if (isSameValue(before?.value, object.value) || (before === undefined && nodeIds.length === 0)) return;
+  for (const watcher of watchers) {
+    const isNeeded = nodeIds.includes(watcher.nodeId);
+    if (isNeeded || before?.nodeIds.includes(watcher.nodeId) === true) queue(watcher, object, isNeeded);
+  }
+}
+
+function queue({ pending }: Watcher, { kind, id, value }: DeliveredObject, isNeeded: boolean): void {
   pending.set(keyOf({ kind, id }), { kind, id, value: isNeeded ? value : undefined });
 }
 

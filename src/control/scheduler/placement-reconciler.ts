@@ -102,8 +102,8 @@ export function createPlacementReconciler(options: PlacementReconcilerOptions): 
 
   return {
     name: "placement",
-    // A VM may wait for the port of a service.
-    kinds: ["service"],
+    // A VM may wait for the port of a service, or for the space of a volume.
+    kinds: ["service", "volume"],
     termEnded() {
       termStartMs = undefined;
       examined = undefined;

@@ -11,6 +11,9 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { MAXIMUM_NAMED_VMS, type PendingVm, type SchedulableNode } from "./nodes-and-vms.ts";
 import type { PlacementSnapshot } from "./plan-placements.ts";
 import { type PortPublisher, publisherOfService } from "./port-claims.ts";
+import { nameOf } from "#kinds/kind.ts";
+import { completeFilesOf, dataOf, volumeKind } from "#kinds/volume.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 
 /** @param leaving VMs that will leave their nodes */
 export function placementSnapshot(
@@ -33,6 +36,7 @@ function neighbourOf(view: StoreView, { id, project, spec }: VmIntent): readonly
 }
 
 function nodesOf(view: StoreView): readonly SchedulableNode[] {
+  const volumeBytes = detachedVolumeBytes(view);
   return view.nodes().map((node) => {
     const { id, capacity, cordoned, labels, hostAddresses, processor, tunnel, noTunnelReason } = node;
     const { vmCount, stopped, vcpus, memoryBytes, diskBytes } = view.allocation(id);
@@ -47,10 +51,31 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
       tunnel,
       noTunnelReason,
       vmCount,
-      allocated: { vcpus, memoryBytes, diskBytes },
+      allocated: { vcpus, memoryBytes, diskBytes: diskBytes + (volumeBytes.get(id) ?? 0) },
       stopped: { ...stopped, vmNames: (project) => stoppedVmNames(view, id, project) },
     };
   });
+}
+
+/** By node. A volume that a VM uses counts as one of the VM's disks. */
+function detachedVolumeBytes(view: StoreView): ReadonlyMap<string, number> {
+  const bytes = new Map<string, number>();
+  for (const volume of view.objects(volumeKind)) {
+    if (view.usersOf(nameOf(volumeKind, volume)).size > 0) continue;
+    for (const { nodeId, state } of dataOf(volume).files) {
+      if (state !== "obsolete") bytes.set(nodeId, (bytes.get(nodeId) ?? 0) + Number(volume.spec.sizeBytes));
+    }
+  }
+  return bytes;
+}
+
+/** Those of its largest volume that has data. */
+function nodesWithVolumes(view: StoreView, { spec }: VmIntent): readonly string[] | undefined {
+  return volumeDisksOf(spec)
+    .toSorted((left, right) => right.sizeBytes - left.sizeBytes)
+    .flatMap(({ volume }) => view.objectById(volumeKind, volume.id) ?? [])
+    .map((volume) => completeFilesOf(dataOf(volume)).map(({ nodeId }) => nodeId))
+    .find((nodeIds) => nodeIds.length > 0);
 }
 
 /** Only the first few, because a refusal names no more. Few nodes are asked for them. */
@@ -81,6 +106,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     cpu: intent.spec.cpu,
     network: privateNetworkOf(view, intent),
     reservedNodeId,
+    preferredNodeIds: nodesWithVolumes(view, intent),
     leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter(isLeaving),
   };
 }

@@ -17,12 +17,14 @@ export function planAssignment(intent: VmIntent, cause: TraceContext | undefined
     cause,
     origin: intent.origin,
     operationId: operation.operationId,
-    operationKind: operation.kind,
+    // Nothing may be deleted before its volumes are safe.
+    operationKind: intent.isReleasingVolumes === true ? "stop" : operation.kind,
     operationTimeMs: operation.timeMs,
     imageDigest: intent.imageDigest,
     ...(intent.isImageShared ? { isImageShared: true } : {}),
     imageDiskBytes: intent.imageDiskBytes,
     ...(intent.rootResetTimeMs !== undefined && { rootResetTimeMs: intent.rootResetTimeMs }),
+    ...(intent.desiredState === "deleted" && intent.purgeTimeMs !== undefined && { purgeTimeMs: intent.purgeTimeMs }),
     epoch,
   };
 }

@@ -75,7 +75,8 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
       const takenPort = ports.findTaken(vm);
       if (takenPort !== undefined) return refuse(vm, [{ nodeId: "", reason: "port_taken", message: takenPort }]);
       const fit = fitOf(vm);
-      const { best, choiceCount } = chooseRoom(rooms, fit, vm.rules.placement);
+      const { best: usual, choiceCount } = chooseRoom(rooms, fit, vm.rules.placement);
+      const best = findPreferred(rooms, fit, vm) ?? usual;
       const room = rooms[best];
       if (room === undefined) return refuse(vm, (fit.explanation ??= explainRefusals(rooms, fit.refusals, vm)));
       const passedOver =
@@ -91,6 +92,12 @@ export function createPlacementPlanner(snapshot: PlacementSnapshot): PlacementPl
       return { vmId: vm.vmId, nodeId: room.id, refusals: [], candidateCount, choiceCount, passedOver };
     },
   };
+}
+
+function findPreferred(rooms: readonly Room[], { shares }: Fit, { preferredNodeIds }: PendingVm): number | undefined {
+  return preferredNodeIds
+    ?.map((nodeId) => rooms.findIndex(({ id }) => id === nodeId))
+    .find((index) => !Number.isNaN(shares[index] ?? Number.NaN));
 }
 
 /** Returns the index of the best node, or -1. */

@@ -34,6 +34,7 @@ import {
   type ReconcilePass,
   type Reconciler,
 } from "../loop/reconciler.ts";
+import { ownDisksOf, volumeDisksOf, volumesKeyOf } from "#model/vm/vm-volumes.ts";
 
 export interface AssignmentReconcilerOptions {
   readonly assignments: AssignmentRepository;
@@ -98,18 +99,27 @@ function planRewrite(view: StoreView, vmId: string): readonly AssignmentWrite[] 
   const previous = view.assignment(nodeId, vmId);
   // The VM is leaving this node. Its next node gets the current request.
   if (previous?.value.desiredState === "deleted" && view.node(nodeId)?.draining === true) return [];
-  if (previous !== undefined && !isBehind(previous, vm)) return planNewLimits(nodeId, vm, previous);
+  if (previous !== undefined && !isBehind(previous, vm)) return planLiveSettings(nodeId, vm, previous);
   const assignment = planAssignment(vm.value, newestOperation(vm.value).trace, placement.epoch);
   const { diskCopy, restoredEpoch } = placement;
   const cpu = commonCpuOf(view, vm.value.spec, nodeId);
   return [{ nodeId, vm, previous, assignment: { ...assignment, ...cpu, diskCopy, restoredEpoch } }];
 }
 
-/** Limits change without a new generation. The rest stays, so that the node completes the operation that it has. */
-function planNewLimits(nodeId: string, vm: Versioned<VmIntent>, previous: Versioned<VmAssignment>): AssignmentWrite[] {
+/** Limits and volumes change without a new generation. The rest stays, so that the node completes the operation that it has. */
+function planLiveSettings(
+  nodeId: string,
+  vm: Versioned<VmIntent>,
+  previous: Versioned<VmAssignment>,
+): AssignmentWrite[] {
   const { spec } = previous.value;
-  if (haveSameLimits(spec, vm.value.spec)) return [];
-  return [{ nodeId, vm, previous, assignment: { ...previous.value, spec: { ...spec, ...limitsOf(vm.value.spec) } } }];
+  const wanted = vm.value.spec;
+  const hasOtherVolumes = volumesKeyOf(spec) !== volumesKeyOf(wanted);
+  if (haveSameLimits(spec, wanted) && !hasOtherVolumes) return [];
+  const { volumes, diskCopies, onNodeLoss } = wanted;
+  const disks = [...ownDisksOf(spec), ...volumeDisksOf(wanted)];
+  const next = { ...spec, ...limitsOf(wanted), ...(hasOtherVolumes && { volumes, disks, diskCopies, onNodeLoss }) };
+  return [{ nodeId, vm, previous, assignment: { ...previous.value, spec: next } }];
 }
 
 function isBehind({ value }: Versioned<VmAssignment>, vm: Versioned<VmIntent>): boolean {

@@ -51,7 +51,7 @@ function settledNodes(view: StoreView, vmId: string): readonly string[] {
     const isWaitedFor = isRecalled && !view.hasNothingOf(nodeId, vmId);
     const isGone = view.node(nodeId)?.removed ?? true;
     const isOrphan = view.status(nodeId, vmId)?.value.orphan !== undefined;
-    return nodeId === placedOn || isGone || !(isWaitedFor || isOrphan);
+    return (nodeId === placedOn && !isInTrash(view, nodeId, vmId)) || isGone || !(isWaitedFor || isOrphan);
   });
 }
 
@@ -66,5 +66,11 @@ function isDue(view: StoreView, vmId: string): boolean {
   // A removed node will not report any more.
   const node = view.node(nodeId);
   if (node === undefined || (node.removed && !node.alive)) return true;
-  return view.hasNothingOf(nodeId, vmId);
+  return view.hasNothingOf(nodeId, vmId) || isInTrash(view, nodeId, vmId);
+}
+
+/** The node has set the disks aside, and its assignment outlives the VM (`disks/trash.ts`). */
+function isInTrash(view: StoreView, nodeId: string, vmId: string): boolean {
+  const isKept = [view.intents.get(vmId), view.assignment(nodeId, vmId)].every((each) => each?.value.purgeTimeMs);
+  return isKept && view.hasRemoved(nodeId, vmId) && !view.hasNothingOf(nodeId, vmId);
 }

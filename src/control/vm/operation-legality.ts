@@ -1,8 +1,8 @@
 /** Decides whether an operation is possible in the VM's current state, and what to do otherwise. Pure. */
 import { BlixardError } from "#base/errors.ts";
-import { mayBeSuspended } from "#model/vm/vm-intent.ts";
-import { newestOperation } from "../scheduler/plan-assignment.ts";
-import { SUSPENDED, type Vm, type VmIntent, type VmOperationKind, type VmState } from "#model/vm/vm.ts";
+import { isBeingDeleted, isSuspended } from "#model/vm/vm-intent.ts";
+import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
+import type { Vm, VmIntent, VmOperationKind, VmState } from "#model/vm/vm.ts";
 
 /** Sets the desired state. */
 export type ChangeKind = Exclude<VmOperationKind, "create" | "adopt" | "update">;
@@ -15,12 +15,13 @@ export type ChangeKind = Exclude<VmOperationKind, "create" | "adopt" | "update">
  */
 export function checkOperation(kind: ChangeKind, vm: Vm, fromDisk = false): void {
   if (kind !== "delete") refuseWhileRestored(kind, vm.intent);
-  if (vm.intent.desiredState === "deleted" && kind !== "delete") throw stateConflict(kind, vm);
+  if (isBeingDeleted(vm.intent) && kind !== "delete") throw stateConflict(kind, vm);
   if (kind === "pause" && !(isIn(vm, "running") || vm.intent.desiredState === "paused")) throw stateConflict(kind, vm);
   const needsMemory = kind === "suspend" || kind === "resume";
   if (needsMemory && vm.intent.desiredState === "stopped" && !isSuspended(vm)) throw stateConflict(kind, vm);
   const mayBeSaved = isIn(vm, "running") || isIn(vm, "paused") || isSuspended(vm);
   if (kind === "suspend" && !mayBeSaved) throw stateConflict(kind, vm);
+  if (kind === "suspend" && !isSuspended(vm)) requireSettledVolumes(kind, vm);
   const isHalted = !fromDisk && (isIn(vm, "paused") || vm.intent.desiredState === "paused");
   if (kind === "resume" && !isHalted && !isSuspended(vm)) throw stateConflict(kind, vm);
 }
@@ -34,9 +35,18 @@ export function refuseWhileRestored(verb: string, { name, restoreJobId }: VmInte
   });
 }
 
+/** A saved or moved guest must find the disks that it had. @throws BlixardError VM_STATE_CONFLICT */
+export function requireSettledVolumes(verb: string, { intent, status }: Vm): void {
+  if (areVolumesSettled(intent.spec, status)) return;
+  throw new BlixardError("VM_STATE_CONFLICT", `cannot ${verb} VM ${intent.name}: its volumes are changing`, {
+    field: "vm",
+    hint: "Try again when that is done. `blixard volume list` shows their states.",
+  });
+}
+
 export function stateConflict(kind: ChangeKind | "update", vm: Vm, cause?: unknown): BlixardError {
   const { name } = vm.intent;
-  const deleting = vm.intent.desiredState === "deleted";
+  const deleting = isBeingDeleted(vm.intent);
   const state = deleting ? "being deleted" : vm.status.state;
   return new BlixardError("VM_STATE_CONFLICT", `cannot ${kind} VM ${name}: it is ${state}`, {
     field: "vm",
@@ -71,11 +81,6 @@ function hintFor(kind: ChangeKind | "update", name: string, state: VmState): str
     case "paused":
       return `Only a running VM can be ${done}; wait until it runs: blixard vm watch ${name}`;
   }
-}
-
-/** Also while the node still saves its memory. */
-export function isSuspended({ intent, status }: Vm): boolean {
-  return mayBeSuspended(intent) && (newestOperation(intent).kind === "suspend" || status.reason === SUSPENDED);
 }
 
 function isIn(vm: Vm, state: VmState): boolean {

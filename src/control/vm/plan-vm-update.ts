@@ -16,6 +16,7 @@ import {
   applyVmChanges,
   differingFields,
   findRootChange,
+  hasDataOnRoot,
   refuseFixedFields,
   requireGrowth,
   requireKeptDisks,
@@ -24,15 +25,26 @@ import {
 import { requestFieldName, vmFieldEntries, vmFields, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import { needsStop, type UpdatedSettings, wantedSettings } from "#model/vm/vm-intent.ts";
+import {
+  isBeingDeleted,
+  isStopped,
+  isSuspended,
+  needsStop,
+  type UpdatedSettings,
+  wantedSettings,
+} from "#model/vm/vm-intent.ts";
 import type { ImageManifest } from "#model/image/image.ts";
 import { diskBytesOfImage, fitToImage } from "#model/image/vm-from-image.ts";
 import { invalid } from "#model/names.ts";
-import { type ChangeKind, isSuspended, stateConflict } from "./operation-legality.ts";
+import { type ChangeKind, stateConflict } from "./operation-legality.ts";
 import { checkUserData } from "./user-data.ts";
 import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
 import type { SchedulableNode } from "../scheduler/nodes-and-vms.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
+import { withVolumes } from "#kinds/volume-changes.ts";
+import { volumeKind } from "#kinds/volume.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
+import { withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 
 /** The whole spec after the changes. @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT */
 export function mergeVmChanges(intent: VmIntent, changes: VmChanges, image: ImageManifest): VmSpecValues {
@@ -56,8 +68,9 @@ const immediateFields = vmFieldEntries.flatMap(([name, { change }]) => (change =
 
 /** @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT, DISK_WOULD_BE_LOST */
 export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): UpdatedSettings {
-  const { intent, placement } = vm;
-  if (intent.desiredState === "deleted") throw stateConflict("update", vm);
+  const { placement } = vm;
+  const intent = withoutVolumeDisks(vm.intent);
+  if (isBeingDeleted(intent)) throw stateConflict("update", vm);
   const { values, image } = wanted;
   if (image.guest !== undefined && values.image !== intent.spec.image) {
     const hint = "Use an image, or create another VM from the template.";
@@ -67,7 +80,7 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
   // A VM without a node does not run, and is placed with its new settings.
   if (placement?.nodeId === undefined) return { ...next, pending: undefined };
   const changed = differingFields(wantedSettings(intent).spec, next.spec);
-  if (changed.some((name) => name !== "labels")) requirePossibleOnNode(view, vm, next);
+  if (changed.some((name) => name !== "labels" && name !== "protect")) requirePossibleOnNode(view, vm, next);
   const waits = differingFields(intent.spec, next.spec).some((name) => !immediateFields.includes(name));
   if (!waits) return { ...next, pending: undefined };
   // Pending settings stay pending, because the start checks them again.
@@ -95,7 +108,7 @@ export function planSettings(
     return { ...next, rootResetTimeMs: intent.rootResetTimeMs };
   }
   const isAccepted = replaceRootDisk || (intent.pending !== undefined && !findRootChange(intent.pending, next));
-  if (!isAccepted && intent.imageDiskBytes > 0 && intent.spec.rootDisk === "persistent") {
+  if (!isAccepted && hasDataOnRoot(intent)) {
     const message = `with another value of "${vmFields[field].title}", VM ${intent.name} gets a new root disk, and loses the content of its present one`;
     throw new BlixardError("DISK_WOULD_BE_LOST", message, {
       field: `spec.${requestFieldName(field)}`,
@@ -130,7 +143,11 @@ function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings): void 
   if (status.snapshots.length > 0 && mayStartElsewhere(next.spec)) throw wouldLoseSnapshots(vm);
   if (status.snapshots.length > 0 && findRootChange(intent, next) !== undefined) throw hasRootSnapshots(vm);
   const nodeIds = [placement?.nodeId, currentDiskCopy(placement)?.toNodeId].filter((id) => id !== undefined);
-  for (const nodeId of nodeIds) requireRoom(view, { ...intent, ...next }, nodeId);
+  // An apply asks before it has created the volumes that it declares.
+  const volumes = next.spec.volumes.filter((text) => view.object(volumeKind, intent.project, splitVolume(text).name));
+  const wanted = { ...intent, ...next, spec: { ...next.spec, volumes }, beforeVolumes: next.beforeVolumes };
+  const { spec } = withVolumes(view, intent, { ...wanted, pending: undefined });
+  for (const nodeId of nodeIds) requireRoom(view, { ...intent, ...next, spec }, nodeId);
 }
 
 /** The update would otherwise undo a change that its caller has not seen. */
@@ -143,13 +160,6 @@ function requireExpectedNetwork(intent: VmIntent, { expectedNetwork }: VmChanges
     field: "expectedNetwork",
     hint: `This update has changed nothing. Check the network with \`blixard vm get ${name}\`, then repeat the update.`,
   });
-}
-
-/** The node itself has reported that no guest runs or is suspended, and none is about to start. */
-function isStopped(vm: Vm): boolean {
-  const { intent, status } = vm;
-  const staysStopped = intent.desiredState === "stopped" && status.observedGeneration >= intent.generation;
-  return status.state === "stopped" && staysStopped && !isSuspended(vm);
 }
 
 function hasRootSnapshots({ intent: { name }, status: { snapshots } }: Vm): BlixardError {

@@ -44,6 +44,8 @@ export interface ChangeVmInput extends Request {
   readonly vm: string;
   /** For stop, restart and delete: without a graceful shutdown. Default false. */
   readonly force?: boolean | undefined;
+  /** For delete: its disks do not go to the trash. Default false. */
+  readonly purge?: boolean | undefined;
   /** For resume: only if the VM is suspended. Default false. */
   readonly fromDisk?: boolean | undefined;
 }
@@ -131,7 +133,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
       try {
         return await vms.changeIntent(
           reference,
-          { ...operation, force: input.force === true },
+          { ...operation, force: input.force === true, purge: input.purge },
           { ...found, admit: accept },
         );
       } catch (error) {
@@ -141,7 +143,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
   }
 
   async function updateVm(input: UpdateVmInput, signal?: AbortSignal): Promise<Vm> {
-    const { spec, removedLabels, replaceRootDisk = false, isWhole = false } = input;
+    const { spec, removedLabels, removedVolumes, replaceRootDisk = false, isWhole = false } = input;
     const named = spec.image ? parseImageName(spec.image, "spec.image") : undefined;
     const found =
       named === undefined
@@ -165,8 +167,13 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     };
     const placementOf = (vmId: string) => cache.snapshot().placements.get(vmId);
     // The expected network is left out, because a repeated command reads the result of its first attempt.
-    return operate("update", input, { spec, removedLabels }, signal, (reference, operation, known, requestDigest) =>
-      vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),
+    return operate(
+      "update",
+      input,
+      { spec, removedLabels, removedVolumes },
+      signal,
+      (reference, operation, known, requestDigest) =>
+        vms.updateSettings(reference, { operation, requestDigest, plan, placementOf, imageOf }, known),
     );
   }
 

@@ -22,7 +22,7 @@ import type { ClusterLink } from "../cluster/cluster-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
 import { observePeers } from "../telemetry/observe-peers.ts";
-import { followNetworks } from "./follow-networks.ts";
+import { followDelivered } from "./follow-delivered.ts";
 import { preparePortForwarding } from "./start-port-forwarding.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
@@ -52,7 +52,7 @@ export async function startAgent(
     images,
     controlPlane: link.controlPlane,
     onGrant,
-    services: followNetworks(environment, link, networks, lifecycle),
+    services: followDelivered(environment, link, { plane: networks, files: runtime.volumes }, lifecycle),
     peerNodes: createPeerNodes(link.peers),
     freePorts: async (wanted) => ports?.makeWay(wanted),
     clock,

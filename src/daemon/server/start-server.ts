@@ -73,6 +73,9 @@ import { type ServerTrust, startTrust } from "./start-trust.ts";
 import { createCardinalityReader } from "../telemetry/telemetry-inspection.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
+import { createTrash } from "#control/disks/trash.ts";
+import { createTrashRepository } from "#store/repositories/trash-repository.ts";
+import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 
 export interface ServerOptions extends ServerLifecycles {
   readonly link: ClusterLink;
@@ -158,6 +161,7 @@ function createControlPlanes(
     images: createImageRepository(store),
     migrations: createMigrationRepository(store),
     diskCopies: createDiskCopyRepository(store),
+    volumes: createVolumeRepository(store),
   };
   const shared = { ...repositories, ...streams, clock, cache, turns: createTurns(clock) };
   return (nodeId, instanceId) => createNodeGateway({ ...shared, nodeId, instanceId });
@@ -207,13 +211,17 @@ function createServices(
     olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
     objects: createObjectAdmission({
       ...writing,
-      repository: createObjectRepository(store, cache, clock),
+      repository: createObjectRepository(store, cache, clock, withinQuota),
       newObjectId: randomUUID,
       checks: { [backupTargetKind.name]: backups.checkTarget },
     }),
     backups: backups.requests,
     nodeBackups: backups.nodes,
     localBackups: node.backups,
+    trash: createTrash({
+      ...writing,
+      repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
+    }),
     applyLocks: createApplyLocks(store, clock),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, writeVm) }),
     traceRules: createTraceRules({

@@ -133,6 +133,7 @@ export const attributes = {
   "blixard.vm.stop_forced": { type: "boolean", brief: "Whether the guest was stopped by force." },
   "blixard.vm.memory_state": { type: "string", brief: "Source of the memory value.", values: ["resident","guest_used","guest_available"] },
   "blixard.vm.published_ports": { type: "string", brief: "Ports published on the host, as `host:port->guest port/protocol`, joined by commas." },
+  "blixard.volume.name": { type: "string", brief: "Name of the volume." },
   baggage: { type: "string", brief: "Baggage entry with this key, if the configuration lists it (`observability.context.baggage_attributes`). Never on metrics.", template: true },
   "db.system.name": { type: "string", brief: "The database, which is `etcd`." },
   "db.operation.name": { type: "string", brief: "Operation on the store.", values: ["range","put","delete_range","txn","compact","watch","lease_grant","lease_revoke","lease_keep_alive","lease_time_to_live","status","member_list","defragment","alarm"] },

@@ -2102,6 +2102,34 @@ export const vmUsageAge = {
   seriesLimit: 50000,
 } as const;
 
+/** Size of a volume, as a guest sees it. Only the leader reports it. */
+export const volumeSize = {
+  name: "blixard.volume.size",
+  prometheusName: "blixard_volume_size_bytes",
+  instrument: "gauge",
+  unit: "By",
+  valueType: "int",
+  brief: "Size of a volume, as a guest sees it. Only the leader reports it.",
+  attributes: {
+    "blixard.volume.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** How many of a volume's copies are incomplete, or on nodes that do not answer. Only the leader reports it. */
+export const volumeCopyMissing = {
+  name: "blixard.volume.copy.missing",
+  prometheusName: "blixard_volume_copy_missing",
+  instrument: "gauge",
+  unit: "{copy}",
+  valueType: "int",
+  brief: "How many of a volume's copies are incomplete, or on nodes that do not answer. Only the leader reports it.",
+  attributes: {
+    "blixard.volume.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** Duration of database client operations. */
 export const dbClientOperationDuration = {
   name: "db.client.operation.duration",

@@ -27,6 +27,7 @@ import { storeContainerArchive } from "./container-archive.ts";
 import { type PreparedLayer, prepareLayers } from "./container-layers.ts";
 import { type ConvertOptions, toQcow2 } from "./convert-disk.ts";
 import { runTool } from "./run-tool.ts";
+import { MKE2FS_CONFIG } from "#model/image/mke2fs-config.ts";
 
 const NAME = "image";
 const TIMEOUT_MS = 1_800_000;
@@ -39,22 +40,6 @@ const FIRST_REAL_TIME_SIGNAL = 34;
 const LAST_SIGNAL = 64;
 const UNKNOWN_USER = "Its USER is not in its /etc/passwd or /etc/group. Create the user in the image, or use a number.";
 const AGAIN = "Save it again, and compare its checksum with that of its source.";
-
-/**
- * Replaces the host's settings. They may enable features that the guest's kernel lacks, or `inline_data`, which cuts
- * sparse files (findings/mke2fs-cuts-sparse-files.sh). The guest needs blocks of 4 KiB to grow the file system.
- */
-const MKE2FS_CONFIG = `[defaults]
-base_features = sparse_super,large_file,filetype,resize_inode,dir_index,ext_attr
-default_mntopts = acl,user_xattr
-enable_periodic_fsck = 0
-blocksize = 4096
-inode_size = 256
-[fs_types]
-ext4 = {
-features = has_journal,extent,huge_file,flex_bg,metadata_csum,64bit,dir_nlink,extra_isize
-}
-`;
 
 /** @throws BlixardError IMAGE_INVALID; errors of `source` and `runTool`; the signal's reason */
 export async function* convertOciArchive(

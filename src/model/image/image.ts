@@ -80,6 +80,8 @@ export interface GuestDevices {
   readonly watchdog: boolean;
   /** Pairs of queues of its network interface. */
   readonly networkQueues: number;
+  /** The controller to which volumes are attached. */
+  readonly scsi?: boolean;
   /** The host's kernel serves these queues, with fewer features than QEMU. */
   readonly vhost: boolean;
   /** Its agent's port also carries ssh. Otherwise, an earlier version started it, with a shell script as its agent. */

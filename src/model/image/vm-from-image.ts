@@ -12,7 +12,13 @@ import { templateNotFound } from "../not-found.ts";
 import { SHARED } from "../project.ts";
 import type { VmIntent, VmSettings } from "../vm/vm.ts";
 import type { VmSpecValues } from "../vm/vm-fields.ts";
-import { completeVmSpec, parseVmSpecValues, refuseHoldWithCopies, type VmSpecInput } from "../vm/vm-spec.ts";
+import {
+  completeVmSpec,
+  parseVmSpecValues,
+  refuseHoldWithCopies,
+  refuseRestartWithVolumes,
+  type VmSpecInput,
+} from "../vm/vm-spec.ts";
 import { requireSingleValues } from "../vm/vm-update.ts";
 import { type ImageManifest, isContainerImage, minimumMemoryBytesOf } from "./image.ts";
 import { checkFitsTemplate, fillFromTemplate } from "./template.ts";
@@ -57,6 +63,7 @@ export function parseNewVmSpec(
   if (image !== undefined && guest === undefined && template !== "") throw templateNotFound(template, "template", true);
   const values = parseVmSpecValues(guest === undefined ? named : fillFromTemplate(named, guest));
   refuseHoldWithCopies(spec, values.diskCopies);
+  refuseRestartWithVolumes(values);
   requireSingleValues(values.environment);
   return values;
 }

@@ -1,4 +1,4 @@
-/** Additional disks of a VM's spec. */
+/** Additional disks of a VM's spec, and the volumes that it names. */
 import { describe, invalid } from "../names.ts";
 import { parseChoice, parseSizeWithin } from "./vm-field-kinds.ts";
 
@@ -6,6 +6,24 @@ export interface VmDisk {
   readonly name: string;
   readonly sizeBytes: number;
   readonly kind: "ephemeral" | "persistent";
+  /** Where a container image mounts it. */
+  readonly path?: string | undefined;
+  /** The server has added this disk for a volume. See `vm-volumes.ts`. */
+  readonly volume?: DiskVolume | undefined;
+}
+
+export const diskVolumeStates = ["waiting", "arriving", "attached", "leaving", "released"] as const;
+
+export interface DiskVolume {
+  readonly id: string;
+  /** Its SCSI target, which stays the same while other volumes come and go. */
+  readonly slot: number;
+  readonly copies: number;
+  readonly state: (typeof diskVolumeStates)[number];
+  /** Of the volume when it began to arrive. 0: it was empty. */
+  readonly version: number;
+  /** When it began to arrive or to leave. It identifies that attempt, and is the version with which the volume leaves. */
+  readonly timeMs: number;
 }
 
 export interface VmDiskInput {
@@ -13,8 +31,12 @@ export interface VmDiskInput {
   readonly sizeBytes?: number | bigint | undefined;
   /** "ephemeral" (default) or "persistent". */
   readonly kind?: string | undefined;
+  readonly path?: string | undefined;
+  /** If present, the disk is ignored, so a caller can send back a spec that it has read. */
+  readonly volume?: unknown;
 }
 
+/** Together with volumes. */
 export const MAXIMUM_DISKS = 8;
 export const diskSizeLimits = { minimum: 1024 ** 2, maximum: 16 * 1024 ** 4, multipleOf: 1024 ** 2 } as const;
 
@@ -22,13 +44,18 @@ export const diskSizeLimits = { minimum: 1024 ** 2, maximum: 16 * 1024 ** 4, mul
 const DISK_NAME = /^[a-z][a-z0-9-]{0,19}$/;
 /** Serial numbers of the image's disk and of the data for cloud-init. */
 const TAKEN_NAMES: ReadonlySet<string> = new Set(["root", "cidata"]);
+/** The guest gets paths in a list of words, and through an option of QEMU. */
+const MOUNT_PATH = /^(?=.{1,200}$)(?:\/(?!\.\.?(?:\/|$))[\w.@+-]+)+$/;
+const SYSTEM_PATH = /^\/(?:(?:proc|sys|dev|run\/blixard|\.blixard)(?:\/|$)|run$)/;
 const DISK_KINDS = ["ephemeral", "persistent"] as const satisfies readonly VmDisk["kind"][];
 
 /** @throws BlixardError INVALID_ARGUMENT */
 export function parseVmDisks(value: unknown, field: string): readonly VmDisk[] {
   if (value === undefined) return [];
   if (!Array.isArray(value)) throw invalid(field, `${describe(value)} is not a list`, "Give a list of disks.");
-  const disks = value.map((disk: unknown, index) => parseDisk(disk, `${field}[${index}]`));
+  const disks = value.flatMap((disk: VmDiskInput | null, index) =>
+    disk?.volume === undefined ? parseDisk(disk, `${field}[${index}]`) : [],
+  );
   if (disks.length > MAXIMUM_DISKS) {
     throw invalid(field, `${disks.length} disks are too many`, `Use at most ${MAXIMUM_DISKS}.`);
   }
@@ -47,19 +74,63 @@ function parseDisk(value: unknown, field: string): VmDisk {
     throw invalid(field, `${describe(value)} is not a disk`, "Give its name and size.");
   }
   const disk: { readonly [Name in keyof VmDiskInput]?: unknown } = value;
-  if (typeof disk.name !== "string" || !DISK_NAME.test(disk.name)) {
+  return {
+    name: parseDiskName(disk.name, `${field}.name`),
+    sizeBytes: parseSizeWithin(disk.sizeBytes, diskSizeLimits, `${field}.sizeBytes`),
+    kind: parseChoice(disk.kind, DISK_KINDS, `${field}.kind`) ?? "ephemeral",
+    ...(disk.path !== undefined && disk.path !== "" && { path: parseMountPath(disk.path, `${field}.path`) }),
+  };
+}
+
+export function isDiskName(name: string): boolean {
+  return DISK_NAME.test(name) && !TAKEN_NAMES.has(name);
+}
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export function parseDiskName(name: unknown, field: string): string {
+  if (typeof name !== "string" || !DISK_NAME.test(name)) {
     throw invalid(
-      `${field}.name`,
-      `${describe(disk.name)} is not a disk name`,
+      field,
+      `${describe(name)} is not a disk name`,
       "Use 1 to 20 lower-case letters, digits and '-', starting with a letter.",
     );
   }
-  if (TAKEN_NAMES.has(disk.name)) {
-    throw invalid(`${field}.name`, `the VM has another disk named "${disk.name}"`, "Choose another name.");
+  if (TAKEN_NAMES.has(name)) throw invalid(field, `the VM has another disk named "${name}"`, "Choose another name.");
+  return name;
+}
+
+/** Without a slash at its end. @throws BlixardError INVALID_ARGUMENT */
+function parseMountPath(value: unknown, field: string): string {
+  const path = typeof value === "string" ? value.replace(/(?<=.)\/$/, "") : "";
+  if (!MOUNT_PATH.test(path)) {
+    const hint =
+      "Use an absolute path such as /var/lib/data, with at most 200 letters, digits and characters of /_.@+-.";
+    throw invalid(field, `${describe(value)} is not a path for a disk`, hint);
   }
-  return {
-    name: disk.name,
-    sizeBytes: parseSizeWithin(disk.sizeBytes, diskSizeLimits, `${field}.sizeBytes`),
-    kind: parseChoice(disk.kind, DISK_KINDS, `${field}.kind`) ?? "ephemeral",
-  };
+  if (SYSTEM_PATH.test(path)) throw invalid(field, `the guest itself needs ${path}`, "Choose another path.");
+  return path;
+}
+
+/** `NAME` or `NAME:/path`, as `parseVmVolumes` returns it. */
+export function splitVolume(text: string): Pick<VmDisk, "name" | "path"> {
+  const [name = "", path] = text.split(/:(.*)/s);
+  return path === undefined ? { name } : { name, path };
+}
+
+/** In the order of their names. @throws BlixardError INVALID_ARGUMENT */
+export function parseVmVolumes(value: unknown, field: string): readonly string[] {
+  if (value === undefined) return [];
+  if (!Array.isArray(value)) throw invalid(field, `${describe(value)} is not a list`, "Give a list of volumes.");
+  if (value.length > MAXIMUM_DISKS) {
+    throw invalid(field, `${value.length} volumes are too many`, `Use at most ${MAXIMUM_DISKS}.`);
+  }
+  const volumes = new Map<string, string>();
+  for (const [index, text] of (value as readonly unknown[]).entries()) {
+    const item = `${field}[${index}]`;
+    const given = typeof text === "string" ? splitVolume(text) : { name: text, path: undefined };
+    const name = parseDiskName(given.name, item);
+    if (volumes.has(name)) throw invalid(item, `volume ${name} is given twice`, "A volume has one path.");
+    volumes.set(name, given.path === undefined ? name : `${name}:${parseMountPath(given.path, item)}`);
+  }
+  return [...volumes.keys()].toSorted().map((name) => volumes.get(name) ?? name);
 }

@@ -4,7 +4,7 @@
  */
 import { parseSshKeys, parseUserData } from "./cloud-init.ts";
 import { parseImageName, parseLabels } from "../names.ts";
-import { diskSizeLimits, parseVmDisks } from "./vm-disk.ts";
+import { diskSizeLimits, parseVmDisks, parseVmVolumes } from "./vm-disk.ts";
 import {
   choiceField,
   durationField,
@@ -21,6 +21,14 @@ import { parseVmNetwork } from "./vm-network.ts";
 
 const MEBIBYTE = 1024 ** 2;
 const TEBIBYTE = 1024 ** 4;
+
+const protectField = flagField({
+  title: "Protected",
+  change: "at-once",
+  summary: "Refuse to delete the VM",
+  otherwise: "no",
+  default: undefined,
+});
 
 export const vmFields = {
   image: {
@@ -178,9 +186,26 @@ export const vmFields = {
     kind: "disks",
     title: "Disks",
     change: "next-start",
-    summary: "Additional disks",
+    summary: "Additional disks, which end with the VM. With a path, a container image gets them formatted and mounted",
     option: "disk",
     parse: parseVmDisks,
+  },
+  volumes: {
+    ...wordsField({
+      title: "Volumes",
+      change: "at-once",
+      summary: "Volume to attach as a disk. With a path, a container image gets it formatted once and mounted there",
+      option: "volume",
+      placeholder: "NAME[:PATH]",
+      pattern: /^/,
+      expectation: "NAME or NAME:/path",
+    }),
+    parse: parseVmVolumes,
+  },
+  protect: {
+    ...protectField,
+    // "No" is a choice in an update, but the same setting as none.
+    parse: (value: unknown, path: string): boolean | undefined => protectField.parse(value, path) || undefined,
   },
   rootDisk: choiceField({
     title: "Root disk",

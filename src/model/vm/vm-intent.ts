@@ -1,12 +1,31 @@
 /** Applies an accepted operation to what users want of a VM. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import { mayStartElsewhere } from "./disk-copy.ts";
-import { type DesiredVmState, MAXIMUM_OPERATIONS, type VmIntent, type VmOperation, type VmSettings } from "./vm.ts";
+import {
+  type DesiredVmState,
+  MAXIMUM_OPERATIONS,
+  SUSPENDED,
+  type Vm,
+  type VmIntent,
+  type VmOperation,
+  type VmSettings,
+} from "./vm.ts";
+import { keptDisk } from "./vm-spec.ts";
+import { volumeDisksOf, withoutVolumeDisks } from "./vm-volumes.ts";
 
 export interface IntentOperation extends VmOperation {
   readonly kind: Exclude<VmOperation["kind"], "create" | "adopt" | "update">;
   /** For stop, restart and delete: without a graceful shutdown. */
   readonly force: boolean;
+  /** For delete: its persistent disks do not go to the trash. */
+  readonly purge?: boolean | undefined;
+}
+
+/** For so long, the deletion of data can be undone. */
+export const TRASH_MS = 24 * 3_600_000;
+
+export function isBeingDeleted({ desiredState, isReleasingVolumes }: VmIntent): boolean {
+  return desiredState === "deleted" || isReleasingVolumes === true;
 }
 
 /** The result of an update. */
@@ -14,9 +33,9 @@ export interface UpdatedSettings extends VmSettings, Pick<VmIntent, "secretRefer
   readonly pending: VmSettings | undefined;
 }
 
-/** The settings with which the VM starts next. */
+/** The settings with which the VM starts next, as its user has given them. */
 export function wantedSettings(intent: VmIntent): VmSettings {
-  return intent.pending ?? intent;
+  return withoutVolumeDisks(intent.pending ?? intent);
 }
 
 /** Its guest is not fenced. If its node never got the restart, it would run twice. */
@@ -26,7 +45,14 @@ export function needsStop({ spec, pending }: Pick<VmIntent, "spec" | "pending">)
 
 /** It counts as a restart, because the node may still have a guest with the earlier settings. */
 export function withPendingSettings(intent: VmIntent, before: VmIntent): VmIntent {
-  return { ...intent, ...intent.pending, pending: undefined, restartGeneration: before.restartGeneration + 1 };
+  const { pending = intent } = intent;
+  return {
+    ...intent,
+    ...pending,
+    beforeVolumes: pending.beforeVolumes,
+    pending: undefined,
+    restartGeneration: before.restartGeneration + 1,
+  };
 }
 
 /**
@@ -37,13 +63,12 @@ export function withPendingSettings(intent: VmIntent, before: VmIntent): VmInten
  *   running, paused, stopped → running (start, restart) | stopped (stop) | deleted (delete)
  *   deleted: only delete, again
  *
- * @throws BlixardError VM_STATE_CONFLICT
+ * @throws BlixardError VM_STATE_CONFLICT, DELETION_PROTECTED
  */
 export function planIntentChange(current: VmIntent, operation: IntentOperation): VmIntent {
-  if (operation.kind === "delete" && current.desiredState === "deleted" && (current.force || !operation.force)) {
-    return current;
-  }
-  const { force, ...kept } = operation;
+  const { force, purge = false, ...kept } = operation;
+  const asksForMore = (force && !current.force) || (purge && current.purgeTimeMs !== undefined);
+  if (operation.kind === "delete" && isBeingDeleted(current) && !asksForMore) return current;
   return {
     ...current,
     desiredState: desiredStateAfter(current, operation),
@@ -51,7 +76,27 @@ export function planIntentChange(current: VmIntent, operation: IntentOperation):
     restartGeneration: current.restartGeneration + (operation.kind === "restart" ? 1 : 0),
     force,
     operations: addOperation(current.operations, kept),
+    ...(operation.kind === "delete" && planDeletion(current, purge, operation.timeMs)),
   };
+}
+
+function planDeletion(current: VmIntent, purge: boolean, timeMs: number): Partial<VmIntent> {
+  requireUnprotected(current);
+  const goesToTrash = !isBeingDeleted(current) && keptDisk(withoutVolumeDisks(current).spec) !== undefined;
+  const purgeTimeMs = purge ? undefined : goesToTrash ? timeMs + TRASH_MS : current.purgeTimeMs;
+  return {
+    ...(purgeTimeMs !== current.purgeTimeMs && { purgeTimeMs }),
+    ...(volumeDisksOf(current.spec).length > 0 && { desiredState: "stopped", isReleasingVolumes: true }),
+  };
+}
+
+/** @throws BlixardError DELETION_PROTECTED */
+export function requireUnprotected({ name, spec }: VmIntent): void {
+  if (spec.protect !== true) return;
+  throw new BlixardError("DELETION_PROTECTED", `VM ${name} is protected, so it cannot be deleted`, {
+    field: "vm",
+    hint: `To allow it: \`blixard vm update ${name} --unprotect\`.`,
+  });
 }
 
 /**
@@ -63,7 +108,8 @@ export function changeSettings(current: VmIntent, settings: UpdatedSettings, ope
   const [newest, ...earlier] = current.operations;
   const operations = newest?.kind === "update" ? earlier : current.operations;
   const updateCount = (current.updateCount ?? 0) + 1;
-  return { ...current, ...settings, updateCount, operations: addOperation(operations, operation) };
+  const own = current.beforeVolumes && { beforeVolumes: undefined };
+  return { ...current, ...own, ...settings, updateCount, operations: addOperation(operations, operation) };
 }
 
 /** The oldest operation is the creation, which is always kept. */
@@ -73,7 +119,7 @@ function addOperation(operations: readonly VmOperation[], operation: VmOperation
 }
 
 function desiredStateAfter(current: VmIntent, operation: IntentOperation): DesiredVmState {
-  if (current.desiredState === "deleted" && operation.kind !== "delete") {
+  if (isBeingDeleted(current) && operation.kind !== "delete") {
     throw conflict(current, operation, "it is being deleted");
   }
   switch (operation.kind) {
@@ -107,4 +153,17 @@ export function mayBeSuspended({ desiredState, operations }: VmIntent): boolean 
 
 function conflict(current: VmIntent, operation: IntentOperation, reason: string): BlixardError {
   return new BlixardError("VM_STATE_CONFLICT", `cannot ${operation.kind} VM ${current.name}: ${reason}`);
+}
+
+/** Also while the node still saves its memory. */
+export function isSuspended({ intent, status }: Vm): boolean {
+  const newest = intent.operations.find(({ kind }) => kind !== "update");
+  return mayBeSuspended(intent) && (newest?.kind === "suspend" || status.reason === SUSPENDED);
+}
+
+/** The node itself has reported that no guest runs or is suspended, and none is about to start. */
+export function isStopped(vm: Vm): boolean {
+  const { intent, status } = vm;
+  const staysStopped = intent.desiredState === "stopped" && status.observedGeneration >= intent.generation;
+  return status.state === "stopped" && staysStopped && !isSuspended(vm);
 }

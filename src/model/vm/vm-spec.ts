@@ -9,7 +9,7 @@
 import { formatSize } from "#base/quantity.ts";
 import { describe, invalid } from "../names.ts";
 import type { VmSpec } from "./vm.ts";
-import type { VmDiskInput } from "./vm-disk.ts";
+import { MAXIMUM_DISKS, type VmDiskInput, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import { publishedPortOf, type VmNetworkInput } from "./vm-network.ts";
 
@@ -96,6 +96,7 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
     );
   }
   if (context.isContainerImage === false) refuseContainerSettings(values, field);
+  checkDisksAndVolumes(values, context, field);
   if (values.entrypoint.length > 0 && programOf(values).length === 0) {
     throw invalid(`${field}.entrypoint`, "it is empty, and there is no command", "Give the command after `--`.");
   }
@@ -108,6 +109,43 @@ export function completeVmSpec(values: VmSpecValues, context: SpecContext, field
     `restarting elsewhere would lose the content of disk "${kept}"`,
     `Use "hold"${kept === ROOT ? ", choose an ephemeral root disk," : ""} or set accept_disk_loss to say that the loss is accepted.`,
   );
+}
+
+function checkDisksAndVolumes(values: VmSpecValues, { isContainerImage }: SpecContext, field: string): void {
+  const { disks, volumes, image } = values;
+  const all = [...disks, ...volumes.map(splitVolume)];
+  for (const [index, { name, path }] of all.entries()) {
+    const own = `${field}.${index < disks.length ? "disks" : "volumes"}`;
+    const earlier = all.slice(0, index);
+    if (index === MAXIMUM_DISKS) {
+      throw invalid(own, `${all.length} disks and volumes are too many`, `Use at most ${MAXIMUM_DISKS}.`);
+    }
+    if (earlier.some((other) => other.name === name)) {
+      throw invalid(own, `the VM has a disk named "${name}", too`, "Give the disk another name.");
+    }
+    if (path === undefined) continue;
+    if (isContainerImage === false) {
+      const hint = "Leave out the path. Then format and mount the disk in the guest.";
+      throw invalid(own, `"${image}" is not a container image, so nothing would mount ${name} at ${path}`, hint);
+    }
+    if (earlier.some((other) => other.path === path)) {
+      throw invalid(own, `two disks have the path ${path}`, "Give every disk its own path.");
+    }
+  }
+}
+
+/**
+ * A complete spec without other persistent disks has "restart" by default, so this checks only what a user has chosen.
+ * @throws BlixardError INVALID_ARGUMENT
+ */
+export function refuseRestartWithVolumes({ volumes, acceptDiskLoss, onNodeLoss }: VmSpecValues): void {
+  if (volumes.length > 0 && (acceptDiskLoss || onNodeLoss === "restart")) {
+    throw invalid(
+      "spec.onNodeLoss",
+      "a VM with a volume only starts where its data is",
+      "Leave out `onNodeLoss` and `acceptDiskLoss`. With a volume that has two copies, the VM survives the loss of its node.",
+    );
+  }
 }
 
 /** Only the agent can run a ready command. */
@@ -123,7 +161,10 @@ function requireCopyableDisks(values: VmSpecValues, spec: VmSpec, { imageHasDisk
   // A stored spec says this without its image.
   const hasRoot = imageHasDisk || values.rootDisk === "persistent";
   if (!hasRoot && spec.disks.length === 0) {
-    refuse("the VM has no disk that could be copied", "Add a persistent disk, or leave this out.");
+    refuse(
+      "the VM has no disk that could be copied",
+      "Add a persistent disk, or leave this out. Volumes have their own copies.",
+    );
   }
   const isRootEphemeral = imageHasDisk && spec.rootDisk === "ephemeral";
   const ephemeral = isRootEphemeral ? ROOT : spec.disks.find(({ kind }) => kind === "ephemeral")?.name;

@@ -1,18 +1,26 @@
 /** Changes to the settings of an existing VM. Pure. */
-import { findRepeatedKey, invalid } from "../names.ts";
+import { describe, findRepeatedKey, invalid } from "../names.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { parseVmDisks, type VmDisk, type VmDiskInput } from "./vm-disk.ts";
+import { parseVmDisks, type VmDisk, type VmDiskInput, parseVmVolumes, splitVolume } from "./vm-disk.ts";
 import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields, type VmSpecValues } from "./vm-fields.ts";
 import type { VmSettings } from "./vm.ts";
 import type { ChangeCost } from "./vm-field-kinds.ts";
 import type { VmNetworkInput } from "./vm-network.ts";
-import { isAbsent, parseVmSpecValues, refuseHoldWithCopies, type VmSpecInput } from "./vm-spec.ts";
+import {
+  isAbsent,
+  parseVmSpecValues,
+  refuseHoldWithCopies,
+  refuseRestartWithVolumes,
+  type VmSpecInput,
+} from "./vm-spec.ts";
 
 export interface VmChanges {
-  /** Absent fields stay as they are. Labels, variables and disks are added to those of the VM. */
+  /** Absent fields stay as they are. Labels, variables, disks and volumes are added to those of the VM. */
   readonly spec: VmSpecInput;
   /** Keys. */
   readonly removedLabels: readonly string[];
+  /** Names. */
+  readonly removedVolumes?: readonly string[] | undefined;
   /** The network that the caller has read, and from which it made the new one. */
   readonly expectedNetwork?: VmNetworkInput | undefined;
 }
@@ -41,16 +49,22 @@ export function costOf(name: VmFieldName, ...settings: readonly Pick<VmSettings,
   return change === "new-root-disk" && !hasRoot ? "next-start" : change;
 }
 
+/** As in a container, the data of a VM that mounts a volume is there, and not on its root disk. */
+export function hasDataOnRoot({ spec, imageDiskBytes }: VmSettings): boolean {
+  const mountsVolume = spec.volumes.some((text) => splitVolume(text).path !== undefined);
+  return imageDiskBytes > 0 && spec.rootDisk === "persistent" && !mountsVolume;
+}
+
 /** The first changed field that only a new root disk can follow. */
 export function findRootChange(before: VmSettings, after: VmSettings): VmFieldName | undefined {
   return differingFields(before.spec, after.spec).find((name) => costOf(name, before, after) === "new-root-disk");
 }
 
 /** The settings that a request changes. @throws BlixardError INVALID_ARGUMENT if there are none, or if one is fixed */
-function changedFields({ spec, removedLabels }: VmChanges): ReadonlySet<VmFieldName> {
+function changedFields({ spec, removedLabels, removedVolumes = [] }: VmChanges): ReadonlySet<VmFieldName> {
   const given = vmFieldEntries.flatMap(([name]) => (isAbsent(spec, name) ? [] : name));
   refuseFixedFields(given);
-  if (given.length === 0 && removedLabels.length === 0) {
+  if (given.length + removedLabels.length + removedVolumes.length === 0) {
     throw invalid("spec", "there is nothing to change", "Give at least one setting.");
   }
   return new Set(removedLabels.length === 0 ? given : [...given, "labels"]);
@@ -80,20 +94,34 @@ export function applyVmChanges({ spec: current, isNodeLossDefault }: VmSettings,
   const both = removedLabels.find((key) => Object.hasOwn(spec.labels ?? {}, key));
   if (both !== undefined) throw invalid("removedLabels", `label "${both}" is also set`, "Either set it or remove it.");
   const kept = Object.entries(current.labels).filter(([key]) => !removedLabels.includes(key));
-  return parseVmSpecValues({
+  const values = parseVmSpecValues({
     ...current,
     ...(isNodeLossDefault && { onNodeLoss: undefined }),
     ...Object.fromEntries(given),
     labels: { ...Object.fromEntries(kept), ...spec.labels },
     environment: mergeVariables(current.environment, spec.environment),
     disks: mergeDisks(current.disks, spec.disks),
+    volumes: mergeVolumes(current.volumes, changes),
   });
+  refuseRestartWithVolumes(values);
+  return values;
+}
+
+function mergeVolumes(before: readonly string[], { spec, removedVolumes = [] }: VmChanges): readonly string[] {
+  const named = (volumes: readonly string[]) => volumes.map((text) => [splitVolume(text).name, text] as const);
+  const merged = new Map(named(before));
+  for (const name of new Set(removedVolumes)) {
+    const hint = `It has ${before.length === 0 ? "none" : before.join(", ")}.`;
+    if (!merged.delete(name)) throw invalid("removedVolumes", `the VM has no volume ${describe(name)}`, hint);
+  }
+  return [...new Map([...merged, ...named(parseVmVolumes(spec.volumes, "spec.volumes"))]).values()];
 }
 
 function mergeDisks(before: readonly VmDisk[], after: readonly VmDiskInput[] = []): readonly VmDiskInput[] {
-  // Refuses a name that is given twice.
-  parseVmDisks(after, "spec.disks");
-  return [...new Map([...before, ...after].map((disk) => [disk.name, disk])).values()];
+  const merged = new Map(before.map((disk) => [disk.name, disk]));
+  // A disk that only grows stays where it is mounted.
+  for (const disk of parseVmDisks(after, "spec.disks")) merged.set(disk.name, { ...merged.get(disk.name), ...disk });
+  return [...merged.values()];
 }
 
 /** @throws BlixardError INVALID_ARGUMENT if a disk would lose data */

@@ -73,6 +73,8 @@ export interface VmSettings {
    * it also grows after the store was restored. Absent: never.
    */
   readonly rootResetTimeMs?: number | undefined;
+  /** What the user has chosen, where volumes have changed `spec` (`vm-volumes.ts`). */
+  readonly beforeVolumes?: Pick<VmSpec, "diskCopies" | "onNodeLoss"> | undefined;
 }
 
 /** vms/<id>. */
@@ -95,6 +97,10 @@ export interface VmIntent extends VmSettings {
   readonly pending?: VmSettings | undefined;
   /** Number of changes of its settings, which do not count for `generation`. Absent: none. */
   readonly updateCount?: number | undefined;
+  /** A user has deleted it. Until its volumes are detached, it is only stopped, so it can still start from its copy. */
+  readonly isReleasingVolumes?: boolean | undefined;
+  /** A user has deleted it, and its disks stay in the trash until then. Absent: they are deleted at once. */
+  readonly purgeTimeMs?: number | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
   /** Where the last apply had its secrets from, as in `VmDeclaration`. */
@@ -291,6 +297,8 @@ export interface VmAssignment {
   readonly obsoleteDisks?: readonly number[] | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */
   readonly commonCpu?: string | undefined;
+  /** As in `VmIntent`. The node sets the disks aside, and this assignment outlives the VM. */
+  readonly purgeTimeMs?: number | undefined;
 }
 
 export const vmExitCauses = [
@@ -384,6 +392,8 @@ export interface VmStatus {
   readonly errorCode: string | undefined;
   /** Names of the snapshots of its disks, oldest first. */
   readonly snapshots: readonly string[];
+  /** `volumesKeyOf` the last spec that the node has followed. Absent: it has no volumes. */
+  readonly volumesKey?: string | undefined;
   /** Of the services that select it. Absent: there are none. */
   readonly checks?: readonly VmCheck[] | undefined;
   /** The VM has left the node, which has nothing of it but `setAsideDisks`. */

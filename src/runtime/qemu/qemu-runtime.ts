@@ -47,6 +47,7 @@ import { type VmDirectory, vmDirectoryOf } from "./host/vm-directory.ts";
 import { createDiskLogFiles } from "./machine/vm-log.ts";
 import { removeLeftTap } from "./network/vm-network.ts";
 import { createDiskSets } from "./disks/disk-sets.ts";
+import { createQemuVolumes } from "./qemu-volumes.ts";
 
 export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir"> {
   /** Contains `vms/`, `vm-logs/` and `guardian/`. The caller must have locked it. */
@@ -147,6 +148,7 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       read: async (request, signal) => parts().backups.read(request, signal),
       restore: async (request, signal) => parts().backups.restore(request, signal),
     },
+    volumes: createQemuVolumes(vmsDir, parts, withDisks),
     keptVmIds: () => listKeptVmIds(vmsDir),
     describe: (vmId) => readKeptVm(directoryOf(vmId)),
     remove: (vmId) => withDisks(vmId, "its removal", () => remove(parts(), vmId)),

@@ -29,6 +29,7 @@ export function createSimulatedDiskSets<T>(current: Map<string, T>): SimulatedDi
     forget,
     readMark: async (vmId) => marks.get(vmId),
     writeMark: async (vmId, mark) => void marks.set(vmId, mark),
+    removeMark: async (vmId) => void marks.delete(vmId),
     hasDisks: async (vmId) => current.has(vmId),
     async setAside(vmId, epoch) {
       const disks = current.get(vmId);

@@ -31,6 +31,8 @@ import { createVmQueues } from "../vm-queues.ts";
 import { createSimulatedChannel, type SimulatedChannel } from "./simulated-channel.ts";
 import { createSimulatedBackups } from "./simulated-backups.ts";
 import { createSimulatedDiskSets } from "./simulated-disk-sets.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { createSimulatedVolumes, pluggedAtLaunch } from "./simulated-volumes.ts";
 
 export interface SimulatedRuntimeOptions {
   readonly clock: Clock;
@@ -155,6 +157,11 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
         disks.set(vmId, true);
       },
     }),
+    volumes: createSimulatedVolumes({
+      plugged: (vmId) => machines.get(vmId)?.volumes,
+      stage: (vmId) => void disks.set(vmId, true),
+      contentOf: (vmId) => (disks.has(vmId) ? "simulated" : undefined),
+    }),
     openCopy: () => Promise.reject(notSimulated("disks that another host could copy")),
     keptVmIds: async () => [...new Set([...kept.keys(), ...disks.keys(), ...diskSets.older.keys()])],
     async describe(vmId) {
@@ -240,6 +247,7 @@ class SimulatedMachine implements Machine {
   readonly pid = undefined;
   readonly publishedPorts: Machine["publishedPorts"];
   readonly exited: Promise<VmExit>;
+  readonly volumes: Map<string, number>;
   readonly guest: SimulatedChannel;
   readonly #clock: Clock;
   readonly #stopDelayMs: number;
@@ -259,6 +267,7 @@ class SimulatedMachine implements Machine {
     this.#stopDelayMs = stopDelayMs;
     this.#log = log;
     this.#request = request;
+    this.volumes = pluggedAtLaunch(volumeDisksOf(request.spec));
     this.guest = createSimulatedChannel(clock, request.spec.memoryBytes, this.#ended.signal);
     const { network } = request.spec;
     this.publishedPorts =

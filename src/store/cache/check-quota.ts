@@ -1,4 +1,5 @@
 /** Checks a request against the quotas of its project, as the cache has them. */
+import { allKinds } from "#kinds/all-kinds.ts";
 import { projectKind, quotasOf } from "#kinds/project.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import {
@@ -33,6 +34,17 @@ function* holdersOf(view: StoreView, project: string): Generator<Holder> {
   for (const { intent } of view.vmsByName(project)) {
     const title = `VM ${intent.name}${intent.desiredState === "deleted" ? " until its deletion ends" : ""}`;
     yield { title, usage: usageOfVm(intent) };
+  }
+  yield* otherHoldersOf(view, project);
+}
+
+/** Everything but VMs that counts towards the quotas. */
+export function* otherHoldersOf(view: StoreView, project: string): Generator<Holder> {
+  for (const kind of allKinds) {
+    if (kind.usage === undefined) continue;
+    for (const { metadata, spec } of view.objects(kind, { project })) {
+      yield { title: `${kind.name} ${metadata.name}`, usage: kind.usage(spec) };
+    }
   }
   for (const { value } of view.images.values()) {
     if (value.project !== project) continue;

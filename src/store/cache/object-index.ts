@@ -37,7 +37,8 @@ export function createObjectIndex(): ObjectIndex {
 
   function replace(kind: Kind, path: string, next: Versioned<ObjectOf> | undefined): readonly string[] {
     const before = byPath.get(path)?.value.metadata.id;
-    byId.delete(`${kind.name}/${before}`);
+    // It may have got another path in the same transaction.
+    if (byId.get(`${kind.name}/${before}`) === byPath.get(path)?.value) byId.delete(`${kind.name}/${before}`);
     if (next === undefined) {
       byPath.delete(path);
       paths.delete(path);

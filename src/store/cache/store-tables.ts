@@ -9,7 +9,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import type { VmPlacement, VmStatus } from "#model/vm/vm.ts";
 import { isOutdated } from "#model/vm/vm-epoch.ts";
-import { addUsage, noUsage, usageOfImage } from "#model/quota.ts";
+import { addUsage, noUsage } from "#model/quota.ts";
 import { createSharingSpecDecoder } from "#wire/shared-specs.ts";
 import { parseKey, type RecordKind } from "../kv/keys.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
@@ -28,6 +28,7 @@ import { traceRuleCodec } from "../records/trace-rule-codec.ts";
 import { vmIntentCodec } from "../records/vm-codec.ts";
 import type { Leader, SeenMemberReport, StoreView } from "./store-view.ts";
 import { createVmIndex } from "./vm-index.ts";
+import { otherHoldersOf } from "./check-quota.ts";
 
 /** Objects that a changed record affects. */
 export type Touched =
@@ -276,10 +277,10 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     images,
     imageUsers: (name) => imageUsers.get(name) ?? noUsers,
     usageOf: (project) =>
-      images
-        .values()
-        .filter(({ value }) => value.project === project)
-        .reduce((sum, { value }) => addUsage(sum, usageOfImage(value)), vmIndex.view.vmUsage.get(project) ?? noUsage),
+      otherHoldersOf(view, project).reduce(
+        (sum, { usage }) => addUsage(sum, usage),
+        vmIndex.view.vmUsage.get(project) ?? noUsage,
+      ),
     traceRules,
     users,
     nodeKeys,

@@ -4,6 +4,8 @@ import {
   ImageUserRecordSchema,
   type NetworkAddressRecord,
   NetworkAddressRecordSchema,
+  type OwnSettingsRecord,
+  OwnSettingsRecordSchema,
   VmNameRecordSchema,
   type VmRecord,
   VmRecordSchema,
@@ -48,6 +50,8 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     origin: traceContextFromMessage(message.origin),
     operations: message.operations.map(vmOperationFromMessage),
     createOperationId: message.createOperationId,
+    ...(message.isReleasingVolumes && { isReleasingVolumes: true }),
+    ...(message.purgeTime && { purgeTimeMs: timeFromMessage(message.purgeTime) }),
     ...(message.updateCount > 0 && { updateCount: message.updateCount }),
     ...(message.appliedFrom !== "" && { appliedFrom: message.appliedFrom }),
     ...(Object.keys(message.secretReferences).length > 0 && { secretReferences: message.secretReferences }),
@@ -73,6 +77,8 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     origin: traceContextToMessage(intent.origin),
     operations: intent.operations.map(vmOperationToMessage),
     createOperationId: intent.createOperationId,
+    isReleasingVolumes: intent.isReleasingVolumes === true,
+    purgeTime: intent.purgeTimeMs === undefined ? undefined : timeToMessage(intent.purgeTimeMs),
     updateCount: intent.updateCount ?? 0,
     appliedFrom: intent.appliedFrom ?? "",
     secretReferences: { ...intent.secretReferences },
@@ -104,6 +110,7 @@ function settingsFromMessage(message: SettingsFields, decodeSpec: DecodeVmSpec):
     imageDiskBytes: Number(message.imageDiskBytes),
     isNodeLossDefault: message.isNodeLossDefault,
     ...(message.rootResetTimeMs > 0n && { rootResetTimeMs: Number(message.rootResetTimeMs) }),
+    ...(message.beforeVolumes && { beforeVolumes: ownSettingsFromMessage(message.beforeVolumes) }),
   };
 }
 
@@ -115,5 +122,18 @@ function settingsToMessage(settings: VmSettings): SettingsFields {
     imageDiskBytes: BigInt(settings.imageDiskBytes),
     isNodeLossDefault: settings.isNodeLossDefault,
     rootResetTimeMs: BigInt(settings.rootResetTimeMs ?? 0),
+    beforeVolumes: settings.beforeVolumes && ownSettingsToMessage(settings.beforeVolumes),
   };
+}
+
+type OwnSettings = NonNullable<VmSettings["beforeVolumes"]>;
+
+function ownSettingsFromMessage(message: OwnSettingsRecord): OwnSettings {
+  const { diskCopies, restartsElsewhere } = message;
+  return keepUnknown({ diskCopies, onNodeLoss: restartsElsewhere ? "restart" : "hold" } as const, message);
+}
+
+function ownSettingsToMessage(own: OwnSettings): OwnSettingsRecord {
+  const fields = { diskCopies: own.diskCopies, restartsElsewhere: own.onNodeLoss === "restart" };
+  return restoreUnknown(own, create(OwnSettingsRecordSchema, fields));
 }

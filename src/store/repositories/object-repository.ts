@@ -8,7 +8,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
-import { type Kind, type KindMessage, nameOf, type ObjectOf } from "#kinds/kind.ts";
+import { type Kind, type KindMessage, nameOf, type ObjectName, type ObjectOf, pathOf, TRASH } from "#kinds/kind.ts";
 import { linksOf } from "#kinds/links.ts";
 import type { ObjectPlan } from "#kinds/plan-object.ts";
 import { withoutSecrets } from "#kinds/spec.ts";
@@ -21,6 +21,8 @@ import { objectCodec } from "../records/object-codec.ts";
 import { planLinks } from "../writes/link-writes.ts";
 import { type OncePart, type Operation, settleOnce } from "../writes/operations.ts";
 import { deleteKey, putRecord, unchanged } from "../writes/transaction-parts.ts";
+import { type Growth, growthOf, noUsage, type Usage } from "#model/quota.ts";
+import { type QuotaGate, withoutQuotas } from "../writes/quota-gate.ts";
 
 export interface ObjectWrite<T extends KindMessage> {
   /** For messages: "create project shop". */
@@ -47,6 +49,7 @@ export function createObjectRepository(
   store: KeyValueStore,
   cache: Pick<WatchCache, "snapshot" | "waitForRevision">,
   clock: Clock,
+  withinQuota: QuotaGate = withoutQuotas(store),
 ): ObjectRepository {
   /** Requests that have chosen the same free value try again one after the other, or they would collide again. */
   const retries = createSlots(1);
@@ -71,7 +74,7 @@ export function createObjectRepository(
         decided = decide();
       }
       await check?.(decided.planned);
-      const { succeeded, revision } = await store.transact(decided.transaction, { signal });
+      const { succeeded, revision } = await withinQuota(decided.growth, decided.transaction, { signal });
       await readBack(cache, clock, revision, signal);
       return succeeded ? { value: { object: decided.answer, revision } } : undefined;
     }
@@ -93,24 +96,44 @@ export function createObjectRepository(
   return { write };
 }
 
-function toTransaction<T extends KindMessage>(
+export interface PlannedObjectWrite extends Transaction {
+  readonly growth: Growth;
+}
+
+/** An object that goes to the trash, or comes back from it, gets another key. @throws as `planLinks` */
+export function planObjectWrite<T extends KindMessage>(
   view: StoreView,
   kind: Kind<T>,
   { before, after }: ObjectPlan<T>,
-  once: OncePart<ObjectOf<T>>,
-): { readonly transaction: Transaction; readonly answer: ObjectOf<T> } {
+): PlannedObjectWrite {
   const object = (after ?? before) as ObjectOf<T>;
   const name = nameOf(kind, object);
-  const key = objectKey(name);
   const links = planLinks(view, { ...name, id: object.metadata.id }, linksOf(kind, before), linksOf(kind, after));
-  const answer = withoutSecrets(kind, object);
-  const compare = [once.compare, unchanged(key, { modRevision: view.objectRevision(name) ?? 0n }), ...links.compare];
-  const success = [once.record(answer), ...links.operations];
-  if (after === undefined) {
-    compare.push({ kind: "prefixEmpty", prefix: usePrefix(name) });
-    success.push(deleteKey(key));
-  } else if (after !== before) {
-    success.push(putRecord(key, objectCodec(kind), after));
+  const isAsSeen = (each: ObjectName) => unchanged(objectKey(each), { modRevision: view.objectRevision(each) ?? 0n });
+  const compare = [isAsSeen(name), ...links.compare];
+  const success = [...links.operations];
+  const left = before && nameOf(kind, before);
+  if (left !== undefined && (after === undefined || pathOf(left) !== pathOf(name))) {
+    compare.push(...(after === undefined ? [] : [isAsSeen(left)]), { kind: "prefixEmpty", prefix: usePrefix(left) });
+    success.push(deleteKey(objectKey(left)));
   }
-  return { transaction: { compare, success }, answer };
+  if (after !== undefined && after !== before) success.push(putRecord(objectKey(name), objectCodec(kind), after));
+  const usageOf = (each: ObjectOf<T> | undefined): Usage =>
+    (each && each.metadata.project !== TRASH && kind.usage?.(each.spec)) || noUsage;
+  const usage = growthOf(usageOf(before), usageOf(after));
+  return { compare, success, growth: { project: name.project, title: `${kind.name} ${name.name}`, usage } };
+}
+
+function toTransaction<T extends KindMessage>(
+  view: StoreView,
+  kind: Kind<T>,
+  plan: ObjectPlan<T>,
+  once: OncePart<ObjectOf<T>>,
+): { readonly growth: Growth; readonly transaction: Transaction; readonly answer: ObjectOf<T> } {
+  const { before, after } = plan;
+  const { growth, compare, success } = planObjectWrite(view, kind, plan);
+  const isDeleted = after === undefined || after.metadata.project === TRASH;
+  const answer = withoutSecrets(kind, (isDeleted ? before : after) as ObjectOf<T>);
+  const transaction = { compare: [once.compare, ...compare], success: [once.record(answer), ...success] };
+  return { growth, transaction, answer };
 }

@@ -272,7 +272,7 @@ export function createVmRepository(store: KeyValueStore, writeVm = plainVmWriter
     get,
     getByName,
     changeIntent(reference, operation, options = {}) {
-      const requestDigest = digestRequest(operation.kind, { force: operation.force });
+      const requestDigest = digestRequest(operation.kind, { force: operation.force, purge: operation.purge });
       const plan = (current: VmIntent): VmIntent => planIntentChange(current, operation);
       return changeVm(reference, operation, { requestDigest, plan }, options);
     },

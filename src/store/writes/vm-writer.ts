@@ -1,6 +1,6 @@
 /**
- * Sends the transactions that store a VM's intent. It adds what they all need: the VM's address in its network, the keys
- * that keep its project and network from being deleted, and the check of its project's quotas.
+ * Sends the transactions that store a VM's intent. It adds what they all need: the disks of its volumes, its address in its
+ * network, the keys that keep these from being deleted, and the check of its project's quotas.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Clock } from "#base/clock.ts";
@@ -14,6 +14,7 @@ import { clusterKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore, Transaction, TransactionResult } from "../kv/key-value-store.ts";
 import { planLinks } from "./link-writes.ts";
 import type { QuotaGate } from "./quota-gate.ts";
+import { withVolumes } from "#kinds/volume-changes.ts";
 
 /**
  * The result fails only because of the comparisons of `transactionOf`, which must include the VM's own record.
@@ -40,7 +41,7 @@ export function createVmWriter({ store, cache, clock, withinQuota }: VmWriterOpt
 
     function decide() {
       const view = cache.snapshot();
-      const intent = withAddress(view, before, next);
+      const intent = withAddress(view, before, withVolumes(view, before, next));
       return { intent, ...planLinks(view, { ...intent, kind: "vm" }, linksOfVm(before), linksOfVm(intent)) };
     }
 

@@ -63,6 +63,8 @@ export async function createSimulatedCluster(options: {
   readonly seed: number;
   readonly nodes: number;
   readonly lostAnswers?: number;
+  /** Default: nodes get no objects, and VMs cannot have volumes. */
+  readonly hasVolumes?: boolean;
   /** Of the first nodes. */
   readonly hypervisors?: readonly SimulatedNodeOptions["hypervisor"][];
 }): Promise<SimulatedCluster> {
@@ -95,7 +97,14 @@ export async function createSimulatedCluster(options: {
         clock: wall,
         random: random.next,
         telemetry,
+        hasVolumes: options.hasVolumes === true,
         peerNodes: {
+          async *readVolume(address, file, signal) {
+            await own.delay(random.between(0, 3000), signal);
+            const from = members.find((member) => address.startsWith(`${member.id}:`))?.node;
+            if (from === undefined || clock.now() < faults.outageUntilMs) throw new Error(`${address} is away`);
+            yield* from.agent.readVolume(file);
+          },
           async prepareMigration(vmId, { toNodeId, epoch }, state, signal) {
             await own.delay(random.between(0, 20), signal);
             const to = members.find((member) => member.id === toNodeId)?.node;
@@ -148,6 +157,8 @@ export async function createSimulatedCluster(options: {
 
   function look(): void {
     const hosts = new Map<string, string>();
+    const written = members.flatMap(({ host }) => host.writtenVolumeIds);
+    if (new Set(written).size < written.length) violations.add("two guests can write to one volume");
     for (const { id, host } of members) {
       for (const vmId of host.runningVmIds) {
         const other = hosts.get(vmId);

@@ -7,9 +7,9 @@ import type { SimulatedNode } from "./simulated-node.ts";
 /** Only with seed 1, no answer of the store is lost. */
 export async function startCluster(
   t: { after(fn: () => Promise<void>): void },
-  { seed = 1, nodes = 3 } = {},
+  { seed = 1, nodes = 3, hasVolumes = false } = {},
 ): Promise<SimulatedCluster> {
-  const cluster = await createSimulatedCluster({ seed, nodes, lostAnswers: seed === 1 ? 0 : 0.05 });
+  const cluster = await createSimulatedCluster({ seed, nodes, hasVolumes, lostAnswers: seed === 1 ? 0 : 0.05 });
   t.after(() => cluster.end());
   for (const member of cluster.members) member.start();
   await cluster.pass(10_000);

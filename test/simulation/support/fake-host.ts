@@ -14,16 +14,14 @@ import { machineOf } from "./host-machine.ts";
 import type { Life } from "./life.ts";
 import { createSimulatedBackups } from "#runtime/simulated/simulated-backups.ts";
 import { createSimulatedDiskSets } from "#runtime/simulated/simulated-disk-sets.ts";
-
-interface HostDisks {
-  /** The last of the VM's writes that they contain. */
-  lastWrite: number | undefined;
-  isDamaged: boolean;
-}
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { createHostVolumes, type HostDisks } from "./host-volumes.ts";
 
 export interface FakeHost {
   readonly violations: readonly string[];
   readonly runningVmIds: ReadonlySet<string>;
+  /** Once for each guest that can write to them. */
+  readonly writtenVolumeIds: readonly string[];
   isPaused(vmId: string): boolean;
   /** VMs with files on disk. */
   readonly keptVmIds: ReadonlySet<string>;
@@ -65,6 +63,8 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
   let launches = 0;
   let deadlineMs: number | undefined;
 
+  const volumes = createHostVolumes({ world, guests, disks, disksOf, violations });
+
   function isPastDeadline(): boolean {
     return deadlineMs !== undefined && world.clock.monotonicMs() >= deadlineMs;
   }
@@ -94,6 +94,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
       own.lastWrite = next;
     };
     if (arriving === undefined) write();
+    if (arriving === undefined) for (const { volume } of volumeDisksOf(spec)) volumes.use(vmId, volume.id);
     const receive = (lastWrite: number): void => void (own.lastWrite = lastWrite);
     const guest = new HostGuest(request, { ...world, isSilent: silentVmIds.has(vmId), write, receive }, (exit) => {
       guests.delete(request.vmId);
@@ -119,6 +120,9 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
           .filter(({ isElsewhere }) => !isElsewhere)
           .map(({ vmId }) => vmId),
       );
+    },
+    get writtenVolumeIds() {
+      return [...guests.values()].flatMap((guest) => (guest.isElsewhere ? [] : [...guest.volumes.keys()]));
     },
     isPaused: (vmId) => guests.get(vmId)?.isPaused === true,
     get keptVmIds() {
@@ -193,6 +197,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
         },
         checkCopy: async (vmId) => (disks.get(vmId)?.isDamaged === false ? undefined : "a disk is missing"),
         diskSets,
+        volumes: volumes.portFor(clock),
         keptVmIds: async () => [...new Set([...kept.keys(), ...diskSets.older.keys()])],
         describe: async (vmId) => (kept.has(vmId) ? { description: kept.get(vmId), diskBytes: 0 } : undefined),
         save: async () => {

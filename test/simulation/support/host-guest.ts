@@ -5,6 +5,8 @@ import { BlixardError } from "#base/errors.ts";
 import type { VmExit, VmExitCause } from "#model/vm/vm.ts";
 import type { LaunchRequest, MachineEvent } from "#runtime/runtime.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { pluggedAtLaunch } from "#runtime/simulated/simulated-volumes.ts";
 
 export interface HostFaults {
   /** Probability that a launch fails. */
@@ -41,6 +43,8 @@ export class HostGuest {
   /** The VM may start on another node. */
   readonly isFenced: boolean;
   readonly isSilent: boolean;
+  /** The sizes of its volumes, by ID. */
+  readonly volumes: Map<string, number>;
   readonly write: () => void;
   readonly receive: (lastWrite: number) => void;
   readonly #world: GuestWorld;
@@ -63,6 +67,7 @@ export class HostGuest {
     this.startTimeMs = clock.now();
     this.isFenced = mayStartElsewhere(request.spec);
     this.isSilent = world.isSilent;
+    this.volumes = pluggedAtLaunch(volumeDisksOf(request.spec));
     this.write = world.write;
     this.receive = world.receive;
     this.#world = world;

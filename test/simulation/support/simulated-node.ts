@@ -23,7 +23,7 @@ import { createMigrationRepository } from "#store/repositories/migration-reposit
 import { createNodeRepository } from "#store/repositories/node-repository.ts";
 import { createOrphanRepository } from "#store/repositories/orphan-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
-import { createVmRepository } from "#store/repositories/vm-repository.ts";
+import { createVmRepository, vmIdOf } from "#store/repositories/vm-repository.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { noPeerNodes } from "#test/support/agent-fixtures.ts";
@@ -32,6 +32,15 @@ import { createOlderDisksRequests, type OlderDisksRequests } from "#control/disk
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import type { Hypervisor } from "./hardware.ts";
+import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
+import { followObjects } from "#agent/node/node-objects.ts";
+import { followVolumeFiles } from "#agent/node/node-volumes.ts";
+import { createTrash, type Trash } from "#control/disks/trash.ts";
+import { createObjectAdmission, type ObjectAdmission } from "#control/objects/object-admission.ts";
+import { createObjectRepository } from "#store/repositories/object-repository.ts";
+import { createTrashRepository } from "#store/repositories/trash-repository.ts";
+import { withoutQuotas } from "#store/writes/quota-gate.ts";
+import { createVmWriter, plainVmWriter } from "#store/writes/vm-writer.ts";
 
 export interface SimulatedNodeOptions {
   readonly nodeId: string;
@@ -46,6 +55,7 @@ export interface SimulatedNodeOptions {
   readonly hypervisor?: Hypervisor;
   /** Other nodes, to which guests can move. Default: none. */
   readonly peerNodes?: PeerNodes;
+  readonly hasVolumes?: boolean;
   readonly materialize?: (manifest: ImageManifest, signal: AbortSignal) => Promise<MaterializedImage>;
 }
 
@@ -55,6 +65,8 @@ export interface SimulatedNode {
   readonly migrations: Migrations;
   readonly olderDisks: OlderDisksRequests;
   readonly orphans: Orphans;
+  readonly objects: ObjectAdmission;
+  readonly trash: Trash;
   readonly cache: WatchCache;
   start(): Promise<void>;
   stop(): Promise<void>;
@@ -72,11 +84,13 @@ const simulatedCapabilities: RuntimeCapabilities = {
 export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNode {
   const { nodeId, instanceId, store, runtime, clock, random, telemetry } = options;
   const { logger } = telemetry;
-  const vms = createVmRepository(store);
   const nodes = createNodeRepository(store);
   const images = createImageRepository(store);
   const migrations = createMigrationRepository(store);
   const cache = createWatchCache({ store, clock, random, logger });
+  const withinQuota = withoutQuotas(store);
+  const writeVm = options.hasVolumes ? createVmWriter({ store, cache, clock, withinQuota }) : plainVmWriter(store);
+  const vms = createVmRepository(store, writeVm);
   const maximumVmsPerNode = 1000;
   let counter = 0;
   const fresh = (kind: string) => (): string => `${kind}-${instanceId}-${counter++}`;
@@ -87,6 +101,24 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     reconcilers: createReconcilers({ store, clock, telemetry, maximumVmsPerNode }),
   });
   const leadership = createLeadership({ store, clock, random, logger, nodeId, instanceId });
+  const delivery = createObjectDelivery({ store, cache, clock });
+  const controlPlane = createNodeGateway({
+    turns: createTurns(clock),
+    nodeId,
+    instanceId,
+    nodes,
+    assignments: createAssignmentRepository(store),
+    statuses: createStatusRepository(store, (holder, vmId) => cache.snapshot().status(holder, vmId)),
+    images,
+    migrations,
+    diskCopies: createDiskCopyRepository(store),
+    volumes: createVolumeRepository(store),
+    objects: delivery,
+    portRoutes: createPortRoutes({ cache, clock }),
+    clock,
+    cache,
+  });
+  const peerNodes = options.peerNodes ?? noPeerNodes;
   const agent = createAgent({
     registration: aRegistration({
       id: nodeId,
@@ -101,22 +133,8 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     capabilities: options.capabilities ?? simulatedCapabilities,
     runtime,
     images: { materialize: options.materialize ?? (async (manifest) => materialized(manifest)) },
-    controlPlane: createNodeGateway({
-      turns: createTurns(clock),
-      nodeId,
-      instanceId,
-      nodes,
-      assignments: createAssignmentRepository(store),
-      statuses: createStatusRepository(store, (holder, vmId) => cache.snapshot().status(holder, vmId)),
-      images,
-      migrations,
-      diskCopies: createDiskCopyRepository(store),
-      objects: createObjectDelivery({ store, cache, clock }),
-      portRoutes: createPortRoutes({ cache, clock }),
-      clock,
-      cache,
-    }),
-    peerNodes: options.peerNodes ?? noPeerNodes,
+    controlPlane,
+    peerNodes,
     clock,
     readUptimeMs: () => clock.monotonicMs(),
     random,
@@ -151,11 +169,30 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
       newOperationId: fresh("operation"),
       telemetry,
     }),
+    objects: createObjectAdmission({
+      ...writing,
+      repository: createObjectRepository(store, cache, clock),
+      newObjectId: () => vmIdOf(fresh("object")()),
+    }),
+    trash: createTrash({
+      ...writing,
+      repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
+    }),
     async start() {
       await cache.start();
       leadership.start((term) => controlLoop.act(term));
       silence.start();
       await agent.start();
+      if (options.hasVolumes !== true) return;
+      // They end with the daemon's life.
+      const { signal } = new AbortController();
+      const objects = followObjects({ controlPlane, clock, random, logger });
+      void delivery.follow(signal);
+      objects.start();
+      void followVolumeFiles(
+        { nodeId, objects, files: runtime.volumes, controlPlane, peerNodes, clock, logger },
+        signal,
+      );
     },
     async stop() {
       await silence.stop();

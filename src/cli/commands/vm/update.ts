@@ -10,15 +10,20 @@ import { printable } from "../../output/text.ts";
 import { mergeNetworks, type NetworkDraft } from "../../vm/vm-draft.ts";
 import { changeableSpecOptions, containerCommand, vmDraftFromOptions } from "../../vm/vm-options.ts";
 import { vmArgument } from "./vm-operation.ts";
+import { usageError } from "../../usage-error.ts";
 
 export const vmUpdate = defineCommand({
   description:
-    "Labels, limits and rules for the placement change at once. All other settings apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables and disks are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
+    "Labels, limits, volumes and rules for the placement change at once. All other settings apply when you next start or restart the VM; until then, `vm get` shows them as pending. Another image, host name, user data or other SSH keys need a new root disk; the VM keeps its other disks. Settings that are not given stay as they are. Labels, variables, disks and volumes are added to those of the VM; ports, keys, constraints and affinities replace them. Disks can only grow.",
   arguments: { vm: vmArgument, command: containerCommand },
   options: {
     ...changeableSpecOptions,
     removeLabel: repeated("KEY", "Remove this label.", anyText),
-    replaceRootDisk: flag("Accept that the content of a persistent root disk is lost, if the VM needs a new one."),
+    removeVolume: repeated("NAME", "Detach this volume.", anyText, { complete: { kind: "volume" } }),
+    unprotect: flag("Allow the deletion of the VM again."),
+    replaceRootDisk: flag(
+      "Accept that the content of a persistent root disk is lost, if the VM needs a new one. A VM that mounts a volume does not need this.",
+    ),
     operationId: operationIdOption,
     ...nodeOptions,
   },
@@ -40,15 +45,22 @@ export const vmUpdate = defineCommand({
       explanation: "Give a VM a new image, and keep the data on its other disks",
     },
   ],
-  run: async (context, { vm, command }, { removeLabel, replaceRootDisk, operationId = "", ...options }) => {
+  run: async (
+    context,
+    { vm, command },
+    { removeLabel, removeVolume, unprotect, replaceRootDisk, operationId = "", ...options },
+  ) => {
     const { network, ...others } = vmDraftFromOptions({ ...options, command }, context.io.environment);
+    if (unprotect && others.protect === true)
+      usageError("--protect and --unprotect contradict each other", "Give one of them.");
     const { merged, expectedNetwork } = await completeNetwork(context, vm, network);
-    const spec = vmSpecToMessage({ ...others, network: merged });
+    const spec = vmSpecToMessage({ ...others, network: merged, ...(unprotect && { protect: false }) });
     const removedLabels = [...removeLabel];
     const request = create(UpdateVmRequestSchema, {
       vm,
       spec,
       removedLabels,
+      removedVolumes: [...removeVolume],
       expectedNetwork,
       operationId,
       replaceRootDisk,

@@ -1,10 +1,14 @@
 /** A guest may have taken over its QEMU and written anything into the files of its disks, so qemu-img is confined like it. */
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
-import { hostFailureOf } from "#process/tool-failure.ts";
+import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
 import type { Confinement } from "../host/confinement.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { diskTables } from "../plan/qemu-arguments.ts";
+import { BlixardError } from "#base/errors.ts";
+import { parseJson } from "#base/json.ts";
+import { imageInfo, unreadable } from "../monitor/qmp-query.ts";
+import { diskFileName } from "./vm-disks.ts";
 
 export interface VmFiles {
   readonly vmId: string;
@@ -31,4 +35,18 @@ export async function runQemuImg(
   const failure = hostFailureOf("qemu-img", result);
   if (failure !== undefined) throw failure;
   return result;
+}
+
+/** Resolves with its output. @param disk its name @throws BlixardError TOOL_FAILED, and as `runQemuImg` */
+export async function qemuImgOnDisk(files: VmFiles, args: readonly string[], disk: string): Promise<string> {
+  const result = await runQemuImg(files, args, diskFileName(disk));
+  if (result.code === 0) return result.stdout;
+  throw new BlixardError("TOOL_FAILED", `disk ${disk}: ${messageOf("qemu-img", result)}`);
+}
+
+/** Of the snapshots in the disk's file. */
+export async function listSnapshotTags(files: VmFiles, disk: string): Promise<readonly string[]> {
+  const info = await qemuImgOnDisk(files, ["info", "--output=json"], disk);
+  const { snapshots = [] } = parseJson(imageInfo, info, (problem) => unreadable("qemu-img info", problem));
+  return snapshots.map(({ name }) => name);
 }

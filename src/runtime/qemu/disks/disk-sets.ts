@@ -23,6 +23,7 @@ export function createDiskSets(vmsDir: string, endWrites: (vmId: string) => Prom
         await mkdir(root, { recursive: true, mode: 0o700 });
         await replaceDurableFile(join(root, MARK_FILE), `${JSON.stringify(mark)}\n`);
       }),
+    removeMark: (vmId) => rm(join(directoryOf(vmId).root, MARK_FILE), { force: true }),
     hasDisks: async (vmId) => (await namesIn(directoryOf(vmId).guest)).some((name) => diskNameOf(name) !== undefined),
     async setAside(vmId, epoch) {
       const { root, older } = directoryOf(vmId);

@@ -4,7 +4,9 @@
  */
 import { readdir, readFile, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
-import type { KeptVm, VmDescription } from "#model/vm/vm.ts";
+import type { KeptVm, VmDescription, VmSpec } from "#model/vm/vm.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { parseVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
@@ -20,7 +22,22 @@ export function descriptionOf({
   image,
   rootResetTimeMs,
 }: Pick<CopyRequest, "project" | "vmName" | "spec" | "image" | "rootResetTimeMs">): VmDescription {
-  return { project, vmName, spec, imageDigest: image.digest, rootResetTimeMs };
+  return { project, vmName, spec: withoutVolumes(spec), imageDigest: image.digest, rootResetTimeMs };
+}
+
+/** If the store is lost, so are the records of volumes. The VM that is adopted then has them as its own disks. */
+function withoutVolumes(spec: VmSpec): VmSpec {
+  if (spec.volumes.length === 0 && volumeDisksOf(spec).length === 0) return spec;
+  const disks = spec.disks.map((disk) => ({ ...disk, volume: undefined }));
+  return { ...spec, disks, volumes: [], diskCopies: 1, onNodeLoss: "hold" };
+}
+
+/** For a volume that comes or goes between two launches. @param disk undefined: it has gone */
+export async function describeDisk(directory: VmDirectory, name: string, disk: VmDisk | undefined): Promise<void> {
+  const before = await readVmDescription(directory.description);
+  if (before === undefined) return;
+  const disks = [...before.spec.disks.filter((each) => each.name !== name), ...(disk === undefined ? [] : [disk])];
+  await writeVmDescription(directory.description, { ...before, spec: withoutVolumes({ ...before.spec, disks }) });
 }
 
 /** Of the guest that last used the disks, here or on the node that they were copied from. */

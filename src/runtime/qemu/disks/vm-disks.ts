@@ -52,11 +52,7 @@ export function diskNameOf(fileName: string): string | undefined {
 /** @throws BlixardError DISK_FULL, DISK_MISSING, TOOL_MISSING, IMAGE_INVALID, DATA_DIRECTORY_UNUSABLE */
 export async function ensureDisks(options: EnsureDisksOptions): Promise<readonly QemuDisk[]> {
   const { dir, image, disks, areMade, added = [], isRootPersistent } = options;
-  // 0711: others may traverse it, only we may list or write.
-  await withStorageErrors(async () => {
-    await mkdir(dir, { recursive: true });
-    await chmod(dir, 0o711);
-  });
+  await makeDisksDirectory(dir);
   const ensured: QemuDisk[] = [];
   if (image.disk !== undefined) {
     const fileName = diskFileName(OVERLAY_NAME);
@@ -69,14 +65,14 @@ export async function ensureDisks(options: EnsureDisksOptions): Promise<readonly
     const growth = await planGrowth(join(dir, fileName), options.rootSizeBytes);
     ensured.push({ name: OVERLAY_NAME, fileName, format: "qcow2", base: { format }, ...growth });
   }
-  for (const { name, sizeBytes, kind } of disks) {
+  for (const { name, sizeBytes, kind, volume } of disks) {
     const fileName = diskFileName(name);
     await ensureFile(options, fileName, (target) => {
       if (areMade && kind === "persistent" && !added.includes(name)) throw diskMissing(name, join(dir, fileName));
       return createDisk(options, target, [], sizeBytes);
     });
     const growth = await planGrowth(join(dir, fileName), sizeBytes);
-    ensured.push({ name, fileName, format: "qcow2", base: undefined, ...growth });
+    ensured.push({ name, fileName, format: "qcow2", base: undefined, ...growth, ...(volume && { slot: volume.slot }) });
   }
   return ensured;
 }
@@ -89,8 +85,21 @@ export async function ensureUefiVariables(
   await ensureFile(options, UEFI_VARIABLES, (target) => copyFile(originalPath, target));
 }
 
+export async function makeDisksDirectory(dir: string): Promise<void> {
+  await withStorageErrors(async () => {
+    await mkdir(dir, { recursive: true });
+    // Others may traverse it, only we may list or write.
+    await chmod(dir, 0o711);
+  });
+}
+
+const ensureFile: typeof replaceFile = (place, name, create) =>
+  withStorageErrors(async () => {
+    if (!(await exists(join(place.dir, name)))) await replaceFile(place, name, create);
+  });
+
 /** Existing files are complete, because they are renamed after they were written. */
-async function ensureFile(
+export async function replaceFile(
   { dir, user }: Pick<EnsureDisksOptions, "dir" | "user">,
   name: string,
   create: (path: string) => Promise<void>,
@@ -98,7 +107,6 @@ async function ensureFile(
   const path = join(dir, name);
   const partial = `${path}.partial`;
   await withStorageErrors(async () => {
-    if (await exists(path)) return;
     await rm(partial, { force: true });
     try {
       await create(partial);
@@ -127,7 +135,7 @@ export async function exists(path: string): Promise<boolean> {
   }
 }
 
-function diskMissing(name: string, path: string): BlixardError {
+export function diskMissing(name: string, path: string): BlixardError {
   return new BlixardError("DISK_MISSING", `disk ${name} of this VM is missing: ${path}`, {
     hint: "Restore the file, or mount its file system again; the VM then starts by itself. `blixard vm get` shows whether a node has older disks of this VM, from which it can continue.",
   });
@@ -149,7 +157,7 @@ async function createOverlay(
   await createDisk(options, path, ["-u", "-b", basePath, "-F", baseFormat], sizeBytes);
 }
 
-async function createDisk(
+export async function createDisk(
   { findQemuImg, signal }: Pick<EnsureDisksOptions, "findQemuImg" | "signal">,
   path: string,
   base: readonly string[],

@@ -31,6 +31,9 @@ import { networkQueuesOf } from "../plan/guest-devices.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
 import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-network.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { prepareFileSystem } from "../disks/file-system.ts";
+import { requireVolume } from "../disks/volume-files.ts";
 
 // Another program may take a chosen port before QEMU opens it.
 const PORT_ATTEMPTS = 3;
@@ -120,6 +123,8 @@ async function makeDisks(
   const hadDisk = ({ name }: VmDisk): boolean =>
     before === undefined || before.spec.disks.some((disk) => disk.name === name);
   const ensure = async (): Promise<readonly QemuDisk[]> => {
+    const isArriving = request.arriving !== undefined;
+    if (!isArriving) for (const disk of volumeDisksOf(spec)) await requireVolume(directory, disk);
     const made = await ensureDisks({
       ...place,
       image,
@@ -134,6 +139,7 @@ async function makeDisks(
       findQemuImg: () => findTool("qemu-img", host.tools),
       signal,
     });
+    if (!isArriving) for (const disk of spec.disks) await prepareFileSystem({ vmId, directory, host }, disk, signal);
     if (needsUefi(image)) await ensureUefiVariables(place, findUefiFirmware(host.tools).variablesPath);
     await describeVm(directory, request);
     return made;

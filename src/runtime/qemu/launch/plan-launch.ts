@@ -18,6 +18,7 @@ import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import {
   AGENT_CHANNEL,
+  guestDiskWord,
   machineTypeFor,
   nodeOfDisk,
   planChannels,
@@ -105,6 +106,7 @@ function planMachine(
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
     hasReadyCommand: spec.readyCommand !== "",
     hasContainerSettings: containerSettings(spec) !== undefined,
+    guestDisks: spec.disks.filter(({ volume, path }) => volume !== undefined || path !== undefined).map(guestDiskWord),
     hasBaggage: hardware.hasBaggage,
     hasSeed: hasSeed(request),
     hasSsh: hasSsh(request),

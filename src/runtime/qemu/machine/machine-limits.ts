@@ -3,13 +3,13 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
-import { groupSupportOf } from "../plan/group-limits.ts";
+import { groupSupportOf, withMoreDisks } from "../plan/group-limits.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { diskNode } from "../plan/qemu-arguments.ts";
+import { volumeOfNode } from "../plan/qemu-arguments.ts";
 
 interface LimitedMachine {
   readonly instanceId: string;
-  readonly note: Pick<InstanceNote, "disks" | "groupLimits">;
+  readonly note: Pick<InstanceNote, "diskNodes" | "groupLimits" | "machine">;
   readonly execute: Execute;
   readonly guardian: GuardianClient;
 }
@@ -21,7 +21,8 @@ export async function applyLimits(machine: LimitedMachine, limits: VmLimits): Pr
   await throttleDisks(machine, limits);
   const { controllers, reason } = groupSupportOf(guardian.hello);
   if (controllers.includes("cpu") && note.groupLimits !== undefined) {
-    await guardian.limit(instanceId, { ...note.groupLimits, cpuLimit });
+    const added = note.diskNodes.length - (note.machine?.plan.disks.length ?? note.diskNodes.length);
+    await guardian.limit(instanceId, { ...withMoreDisks(note.groupLimits, added), cpuLimit });
     return undefined;
   }
   if (cpuLimit === undefined) return undefined;
@@ -30,11 +31,11 @@ export async function applyLimits(machine: LimitedMachine, limits: VmLimits): Pr
 
 /** This limits the guest's devices, so copies, migrations and snapshots keep their speed. */
 async function throttleDisks({ note, execute }: LimitedMachine, limits: VmLimits): Promise<void> {
-  if (note.disks.length === 0) return;
+  if (note.diskNodes.length === 0) return;
   const { diskIops: iops = 0, diskBandwidthBytes: bps = 0 } = limits;
   const devices = await query(execute, "query-block");
-  for (const index of note.disks.keys()) {
-    const id = `/machine/peripheral/${diskNode(index)}/virtio-backend`;
+  for (const node of note.diskNodes) {
+    const id = volumeOfNode(node) === undefined ? `/machine/peripheral/${node}/virtio-backend` : node;
     const current = devices.find(({ qdev }) => qdev === id)?.inserted;
     if (current?.iops === iops && current.bps === bps) continue;
     // The disks of one group share its limits.

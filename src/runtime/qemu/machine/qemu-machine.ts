@@ -59,6 +59,7 @@ import {
 } from "./machine-state.ts";
 import { readMachineUsage, readThrottledSeconds } from "./machine-usage.ts";
 import { openConsole } from "./vm-console.ts";
+import { createMachineVolumes, type MachineVolumes } from "./machine-volumes.ts";
 
 export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   readonly note: InstanceNote;
@@ -79,6 +80,7 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
   halt(work: HaltedWork): Promise<void>;
   readonly snapshots: MachineSnapshots;
   readonly backups: MachineBackups;
+  readonly volumes: MachineVolumes;
   /** Sends a command to the monitor. */
   readonly execute: Execute;
   /** Aborted when the guest has ended, or when the daemon stops. */
@@ -114,7 +116,9 @@ export interface QemuMachineOptions {
   readonly telemetry: Telemetry;
 }
 
-export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
+export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
+  const volumes = createMachineVolumes(launched.note, (...command) => execute(...command), launched.clock);
+  const options = { ...launched, note: volumes.note };
   const { report, note, directory, clock, client } = options;
   const { vmId, instanceId, startTimeMs } = report;
   let state = newMachineState(note, startTimeMs);
@@ -177,6 +181,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
         await assembleMachine(parts);
         return begin();
       case "watch":
+        await volumes.refresh();
         dispatch({ kind: "adopted", known });
         if (awaitsChannel(state)) await findOpenChannels(parts);
         return pause.adopt(activity);
@@ -228,6 +233,7 @@ export function createQemuMachine(options: QemuMachineOptions): QemuMachine {
     end: (exit) => dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) }),
     letGo: () => dispatch({ kind: "let_go" }),
 
+    volumes,
     snapshots,
     backups,
     migration: {

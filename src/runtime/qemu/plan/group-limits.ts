@@ -24,6 +24,15 @@ const WEIGHT_PER_VCPU = 100;
  */
 const RESERVE_KEPT_FROM_GUESTS = 1 / 2;
 
+/** For a machine that has got more disks since it was launched. */
+export function withMoreDisks(limits: GroupLimits, count: number): GroupLimits {
+  const memoryBytes = Math.min(
+    limits.memoryBytes + overheadBytes.perDisk * Math.max(0, count),
+    Number.MAX_SAFE_INTEGER,
+  );
+  return { ...limits, memoryBytes };
+}
+
 export function planGroupLimits(
   plan: Pick<QemuPlan, "memoryBytes" | "vcpus" | "disks" | "accelerator" | "diskAccess">,
   given: Pick<GroupLimits, "cpuLimit" | "reservedMemoryBytes">,

@@ -26,6 +26,7 @@ export const noDevices: GuestDevices = {
   vhost: false,
 };
 
+export const SCSI_CONTROLLER = "scsi";
 export const BALLOON_PATH = "/machine/peripheral/balloon";
 /** Each queue costs the host a thread and descriptors. */
 const MAXIMUM_NETWORK_QUEUES = 8;
@@ -55,6 +56,7 @@ export function planDevices(input: DeviceInput): GuestDevices {
     networkQueues: networkQueuesOf({ spec, saved }),
     vhost: hasTap(spec) && hasVhost,
     sharedPort: true,
+    scsi: true,
   };
 }
 
@@ -73,12 +75,14 @@ function generationIdOf(instanceId: string): string {
 }
 
 /** These come after all other devices, and the balloon is the last, so that others keep their PCI addresses without it. */
-export function deviceArguments({ generationId, watchdog, balloon }: GuestDevices): readonly string[] {
+export function deviceArguments({ generationId, watchdog, scsi, balloon }: GuestDevices): readonly string[] {
   return [
     // A saved one comes from outside, and a comma in it would begin another option.
     ...(generationId === "" ? [] : [`vmgenid,guid=${generationId.replaceAll(",", "")}`]),
     // It resets the machine, which ends QEMU.
     ...(watchdog ? ["i6300esb"] : []),
+    // The number of its queues would follow the processors, and each takes memory of the guest.
+    ...(scsi === true ? [`virtio-scsi-pci,id=${SCSI_CONTROLLER},num_queues=1`] : []),
     ...(balloon ? ["virtio-balloon-pci,id=balloon,free-page-reporting=on"] : []),
   ].flatMap((device) => ["-device", device]);
 }

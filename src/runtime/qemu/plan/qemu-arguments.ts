@@ -12,7 +12,8 @@ import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.
 import type { GuestLease } from "#network/guest-interface.ts";
 import type { DiskAccess } from "../host/host-io.ts";
 import { settingsServiceStrings } from "../seed/guest-settings-service.ts";
-import { deviceArguments, noDevices, tapOptions } from "./guest-devices.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { deviceArguments, noDevices, SCSI_CONTROLLER, tapOptions } from "./guest-devices.ts";
 
 /** Channel of Blixard's agent. */
 export const AGENT_CHANNEL = "agent";
@@ -57,6 +58,8 @@ export interface QemuPlan {
   readonly hasReadyCommand?: boolean;
   /** One of the opened files contains settings for the program of a container image. */
   readonly hasContainerSettings?: boolean;
+  /** The disks that the guest has to find or mount when it boots, as `guestDiskWord` writes them. */
+  readonly guestDisks?: readonly string[];
   /** One of the opened files contains data for cloud-init. Such guests may also have the QEMU guest agent. */
   readonly hasSeed: boolean;
   /** The guest may serve ssh. */
@@ -149,9 +152,10 @@ export function planQemuArguments(plan: QemuPlan): string[] {
     ...option("-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"),
     ...networkArguments(plan),
     ...(plan.hasDiskThread === true && plan.disks.length > 0 ? option("-object", `iothread,id=${DISK_THREAD}`) : []),
-    ...plan.disks.flatMap((disk, index) => diskArguments(plan, disk, index)),
+    ...plan.disks.flatMap((disk, index) => (disk.slot === undefined ? diskArguments(plan, disk, index) : [])),
     ...seedArguments(plan),
     ...deviceArguments(plan.devices ?? noDevices),
+    ...plan.disks.flatMap((disk) => (disk.slot === undefined ? [] : volumeArguments(plan, disk))),
     ...kernelArguments(plan),
     ...firmwareArguments(plan),
     ...option("-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"),
@@ -265,10 +269,9 @@ function networkArguments(plan: QemuPlan): string[] {
  */
 export const diskTables = { "l2-cache-size": 128 * 2 ** 20 } as const;
 
-function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] {
-  const id = nodeOfDisk(disk, index);
+function blockNode(plan: QemuPlan, disk: QemuDisk, id: string) {
   const { isDirect = false, aio = "threads" } = plan.diskAccess ?? {};
-  const node = {
+  return {
     driver: disk.format,
     "node-name": id,
     discard: "unmap",
@@ -278,6 +281,38 @@ function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] 
       ? {}
       : { ...diskTables, backing: disk.base === undefined ? null : baseNode(plan, disk.base.format) }),
   };
+}
+
+/**
+ * A SCSI controller takes disks while the guest runs, on every machine. PCI would need a bridge for that, and the ACPI
+ * tables of a microvm do not describe one.
+ */
+export function planVolumeDevice(
+  plan: QemuPlan,
+  { name, fileName, slot }: Pick<QemuDisk, "name" | "fileName" | "slot">,
+) {
+  const id = `${name}${VOLUME_SUFFIX}`;
+  const address = { bus: `${SCSI_CONTROLLER}.0`, "scsi-id": slot, lun: 0 };
+  return {
+    node: blockNode(plan, { name, fileName, format: "qcow2", base: undefined }, id),
+    device: { driver: "scsi-hd", id, drive: id, ...address, serial: name, werror: "stop" },
+  };
+}
+
+function volumeArguments(plan: QemuPlan, disk: QemuDisk): string[] {
+  const { node, device } = planVolumeDevice(plan, disk);
+  const properties = Object.entries(device).map(([key, value]) => `${key}=${value}`);
+  return ["-blockdev", JSON.stringify(node), "-device", properties.join()];
+}
+
+/** `NAME:SLOT:PATH`, as `images/demo/disks` reads it. Only a volume has a slot. */
+export function guestDiskWord({ name, volume, path }: VmDisk): string {
+  return [name, volume?.slot, path].join(":");
+}
+
+function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] {
+  const id = diskNode(index);
+  const node = blockNode(plan, disk, id);
   const thread = plan.hasDiskThread === true ? `,iothread=${DISK_THREAD}` : "";
   const boot = plan.kernel === undefined && index === 0 ? ",bootindex=0" : "";
   return [
@@ -367,7 +402,7 @@ function kernelArguments(plan: QemuPlan): string[] {
 }
 
 function firmwareArguments(plan: QemuPlan): string[] {
-  const { hostname, traceparent } = plan;
+  const { hostname, traceparent, guestDisks = [] } = plan;
   return [
     ...option("-fw_cfg", `name=opt/org.blixard/name,string=${hostname}`),
     ...(traceparent === undefined ? [] : ["-fw_cfg", `name=opt/org.blixard/traceparent,string=${traceparent}`]),
@@ -378,6 +413,8 @@ function firmwareArguments(plan: QemuPlan): string[] {
     ...(plan.hasContainerSettings === true
       ? ["-fw_cfg", `name=opt/org.blixard/container,file=${openedFile(plan, "container")}`]
       : []),
+    // A guest that moves may have got its first volume since it booted. So this name sorts last, and shifts no other file.
+    ...(guestDisks.length === 0 ? [] : ["-fw_cfg", `name=opt/org.blixard/volumes,string=${guestDisks.join(" ")}`]),
   ];
 }
 

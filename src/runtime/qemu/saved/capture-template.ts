@@ -124,7 +124,8 @@ function requireCapturable({ machine: { note }, host }: CaptureOptions): Instanc
     );
   }
   const { disks, kernel, firmware } = machine.plan;
-  if (disks.some((disk) => disk.base === undefined) || (kernel === undefined && firmware === "uefi")) {
+  const hasVolumes = disks.length !== note.disks.length;
+  if (hasVolumes || disks.some((disk) => disk.base === undefined) || (kernel === undefined && firmware === "uefi")) {
     throw new BlixardError(
       "TEMPLATE_UNSUPPORTED",
       `VM ${vmName} has additional disks or UEFI, which templates cannot have`,

@@ -4,19 +4,16 @@
  */
 import { readdir, readFile } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
-import { parseJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { noSnapshots, type SnapshotGuest, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
-import { messageOf } from "#process/tool-failure.ts";
 import type { SnapshotDisks } from "../../change-snapshots.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
-import { runQemuImg } from "../disks/confined-qemu-img.ts";
+import { listSnapshotTags, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { isSuspended } from "./suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { diskFileName, diskNameOf, withStorageErrors } from "../disks/vm-disks.ts";
-import { imageInfo, unreadable } from "../monitor/qmp-query.ts";
+import { diskNameOf, withStorageErrors } from "../disks/vm-disks.ts";
 
 export interface SnapshotDisksOptions {
   readonly vmId: string;
@@ -28,25 +25,14 @@ export interface SnapshotDisksOptions {
 
 export function openSnapshotDisks({ vmId, directory, machine, host }: SnapshotDisksOptions): SnapshotDisks {
   const { telemetry } = host;
-
-  /** @param disk its name */
-  async function qemuImg(args: readonly string[], disk: string): Promise<string> {
-    const result = await runQemuImg({ vmId, directory, host }, args, diskFileName(disk));
-    if (result.code === 0) return result.stdout;
-    throw new BlixardError("TOOL_FAILED", `disk ${disk}: ${messageOf("qemu-img", result)}`);
-  }
+  const qemuImg = (args: readonly string[], disk: string) => qemuImgOnDisk({ vmId, directory, host }, args, disk);
+  const tagsOf = (disk: string) => listSnapshotTags({ vmId, directory, host }, disk);
 
   async function listDisks(): Promise<readonly string[]> {
     const files = await readdir(directory.guest).catch(() => []);
     const names = files.flatMap((name) => diskNameOf(name) ?? []).toSorted();
     const isRoot = (name: string): boolean => name === "root";
     return [...names.filter(isRoot), ...names.filter((name) => !isRoot(name))];
-  }
-
-  async function tagsOf(disk: string): Promise<readonly string[]> {
-    const info = await qemuImg(["info", "--output=json"], disk);
-    const { snapshots = [] } = parseJson(imageInfo, info, (problem) => unreadable("qemu-img info", problem));
-    return snapshots.map(({ name }) => name);
   }
 
   async function discardAtRest(tag: string): Promise<void> {

@@ -18,6 +18,8 @@ import type { MetricsEndpoint, NodeResources, Processor } from "../../../../api/
 import { file_blixard_v1_node } from "../../../../api/blixard/v1/node_pb.ts";
 import type { SavedMachine } from "../../../../api/blixard/v1/template_pb.ts";
 import { file_blixard_v1_template } from "../../../../api/blixard/v1/template_pb.ts";
+import type { TrashItem } from "../../../../api/blixard/v1/trash_pb.ts";
+import { file_blixard_v1_trash } from "../../../../api/blixard/v1/trash_pb.ts";
 import type { DesiredVmState, PlacementRefusal, VmExit, VmMove, VmOlderDisks, VmOperation, VmSpec, VmStatus } from "../../../../api/blixard/v1/vm_pb.ts";
 import { file_blixard_v1_vm } from "../../../../api/blixard/v1/vm_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
@@ -28,7 +30,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/store/v1/records.proto.
  */
 export const file_blixard_store_v1_records: GenFile = /*@__PURE__*/
-  fileDesc("Ch5ibGl4YXJkL3N0b3JlL3YxL3JlY29yZHMucHJvdG8SEGJsaXhhcmQuc3RvcmUudjEikAEKDUNsdXN0ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SEgoKY2x1c3Rlcl9pZBgCIAEoCRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxzdG9yZV9mb3JtYXQYBSABKA0i0wYKCFZtUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEgwKBG5hbWUYAyABKAkSDAoEc3BlYxgEIAEoDBIxCg1kZXNpcmVkX3N0YXRlGAUgASgOMhouYmxpeGFyZC52MS5EZXNpcmVkVm1TdGF0ZRISCgpnZW5lcmF0aW9uGAYgASgEEhoKEnJlc3RhcnRfZ2VuZXJhdGlvbhgHIAEoBBINCgVmb3JjZRgIIAEoCBIvCgtjcmVhdGVfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoGb3JpZ2luGAogASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSKwoKb3BlcmF0aW9ucxgLIAMoCzIXLmJsaXhhcmQudjEuVm1PcGVyYXRpb24SGwoTY3JlYXRlX29wZXJhdGlvbl9pZBgNIAEoCRIUCgxpbWFnZV9kaWdlc3QYDiABKAkSGAoQaW1hZ2VfZGlza19ieXRlcxgPIAEoBBIcChRpc19ub2RlX2xvc3NfZGVmYXVsdBgQIAEoCBIaChJyb290X3Jlc2V0X3RpbWVfbXMYHiABKAQSMwoHcGVuZGluZxgfIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuVm1TZXR0aW5nc1JlY29yZBIPCgdwcm9qZWN0GCggASgJEhcKD2lzX2ltYWdlX3NoYXJlZBgpIAEoCBIUCgxhcHBsaWVkX2Zyb20YKiABKAkSSwoRc2VjcmV0X3JlZmVyZW5jZXMYKyADKAsyMC5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkLlNlY3JldFJlZmVyZW5jZXNFbnRyeRIUCgx1cGRhdGVfY291bnQYLCABKA0SPwoPbmV0d29ya19hZGRyZXNzGBEgASgLMiYuYmxpeGFyZC5zdG9yZS52MS5OZXR3b3JrQWRkcmVzc1JlY29yZBIXCg5yZXN0b3JlX2pvYl9pZBiqASABKAkaNwoVU2VjcmV0UmVmZXJlbmNlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFKBAgMEA1SFWNyZWF0ZV9yZXF1ZXN0X2RpZ2VzdCKjAQoQVm1TZXR0aW5nc1JlY29yZBIMCgRzcGVjGAEgASgMEhQKDGltYWdlX2RpZ2VzdBgCIAEoCRIYChBpbWFnZV9kaXNrX2J5dGVzGAMgASgEEhwKFGlzX25vZGVfbG9zc19kZWZhdWx0GAQgASgIEhoKEnJvb3RfcmVzZXRfdGltZV9tcxgFIAEoBBIXCg9pc19pbWFnZV9zaGFyZWQYBiABKAgiOwoUTmV0d29ya0FkZHJlc3NSZWNvcmQSEgoKbmV0d29ya19pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJIjUKDFZtTmFtZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCSKVAQoPT3BlcmF0aW9uUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEgwKBHdoYXQYAyABKAkSFgoOcmVxdWVzdF9kaWdlc3QYBCABKAwSKAoEdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGYW5zd2VyGAYgASgMIrgBCg5WbUFuc3dlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRImCgJ2bRgCIAEoCzIaLmJsaXhhcmQuc3RvcmUudjEuVm1SZWNvcmQSNAoJcGxhY2VtZW50GAMgASgLMiEuYmxpeGFyZC5zdG9yZS52MS5QbGFjZW1lbnRSZWNvcmQSMAoGc3RhdHVzGAQgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5WbVN0YXR1c1JlY29yZCIrChFFbXB0eUFuc3dlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDSKKAQoQTm9kZUFuc3dlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIqCgRub2RlGAIgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkEjIKBnBvbGljeRgDIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuTm9kZVBvbGljeVJlY29yZCKXAQoRVG9rZW5BbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SMgoFdG9rZW4YAiABKAsyIy5ibGl4YXJkLnN0b3JlLnYxLkFjY2Vzc1Rva2VuUmVjb3JkEioKBHVzZXIYBCABKAsyHC5ibGl4YXJkLnN0b3JlLnYxLlVzZXJSZWNvcmRKBAgDEARSBHRleHQi3gQKD1BsYWNlbWVudFJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCRIPCgdub2RlX2lkGAMgASgJEi4KCHJlZnVzYWxzGAQgAygLMhwuYmxpeGFyZC52MS5QbGFjZW1lbnRSZWZ1c2FsEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCGF0dGVtcHRzGAYgASgNEg0KBWVwb2NoGAcgASgEEiAKBG1vdmUYCCABKAsyEi5ibGl4YXJkLnYxLlZtTW92ZRI3CgdoaXN0b3J5GAkgAygLMiYuYmxpeGFyZC5zdG9yZS52MS5QbGFjZW1lbnRFdmVudFJlY29yZBIhCgVleGl0cxgKIAMoCzISLmJsaXhhcmQudjEuVm1FeGl0EjQKCW1pZ3JhdGlvbhgLIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuTWlncmF0aW9uUmVjb3JkEjMKCWRpc2tfY29weRgMIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuRGlza0NvcHlSZWNvcmQSLQoLb2xkZXJfZGlza3MYDSADKAsyGC5ibGl4YXJkLnYxLlZtT2xkZXJEaXNrcxIWCg5lYXJsaWVyX2Vwb2NocxgOIAMoBBIbCg5yZXN0b3JlZF9lcG9jaBgPIAEoBEgAiAEBEhAKCHJlc3RhcnRzGBAgASgNEg8KB3JlYm9vdHMYESABKA0SFQoNZ3Vlc3RfcmVwb3J0cxgSIAEoCEIRCg9fcmVzdG9yZWRfZXBvY2gi6AEKDkRpc2tDb3B5UmVjb3JkEhQKDGZyb21fbm9kZV9pZBgBIAEoCRISCgp0b19ub2RlX2lkGAIgASgJEhIKCnRvX2FkZHJlc3MYAyABKAkSDQoFZXBvY2gYBCABKAQSDQoFc3RhdGUYBSABKAkSKAoEdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGcmVhc29uGAcgASgJEhAKCGZhaWx1cmVzGAggASgNEi4KCnJldHJ5X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIt0CCg9NaWdyYXRpb25SZWNvcmQSFAoMZnJvbV9ub2RlX2lkGAEgASgJEhIKCnRvX25vZGVfaWQYAiABKAkSEgoKdG9fYWRkcmVzcxgDIAEoCRINCgVlcG9jaBgEIAEoBBIOCgZyZWFzb24YBSABKAkSKAoEdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJwoFdHJhY2UYByABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIPCgdmYWlsdXJlGAggASgJEi0KCWhhbHRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASGAoQZWFybGllcl9mYWlsdXJlcxgKIAEoDRIwCgxmYWlsdXJlX3RpbWUYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmNhbGxlchgUIAEoCSLIAQoUUGxhY2VtZW50RXZlbnRSZWNvcmQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHbm9kZV9pZBgCIAEoCRIUCgxjaG9pY2VfY291bnQYAyABKA0SLgoIcmVmdXNhbHMYBCADKAsyHC5ibGl4YXJkLnYxLlBsYWNlbWVudFJlZnVzYWwSIAoEbW92ZRgFIAEoCzISLmJsaXhhcmQudjEuVm1Nb3ZlEg0KBWVwb2NoGAYgASgEIssFChBBc3NpZ25tZW50UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg0KBXZtX2lkGAIgASgJEg8KB3ZtX25hbWUYAyABKAkSDAoEc3BlYxgEIAEoDBIxCg1kZXNpcmVkX3N0YXRlGAUgASgOMhouYmxpeGFyZC52MS5EZXNpcmVkVm1TdGF0ZRISCgpnZW5lcmF0aW9uGAYgASgEEhoKEnJlc3RhcnRfZ2VuZXJhdGlvbhgHIAEoBBINCgVmb3JjZRgIIAEoCBInCgVjYXVzZRgJIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EigKBm9yaWdpbhgKIAEoCzIYLmJsaXhhcmQudjEuVHJhY2VDb250ZXh0EhQKDG9wZXJhdGlvbl9pZBgLIAEoCRIWCg5vcGVyYXRpb25fa2luZBgMIAEoCRIUCgxpbWFnZV9kaWdlc3QYDSABKAkSMgoOb3BlcmF0aW9uX3RpbWUYDiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhgKEGltYWdlX2Rpc2tfYnl0ZXMYDyABKAQSDQoFZXBvY2gYECABKAQSNAoJbWlncmF0aW9uGBEgASgLMiEuYmxpeGFyZC5zdG9yZS52MS5NaWdyYXRpb25SZWNvcmQSMwoJZGlza19jb3B5GBIgASgLMiAuYmxpeGFyZC5zdG9yZS52MS5EaXNrQ29weVJlY29yZBIbCg5yZXN0b3JlZF9lcG9jaBgTIAEoBEgAiAEBEhYKDm9ic29sZXRlX2Rpc2tzGBQgAygEEhIKCmNvbW1vbl9jcHUYFSABKAkSGgoScm9vdF9yZXNldF90aW1lX21zGB4gASgEEg8KB3Byb2plY3QYKCABKAkSFwoPaXNfaW1hZ2Vfc2hhcmVkGCkgASgIQhEKD19yZXN0b3JlZF9lcG9jaCLsAgoOVm1TdGF0dXNSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSJAoGc3RhdHVzGAMgASgLMhQuYmxpeGFyZC52MS5WbVN0YXR1cxIPCgdyZW1vdmVkGAQgASgIEi4KBm9ycGhhbhgFIAEoCzIeLmJsaXhhcmQuc3RvcmUudjEuS2VwdFZtUmVjb3JkEhMKC2luc3RhbmNlX2lkGAYgASgJEhAKCHNlcXVlbmNlGAcgASgEEikKDWVhcmxpZXJfZXhpdHMYCCADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBINCgVlcG9jaBgJIAEoBBIRCgloYXNfZGlza3MYCiABKAgSGAoQaGFzX3NhdmVkX21lbW9yeRgLIAEoCBI+Cg9zZXRfYXNpZGVfZGlza3MYDCADKAsyJS5ibGl4YXJkLnN0b3JlLnYxLlNldEFzaWRlRGlza3NSZWNvcmQiNQoTU2V0QXNpZGVEaXNrc1JlY29yZBINCgVlcG9jaBgBIAEoBBIPCgdoYXNfcnVuGAIgASgIInwKDEtlcHRWbVJlY29yZBIPCgd2bV9uYW1lGAEgASgJEiAKBHNwZWMYAiABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIUCgxpbWFnZV9kaWdlc3QYAyABKAkSEgoKZGlza19ieXRlcxgEIAEoBBIPCgdwcm9qZWN0GAUgASgJIs4FCgpOb2RlUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEisKCGNhcGFjaXR5GAMgASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEg8KB3ZlcnNpb24YBCABKAkSDgoGZHJpdmVyGAUgASgJEhMKC2FjY2VsZXJhdG9yGAYgASgJEhoKEmFjY2VsZXJhdG9yX3JlYXNvbhgHIAEoCRIaChJoeXBlcnZpc29yX3ZlcnNpb24YCCABKAkSLgoKc3RhcnRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc2VydmVyGAogASgIEiwKB21ldHJpY3MYCyABKAsyGy5ibGl4YXJkLnYxLk1ldHJpY3NFbmRwb2ludBIOCgZmZW5jZWQYDCABKAgSEAoIcGVlcl91cmwYDSABKAkSEwoLYXBpX2FkZHJlc3MYDiABKAkSOAoGbGFiZWxzGA8gAygLMiguYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkLkxhYmVsc0VudHJ5EhAKCGxvY2F0aW9uGBAgASgJEhYKDmhvc3RfYWRkcmVzc2VzGBEgAygJEhkKEWVtcHR5X2luc3RhbmNlX2lkGBIgASgJEhEKCWxhY2tzX2t2bRgTIAEoCBIoCglwcm9jZXNzb3IYFCABKAsyFS5ibGl4YXJkLnYxLlByb2Nlc3NvchIPCgd0c2Nfa2h6GBUgASgNEi4KBnR1bm5lbBgeIAEoCzIeLmJsaXhhcmQuc3RvcmUudjEuVHVubmVsUmVjb3JkEhgKEG5vX3R1bm5lbF9yZWFzb24YHyABKAkSFgoObWlzc2luZ19saW1pdHMYKCABKAkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJlCgxUdW5uZWxSZWNvcmQSDwoHYWRkcmVzcxgBIAEoCRIMCgRwb3J0GAIgASgNEh0KFXdpcmVfZ3VhcmRfcHVibGljX2tleRgDIAEoCRIXCg93aXJlX2d1YXJkX3BvcnQYBCABKA0itwEKEE5vZGVQb2xpY3lSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SEAoIY29yZG9uZWQYAiABKAgSHQoVYmFycmVkX2Zyb21fY29uc2Vuc3VzGAMgASgIEhAKCGRyYWluaW5nGAQgASgIEg8KB3JlbW92ZWQYBSABKAgSNwoGZXZlbnRzGAYgAygLMicuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUG9saWN5RXZlbnRSZWNvcmQiigEKFU5vZGVQb2xpY3lFdmVudFJlY29yZBIOCgZjaGFuZ2UYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGY2FsbGVyGAMgASgJEicKBXRyYWNlGAQgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQiwgEKEU5vZGVIaXN0b3J5UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSNQoGZXZlbnRzGAMgAygLMiUuYmxpeGFyZC5zdG9yZS52MS5Ob2RlTGlmZUV2ZW50UmVjb3JkEg0KBWFsaXZlGAQgASgIEg4KBnNlcnZlchgFIAEoCBIuCgpzdGFydF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJNChNOb2RlTGlmZUV2ZW50UmVjb3JkEgwKBGtpbmQYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAixgEKEFNlcnZlclBhcnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIRCgltZW1iZXJfaWQYAyABKAkSEAoIcGVlcl91cmwYBCABKAkSMwoHbWVtYmVycxgFIAMoCzIiLmJsaXhhcmQuc3RvcmUudjEuUGVlck1lbWJlclJlY29yZBIvCgtjaGFuZ2VfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiMgoQUGVlck1lbWJlclJlY29yZBIMCgRuYW1lGAEgASgJEhAKCHBlZXJfdXJsGAIgASgJIvsBChJNZW1iZXJSZXBvcnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIRCgltZW1iZXJfaWQYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIRCglyYWZ0X3Rlcm0YBSABKAQSEgoKcmFmdF9pbmRleBgGIAEoBBIaChJyYWZ0X2FwcGxpZWRfaW5kZXgYByABKAQSGwoTZGF0YWJhc2Vfc2l6ZV9ieXRlcxgIIAEoBBIOCgZhbGFybXMYCSADKAkSKAoEdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiaAoOTGl2ZW5lc3NSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRITCgtpbnN0YW5jZV9pZBgDIAEoCRIYChBzaWxlbmNlX2xpbWl0X21zGAQgASgNIuoCCgtJbWFnZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIMCgRuYW1lGAIgASgJEg4KBmRpZ2VzdBgDIAEoCRIwCgVmaWxlcxgEIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuSW1hZ2VGaWxlUmVjb3JkEhQKDGNvbW1hbmRfbGluZRgFIAEoCRIvCgtjcmVhdGVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEwoLZ3Vlc3RfYWdlbnQYByABKAgSFAoMb3BlcmF0aW9uX2lkGAggASgJEjEKBWd1ZXN0GAkgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TYXZlZEd1ZXN0UmVjb3JkEg8KB3Byb2plY3QYDyABKAkSJwoGc291cmNlGBAgASgLMhcuYmxpeGFyZC52MS5JbWFnZVNvdXJjZRIUCgxhcHBsaWVkX2Zyb20YESABKAkihAEKEFNhdmVkR3Vlc3RSZWNvcmQSIAoEc3BlYxgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEikKB21hY2hpbmUYAiABKAsyGC5ibGl4YXJkLnYxLlNhdmVkTWFjaGluZRIPCgdib290X21zGAMgASgNEhIKCmZyb21faW1hZ2UYBCABKAgigwIKD0ltYWdlRmlsZVJlY29yZBInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGc2hhMjU2GAMgASgMEisKC2Rpc2tfZm9ybWF0GAQgASgOMhYuYmxpeGFyZC52MS5EaXNrRm9ybWF0EhgKEGNodW5rX3NpemVfYnl0ZXMYBSABKA0SFAoMY2h1bmtfc2hhMjU2GAYgAygMEhoKEnZpcnR1YWxfc2l6ZV9ieXRlcxgHIAEoBBIqCghmaXJtd2FyZRgIIAEoDjIYLmJsaXhhcmQudjEuRGlza0Zpcm13YXJlItoBCg9UcmFjZVJ1bGVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SCgoCaWQYAiABKAkSDQoFdm1faWQYAyABKAkSDwoHdm1fbmFtZRgEIAEoCRIvCgtjcmVhdGVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZXhwaXJlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHRyYWNlX2lkGAcgASgJEg8KB3Byb2plY3QYCCABKAkiVwoTSW1hZ2VEZWxldGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI4Cg9JbWFnZVVzZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkijwEKEUF1dGhvcml0aWVzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjAKBW5vZGVzGAIgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5BdXRob3JpdHlSZWNvcmQSMAoFcGVlcnMYAyADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkF1dGhvcml0eVJlY29yZCJvCg9BdXRob3JpdHlSZWNvcmQSEwoLY2VydGlmaWNhdGUYASABKAkSEwoLcHJpdmF0ZV9rZXkYAiABKAkSMgoOc2lnbl9mcm9tX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIuwCChFBY2Nlc3NUb2tlblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRITCgtzZWNyZXRfaGFzaBgDIAEoCRIkCgRyb2xlGAQgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYBSABKAkSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIyCghub2RlX3VzZRgIIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuQWNjZXNzVG9rZW5Vc2USMgoIdXNlcl91c2UYCSABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkFjY2Vzc1Rva2VuVXNlEhAKCHByb2plY3RzGAogAygJEg4KBnJpZ2h0cxgLIAMoCSJhCg5BY2Nlc3NUb2tlblVzZRIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRuYW1lGAIgASgJEhcKD2tleV9maW5nZXJwcmludBgDIAEoCSLOAgoKVXNlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIMCgRuYW1lGAIgASgJEiQKBHJvbGUYAyABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGUSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKBGtleXMYBSADKAsyHi5ibGl4YXJkLnN0b3JlLnYxLkNlcnRpZmllZEtleRI8Cghwcm9qZWN0cxgGIAMoCzIqLmJsaXhhcmQuc3RvcmUudjEuVXNlclJlY29yZC5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiZwoOTm9kZUtleXNSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIsCgRrZXlzGAMgAygLMh4uYmxpeGFyZC5zdG9yZS52MS5DZXJ0aWZpZWRLZXkiVAoMQ2VydGlmaWVkS2V5EhMKC2ZpbmdlcnByaW50GAEgASgJEi8KC2V4cGlyZV90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcGIGcHJvdG8z", [file_blixard_v1_common, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_template, file_blixard_v1_vm, file_google_protobuf_timestamp]);
+  fileDesc("Ch5ibGl4YXJkL3N0b3JlL3YxL3JlY29yZHMucHJvdG8SEGJsaXhhcmQuc3RvcmUudjEikAEKDUNsdXN0ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SEgoKY2x1c3Rlcl9pZBgCIAEoCRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxzdG9yZV9mb3JtYXQYBSABKA0i4QcKCFZtUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEgwKBG5hbWUYAyABKAkSDAoEc3BlYxgEIAEoDBIxCg1kZXNpcmVkX3N0YXRlGAUgASgOMhouYmxpeGFyZC52MS5EZXNpcmVkVm1TdGF0ZRISCgpnZW5lcmF0aW9uGAYgASgEEhoKEnJlc3RhcnRfZ2VuZXJhdGlvbhgHIAEoBBINCgVmb3JjZRgIIAEoCBIvCgtjcmVhdGVfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoGb3JpZ2luGAogASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSKwoKb3BlcmF0aW9ucxgLIAMoCzIXLmJsaXhhcmQudjEuVm1PcGVyYXRpb24SGwoTY3JlYXRlX29wZXJhdGlvbl9pZBgNIAEoCRIUCgxpbWFnZV9kaWdlc3QYDiABKAkSGAoQaW1hZ2VfZGlza19ieXRlcxgPIAEoBBIcChRpc19ub2RlX2xvc3NfZGVmYXVsdBgQIAEoCBIaChJyb290X3Jlc2V0X3RpbWVfbXMYHiABKAQSMwoHcGVuZGluZxgfIAEoCzIiLmJsaXhhcmQuc3RvcmUudjEuVm1TZXR0aW5nc1JlY29yZBIPCgdwcm9qZWN0GCggASgJEhcKD2lzX2ltYWdlX3NoYXJlZBgpIAEoCBIUCgxhcHBsaWVkX2Zyb20YKiABKAkSSwoRc2VjcmV0X3JlZmVyZW5jZXMYKyADKAsyMC5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkLlNlY3JldFJlZmVyZW5jZXNFbnRyeRIUCgx1cGRhdGVfY291bnQYLCABKA0SPwoPbmV0d29ya19hZGRyZXNzGBEgASgLMiYuYmxpeGFyZC5zdG9yZS52MS5OZXR3b3JrQWRkcmVzc1JlY29yZBIXCg5yZXN0b3JlX2pvYl9pZBiqASABKAkSPAoOYmVmb3JlX3ZvbHVtZXMYjAEgASgLMiMuYmxpeGFyZC5zdG9yZS52MS5Pd25TZXR0aW5nc1JlY29yZBIdChRpc19yZWxlYXNpbmdfdm9sdW1lcxiNASABKAgSLwoKcHVyZ2VfdGltZRiOASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wGjcKFVNlY3JldFJlZmVyZW5jZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBSgQIDBANUhVjcmVhdGVfcmVxdWVzdF9kaWdlc3QiRAoRT3duU2V0dGluZ3NSZWNvcmQSEwoLZGlza19jb3BpZXMYASABKA0SGgoScmVzdGFydHNfZWxzZXdoZXJlGAIgASgIIuEBChBWbVNldHRpbmdzUmVjb3JkEgwKBHNwZWMYASABKAwSFAoMaW1hZ2VfZGlnZXN0GAIgASgJEhgKEGltYWdlX2Rpc2tfYnl0ZXMYAyABKAQSHAoUaXNfbm9kZV9sb3NzX2RlZmF1bHQYBCABKAgSGgoScm9vdF9yZXNldF90aW1lX21zGAUgASgEEhcKD2lzX2ltYWdlX3NoYXJlZBgGIAEoCBI8Cg5iZWZvcmVfdm9sdW1lcxiMASABKAsyIy5ibGl4YXJkLnN0b3JlLnYxLk93blNldHRpbmdzUmVjb3JkIjsKFE5ldHdvcmtBZGRyZXNzUmVjb3JkEhIKCm5ldHdvcmtfaWQYASABKAkSDwoHYWRkcmVzcxgCIAEoCSI1CgxWbU5hbWVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkilQEKD09wZXJhdGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRIMCgR3aGF0GAMgASgJEhYKDnJlcXVlc3RfZGlnZXN0GAQgASgMEigKBHRpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFuc3dlchgGIAEoDCK4AQoOVm1BbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SJgoCdm0YAiABKAsyGi5ibGl4YXJkLnN0b3JlLnYxLlZtUmVjb3JkEjQKCXBsYWNlbWVudBgDIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50UmVjb3JkEjAKBnN0YXR1cxgEIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuVm1TdGF0dXNSZWNvcmQiKwoRRW1wdHlBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0iigEKEE5vZGVBbnN3ZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SKgoEbm9kZRgCIAEoCzIcLmJsaXhhcmQuc3RvcmUudjEuTm9kZVJlY29yZBIyCgZwb2xpY3kYAyABKAsyIi5ibGl4YXJkLnN0b3JlLnYxLk5vZGVQb2xpY3lSZWNvcmQilwEKEVRva2VuQW5zd2VyUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjIKBXRva2VuGAIgASgLMiMuYmxpeGFyZC5zdG9yZS52MS5BY2Nlc3NUb2tlblJlY29yZBIqCgR1c2VyGAQgASgLMhwuYmxpeGFyZC5zdG9yZS52MS5Vc2VyUmVjb3JkSgQIAxAEUgR0ZXh0It4ECg9QbGFjZW1lbnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkSDwoHbm9kZV9pZBgDIAEoCRIuCghyZWZ1c2FscxgEIAMoCzIcLmJsaXhhcmQudjEuUGxhY2VtZW50UmVmdXNhbBIoCgR0aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCghhdHRlbXB0cxgGIAEoDRINCgVlcG9jaBgHIAEoBBIgCgRtb3ZlGAggASgLMhIuYmxpeGFyZC52MS5WbU1vdmUSNwoHaGlzdG9yeRgJIAMoCzImLmJsaXhhcmQuc3RvcmUudjEuUGxhY2VtZW50RXZlbnRSZWNvcmQSIQoFZXhpdHMYCiADKAsyEi5ibGl4YXJkLnYxLlZtRXhpdBI0CgltaWdyYXRpb24YCyABKAsyIS5ibGl4YXJkLnN0b3JlLnYxLk1pZ3JhdGlvblJlY29yZBIzCglkaXNrX2NvcHkYDCABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkRpc2tDb3B5UmVjb3JkEi0KC29sZGVyX2Rpc2tzGA0gAygLMhguYmxpeGFyZC52MS5WbU9sZGVyRGlza3MSFgoOZWFybGllcl9lcG9jaHMYDiADKAQSGwoOcmVzdG9yZWRfZXBvY2gYDyABKARIAIgBARIQCghyZXN0YXJ0cxgQIAEoDRIPCgdyZWJvb3RzGBEgASgNEhUKDWd1ZXN0X3JlcG9ydHMYEiABKAhCEQoPX3Jlc3RvcmVkX2Vwb2NoIugBCg5EaXNrQ29weVJlY29yZBIUCgxmcm9tX25vZGVfaWQYASABKAkSEgoKdG9fbm9kZV9pZBgCIAEoCRISCgp0b19hZGRyZXNzGAMgASgJEg0KBWVwb2NoGAQgASgEEg0KBXN0YXRlGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnJlYXNvbhgHIAEoCRIQCghmYWlsdXJlcxgIIAEoDRIuCgpyZXRyeV90aW1lGAkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCLdAgoPTWlncmF0aW9uUmVjb3JkEhQKDGZyb21fbm9kZV9pZBgBIAEoCRISCgp0b19ub2RlX2lkGAIgASgJEhIKCnRvX2FkZHJlc3MYAyABKAkSDQoFZXBvY2gYBCABKAQSDgoGcmVhc29uGAUgASgJEigKBHRpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEicKBXRyYWNlGAcgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQSDwoHZmFpbHVyZRgIIAEoCRItCgloYWx0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhgKEGVhcmxpZXJfZmFpbHVyZXMYCiABKA0SMAoMZmFpbHVyZV90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZjYWxsZXIYFCABKAkiyAEKFFBsYWNlbWVudEV2ZW50UmVjb3JkEigKBHRpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB25vZGVfaWQYAiABKAkSFAoMY2hvaWNlX2NvdW50GAMgASgNEi4KCHJlZnVzYWxzGAQgAygLMhwuYmxpeGFyZC52MS5QbGFjZW1lbnRSZWZ1c2FsEiAKBG1vdmUYBSABKAsyEi5ibGl4YXJkLnYxLlZtTW92ZRINCgVlcG9jaBgGIAEoBCL8BQoQQXNzaWdubWVudFJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCRIPCgd2bV9uYW1lGAMgASgJEgwKBHNwZWMYBCABKAwSMQoNZGVzaXJlZF9zdGF0ZRgFIAEoDjIaLmJsaXhhcmQudjEuRGVzaXJlZFZtU3RhdGUSEgoKZ2VuZXJhdGlvbhgGIAEoBBIaChJyZXN0YXJ0X2dlbmVyYXRpb24YByABKAQSDQoFZm9yY2UYCCABKAgSJwoFY2F1c2UYCSABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIoCgZvcmlnaW4YCiABKAsyGC5ibGl4YXJkLnYxLlRyYWNlQ29udGV4dBIUCgxvcGVyYXRpb25faWQYCyABKAkSFgoOb3BlcmF0aW9uX2tpbmQYDCABKAkSFAoMaW1hZ2VfZGlnZXN0GA0gASgJEjIKDm9wZXJhdGlvbl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIYChBpbWFnZV9kaXNrX2J5dGVzGA8gASgEEg0KBWVwb2NoGBAgASgEEjQKCW1pZ3JhdGlvbhgRIAEoCzIhLmJsaXhhcmQuc3RvcmUudjEuTWlncmF0aW9uUmVjb3JkEjMKCWRpc2tfY29weRgSIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuRGlza0NvcHlSZWNvcmQSGwoOcmVzdG9yZWRfZXBvY2gYEyABKARIAIgBARIWCg5vYnNvbGV0ZV9kaXNrcxgUIAMoBBISCgpjb21tb25fY3B1GBUgASgJEi8KCnB1cmdlX3RpbWUYjAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIaChJyb290X3Jlc2V0X3RpbWVfbXMYHiABKAQSDwoHcHJvamVjdBgoIAEoCRIXCg9pc19pbWFnZV9zaGFyZWQYKSABKAhCEQoPX3Jlc3RvcmVkX2Vwb2NoIoIDCg5WbVN0YXR1c1JlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRINCgV2bV9pZBgCIAEoCRIkCgZzdGF0dXMYAyABKAsyFC5ibGl4YXJkLnYxLlZtU3RhdHVzEg8KB3JlbW92ZWQYBCABKAgSLgoGb3JwaGFuGAUgASgLMh4uYmxpeGFyZC5zdG9yZS52MS5LZXB0Vm1SZWNvcmQSEwoLaW5zdGFuY2VfaWQYBiABKAkSEAoIc2VxdWVuY2UYByABKAQSKQoNZWFybGllcl9leGl0cxgIIAMoCzISLmJsaXhhcmQudjEuVm1FeGl0Eg0KBWVwb2NoGAkgASgEEhEKCWhhc19kaXNrcxgKIAEoCBIYChBoYXNfc2F2ZWRfbWVtb3J5GAsgASgIEj4KD3NldF9hc2lkZV9kaXNrcxgMIAMoCzIlLmJsaXhhcmQuc3RvcmUudjEuU2V0QXNpZGVEaXNrc1JlY29yZBIUCgt2b2x1bWVzX2tleRiMASABKAkiNQoTU2V0QXNpZGVEaXNrc1JlY29yZBINCgVlcG9jaBgBIAEoBBIPCgdoYXNfcnVuGAIgASgIInwKDEtlcHRWbVJlY29yZBIPCgd2bV9uYW1lGAEgASgJEiAKBHNwZWMYAiABKAsyEi5ibGl4YXJkLnYxLlZtU3BlYxIUCgxpbWFnZV9kaWdlc3QYAyABKAkSEgoKZGlza19ieXRlcxgEIAEoBBIPCgdwcm9qZWN0GAUgASgJIs4FCgpOb2RlUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEgoKAmlkGAIgASgJEisKCGNhcGFjaXR5GAMgASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEg8KB3ZlcnNpb24YBCABKAkSDgoGZHJpdmVyGAUgASgJEhMKC2FjY2VsZXJhdG9yGAYgASgJEhoKEmFjY2VsZXJhdG9yX3JlYXNvbhgHIAEoCRIaChJoeXBlcnZpc29yX3ZlcnNpb24YCCABKAkSLgoKc3RhcnRfdGltZRgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGc2VydmVyGAogASgIEiwKB21ldHJpY3MYCyABKAsyGy5ibGl4YXJkLnYxLk1ldHJpY3NFbmRwb2ludBIOCgZmZW5jZWQYDCABKAgSEAoIcGVlcl91cmwYDSABKAkSEwoLYXBpX2FkZHJlc3MYDiABKAkSOAoGbGFiZWxzGA8gAygLMiguYmxpeGFyZC5zdG9yZS52MS5Ob2RlUmVjb3JkLkxhYmVsc0VudHJ5EhAKCGxvY2F0aW9uGBAgASgJEhYKDmhvc3RfYWRkcmVzc2VzGBEgAygJEhkKEWVtcHR5X2luc3RhbmNlX2lkGBIgASgJEhEKCWxhY2tzX2t2bRgTIAEoCBIoCglwcm9jZXNzb3IYFCABKAsyFS5ibGl4YXJkLnYxLlByb2Nlc3NvchIPCgd0c2Nfa2h6GBUgASgNEi4KBnR1bm5lbBgeIAEoCzIeLmJsaXhhcmQuc3RvcmUudjEuVHVubmVsUmVjb3JkEhgKEG5vX3R1bm5lbF9yZWFzb24YHyABKAkSFgoObWlzc2luZ19saW1pdHMYKCABKAkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJlCgxUdW5uZWxSZWNvcmQSDwoHYWRkcmVzcxgBIAEoCRIMCgRwb3J0GAIgASgNEh0KFXdpcmVfZ3VhcmRfcHVibGljX2tleRgDIAEoCRIXCg93aXJlX2d1YXJkX3BvcnQYBCABKA0itwEKEE5vZGVQb2xpY3lSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SEAoIY29yZG9uZWQYAiABKAgSHQoVYmFycmVkX2Zyb21fY29uc2Vuc3VzGAMgASgIEhAKCGRyYWluaW5nGAQgASgIEg8KB3JlbW92ZWQYBSABKAgSNwoGZXZlbnRzGAYgAygLMicuYmxpeGFyZC5zdG9yZS52MS5Ob2RlUG9saWN5RXZlbnRSZWNvcmQiigEKFU5vZGVQb2xpY3lFdmVudFJlY29yZBIOCgZjaGFuZ2UYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGY2FsbGVyGAMgASgJEicKBXRyYWNlGAQgASgLMhguYmxpeGFyZC52MS5UcmFjZUNvbnRleHQiwgEKEU5vZGVIaXN0b3J5UmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEg8KB25vZGVfaWQYAiABKAkSNQoGZXZlbnRzGAMgAygLMiUuYmxpeGFyZC5zdG9yZS52MS5Ob2RlTGlmZUV2ZW50UmVjb3JkEg0KBWFsaXZlGAQgASgIEg4KBnNlcnZlchgFIAEoCBIuCgpzdGFydF90aW1lGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJNChNOb2RlTGlmZUV2ZW50UmVjb3JkEgwKBGtpbmQYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAixgEKEFNlcnZlclBhcnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIRCgltZW1iZXJfaWQYAyABKAkSEAoIcGVlcl91cmwYBCABKAkSMwoHbWVtYmVycxgFIAMoCzIiLmJsaXhhcmQuc3RvcmUudjEuUGVlck1lbWJlclJlY29yZBIvCgtjaGFuZ2VfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiMgoQUGVlck1lbWJlclJlY29yZBIMCgRuYW1lGAEgASgJEhAKCHBlZXJfdXJsGAIgASgJIvsBChJNZW1iZXJSZXBvcnRSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIRCgltZW1iZXJfaWQYAyABKAkSDwoHdmVyc2lvbhgEIAEoCRIRCglyYWZ0X3Rlcm0YBSABKAQSEgoKcmFmdF9pbmRleBgGIAEoBBIaChJyYWZ0X2FwcGxpZWRfaW5kZXgYByABKAQSGwoTZGF0YWJhc2Vfc2l6ZV9ieXRlcxgIIAEoBBIOCgZhbGFybXMYCSADKAkSKAoEdGltZRgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiaAoOTGl2ZW5lc3NSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRITCgtpbnN0YW5jZV9pZBgDIAEoCRIYChBzaWxlbmNlX2xpbWl0X21zGAQgASgNIuoCCgtJbWFnZVJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIMCgRuYW1lGAIgASgJEg4KBmRpZ2VzdBgDIAEoCRIwCgVmaWxlcxgEIAMoCzIhLmJsaXhhcmQuc3RvcmUudjEuSW1hZ2VGaWxlUmVjb3JkEhQKDGNvbW1hbmRfbGluZRgFIAEoCRIvCgtjcmVhdGVfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEwoLZ3Vlc3RfYWdlbnQYByABKAgSFAoMb3BlcmF0aW9uX2lkGAggASgJEjEKBWd1ZXN0GAkgASgLMiIuYmxpeGFyZC5zdG9yZS52MS5TYXZlZEd1ZXN0UmVjb3JkEg8KB3Byb2plY3QYDyABKAkSJwoGc291cmNlGBAgASgLMhcuYmxpeGFyZC52MS5JbWFnZVNvdXJjZRIUCgxhcHBsaWVkX2Zyb20YESABKAkihAEKEFNhdmVkR3Vlc3RSZWNvcmQSIAoEc3BlYxgBIAEoCzISLmJsaXhhcmQudjEuVm1TcGVjEikKB21hY2hpbmUYAiABKAsyGC5ibGl4YXJkLnYxLlNhdmVkTWFjaGluZRIPCgdib290X21zGAMgASgNEhIKCmZyb21faW1hZ2UYBCABKAgigwIKD0ltYWdlRmlsZVJlY29yZBInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQSDgoGc2hhMjU2GAMgASgMEisKC2Rpc2tfZm9ybWF0GAQgASgOMhYuYmxpeGFyZC52MS5EaXNrRm9ybWF0EhgKEGNodW5rX3NpemVfYnl0ZXMYBSABKA0SFAoMY2h1bmtfc2hhMjU2GAYgAygMEhoKEnZpcnR1YWxfc2l6ZV9ieXRlcxgHIAEoBBIqCghmaXJtd2FyZRgIIAEoDjIYLmJsaXhhcmQudjEuRGlza0Zpcm13YXJlItoBCg9UcmFjZVJ1bGVSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SCgoCaWQYAiABKAkSDQoFdm1faWQYAyABKAkSDwoHdm1fbmFtZRgEIAEoCRIvCgtjcmVhdGVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZXhwaXJlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhAKCHRyYWNlX2lkGAcgASgJEg8KB3Byb2plY3QYCCABKAkiVwoTSW1hZ2VEZWxldGlvblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI4Cg9JbWFnZVVzZXJSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDQoFdm1faWQYAiABKAkijwEKEUF1dGhvcml0aWVzUmVjb3JkEhYKDnNjaGVtYV92ZXJzaW9uGAEgASgNEjAKBW5vZGVzGAIgAygLMiEuYmxpeGFyZC5zdG9yZS52MS5BdXRob3JpdHlSZWNvcmQSMAoFcGVlcnMYAyADKAsyIS5ibGl4YXJkLnN0b3JlLnYxLkF1dGhvcml0eVJlY29yZCJvCg9BdXRob3JpdHlSZWNvcmQSEwoLY2VydGlmaWNhdGUYASABKAkSEwoLcHJpdmF0ZV9rZXkYAiABKAkSMgoOc2lnbl9mcm9tX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIuwCChFBY2Nlc3NUb2tlblJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIKCgJpZBgCIAEoCRITCgtzZWNyZXRfaGFzaBgDIAEoCRIkCgRyb2xlGAQgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYBSABKAkSLwoLY3JlYXRlX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIyCghub2RlX3VzZRgIIAEoCzIgLmJsaXhhcmQuc3RvcmUudjEuQWNjZXNzVG9rZW5Vc2USMgoIdXNlcl91c2UYCSABKAsyIC5ibGl4YXJkLnN0b3JlLnYxLkFjY2Vzc1Rva2VuVXNlEhAKCHByb2plY3RzGAogAygJEg4KBnJpZ2h0cxgLIAMoCSJhCg5BY2Nlc3NUb2tlblVzZRIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRuYW1lGAIgASgJEhcKD2tleV9maW5nZXJwcmludBgDIAEoCSLOAgoKVXNlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIMCgRuYW1lGAIgASgJEiQKBHJvbGUYAyABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGUSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiwKBGtleXMYBSADKAsyHi5ibGl4YXJkLnN0b3JlLnYxLkNlcnRpZmllZEtleRI8Cghwcm9qZWN0cxgGIAMoCzIqLmJsaXhhcmQuc3RvcmUudjEuVXNlclJlY29yZC5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiZwoOTm9kZUtleXNSZWNvcmQSFgoOc2NoZW1hX3ZlcnNpb24YASABKA0SDwoHbm9kZV9pZBgCIAEoCRIsCgRrZXlzGAMgAygLMh4uYmxpeGFyZC5zdG9yZS52MS5DZXJ0aWZpZWRLZXkiVAoMQ2VydGlmaWVkS2V5EhMKC2ZpbmdlcnByaW50GAEgASgJEi8KC2V4cGlyZV90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJQChFUcmFzaEFuc3dlclJlY29yZBIWCg5zY2hlbWFfdmVyc2lvbhgBIAEoDRIjCgRpdGVtGAIgASgLMhUuYmxpeGFyZC52MS5UcmFzaEl0ZW1iBnByb3RvMw", [file_blixard_v1_common, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_template, file_blixard_v1_trash, file_blixard_v1_vm, file_google_protobuf_timestamp]);
 
 /**
  * cluster
@@ -230,6 +232,27 @@ export type VmRecord = Message<"blixard.store.v1.VmRecord"> & {
    * @generated from field: string restore_job_id = 170;
    */
   restoreJobId: string;
+
+  /**
+   * Present if its volumes have changed these settings in `spec`.
+   *
+   * @generated from field: blixard.store.v1.OwnSettingsRecord before_volumes = 140;
+   */
+  beforeVolumes?: OwnSettingsRecord | undefined;
+
+  /**
+   * It is stopped, and is deleted as soon as its volumes are detached.
+   *
+   * @generated from field: bool is_releasing_volumes = 141;
+   */
+  isReleasingVolumes: boolean;
+
+  /**
+   * It is being deleted, and its disks stay in the trash until then.
+   *
+   * @generated from field: google.protobuf.Timestamp purge_time = 142;
+   */
+  purgeTime?: Timestamp | undefined;
 };
 
 /**
@@ -238,6 +261,28 @@ export type VmRecord = Message<"blixard.store.v1.VmRecord"> & {
  */
 export const VmRecordSchema: GenMessage<VmRecord> = /*@__PURE__*/
   messageDesc(file_blixard_store_v1_records, 1);
+
+/**
+ * @generated from message blixard.store.v1.OwnSettingsRecord
+ */
+export type OwnSettingsRecord = Message<"blixard.store.v1.OwnSettingsRecord"> & {
+  /**
+   * @generated from field: uint32 disk_copies = 1;
+   */
+  diskCopies: number;
+
+  /**
+   * @generated from field: bool restarts_elsewhere = 2;
+   */
+  restartsElsewhere: boolean;
+};
+
+/**
+ * Describes the message blixard.store.v1.OwnSettingsRecord.
+ * Use `create(OwnSettingsRecordSchema)` to create a new message.
+ */
+export const OwnSettingsRecordSchema: GenMessage<OwnSettingsRecord> = /*@__PURE__*/
+  messageDesc(file_blixard_store_v1_records, 2);
 
 /**
  * The fields have the same meaning as in VmRecord.
@@ -274,6 +319,11 @@ export type VmSettingsRecord = Message<"blixard.store.v1.VmSettingsRecord"> & {
    * @generated from field: bool is_image_shared = 6;
    */
   isImageShared: boolean;
+
+  /**
+   * @generated from field: blixard.store.v1.OwnSettingsRecord before_volumes = 140;
+   */
+  beforeVolumes?: OwnSettingsRecord | undefined;
 };
 
 /**
@@ -281,7 +331,7 @@ export type VmSettingsRecord = Message<"blixard.store.v1.VmSettingsRecord"> & {
  * Use `create(VmSettingsRecordSchema)` to create a new message.
  */
 export const VmSettingsRecordSchema: GenMessage<VmSettingsRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 2);
+  messageDesc(file_blixard_store_v1_records, 3);
 
 /**
  * @generated from message blixard.store.v1.NetworkAddressRecord
@@ -303,7 +353,7 @@ export type NetworkAddressRecord = Message<"blixard.store.v1.NetworkAddressRecor
  * Use `create(NetworkAddressRecordSchema)` to create a new message.
  */
 export const NetworkAddressRecordSchema: GenMessage<NetworkAddressRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 3);
+  messageDesc(file_blixard_store_v1_records, 4);
 
 /**
  * vm-names/<name>
@@ -327,7 +377,7 @@ export type VmNameRecord = Message<"blixard.store.v1.VmNameRecord"> & {
  * Use `create(VmNameRecordSchema)` to create a new message.
  */
 export const VmNameRecordSchema: GenMessage<VmNameRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 4);
+  messageDesc(file_blixard_store_v1_records, 5);
 
 /**
  * operations/<operation id>: a request that changed something, with its answer. Written in the transaction
@@ -379,7 +429,7 @@ export type OperationRecord = Message<"blixard.store.v1.OperationRecord"> & {
  * Use `create(OperationRecordSchema)` to create a new message.
  */
 export const OperationRecordSchema: GenMessage<OperationRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 5);
+  messageDesc(file_blixard_store_v1_records, 6);
 
 /**
  * A VM as a request about it was answered.
@@ -413,7 +463,7 @@ export type VmAnswerRecord = Message<"blixard.store.v1.VmAnswerRecord"> & {
  * Use `create(VmAnswerRecordSchema)` to create a new message.
  */
 export const VmAnswerRecordSchema: GenMessage<VmAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 6);
+  messageDesc(file_blixard_store_v1_records, 7);
 
 /**
  * The answer to a request that has nothing to say but that it was carried out.
@@ -432,7 +482,7 @@ export type EmptyAnswerRecord = Message<"blixard.store.v1.EmptyAnswerRecord"> & 
  * Use `create(EmptyAnswerRecordSchema)` to create a new message.
  */
 export const EmptyAnswerRecordSchema: GenMessage<EmptyAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 7);
+  messageDesc(file_blixard_store_v1_records, 8);
 
 /**
  * A node as a request about it was answered.
@@ -461,7 +511,7 @@ export type NodeAnswerRecord = Message<"blixard.store.v1.NodeAnswerRecord"> & {
  * Use `create(NodeAnswerRecordSchema)` to create a new message.
  */
 export const NodeAnswerRecordSchema: GenMessage<NodeAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 8);
+  messageDesc(file_blixard_store_v1_records, 9);
 
 /**
  * @generated from message blixard.store.v1.TokenAnswerRecord
@@ -490,7 +540,7 @@ export type TokenAnswerRecord = Message<"blixard.store.v1.TokenAnswerRecord"> & 
  * Use `create(TokenAnswerRecordSchema)` to create a new message.
  */
 export const TokenAnswerRecordSchema: GenMessage<TokenAnswerRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 9);
+  messageDesc(file_blixard_store_v1_records, 10);
 
 /**
  * placements/<id>: the scheduler's decision or why there is none. Written by the leader.
@@ -616,7 +666,7 @@ export type PlacementRecord = Message<"blixard.store.v1.PlacementRecord"> & {
  * Use `create(PlacementRecordSchema)` to create a new message.
  */
 export const PlacementRecordSchema: GenMessage<PlacementRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 10);
+  messageDesc(file_blixard_store_v1_records, 11);
 
 /**
  * A copy of the VM's disks on a second node, which gets every write of the guest.
@@ -687,7 +737,7 @@ export type DiskCopyRecord = Message<"blixard.store.v1.DiskCopyRecord"> & {
  * Use `create(DiskCopyRecordSchema)` to create a new message.
  */
 export const DiskCopyRecordSchema: GenMessage<DiskCopyRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 11);
+  messageDesc(file_blixard_store_v1_records, 12);
 
 /**
  * A guest moves to another node while it runs.
@@ -777,7 +827,7 @@ export type MigrationRecord = Message<"blixard.store.v1.MigrationRecord"> & {
  * Use `create(MigrationRecordSchema)` to create a new message.
  */
 export const MigrationRecordSchema: GenMessage<MigrationRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 12);
+  messageDesc(file_blixard_store_v1_records, 13);
 
 /**
  * @generated from message blixard.store.v1.PlacementEventRecord
@@ -827,7 +877,7 @@ export type PlacementEventRecord = Message<"blixard.store.v1.PlacementEventRecor
  * Use `create(PlacementEventRecordSchema)` to create a new message.
  */
 export const PlacementEventRecordSchema: GenMessage<PlacementEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 13);
+  messageDesc(file_blixard_store_v1_records, 14);
 
 /**
  * assign/<node>/<vm>: what the node must bring about. Written by the leader.
@@ -957,6 +1007,13 @@ export type AssignmentRecord = Message<"blixard.store.v1.AssignmentRecord"> & {
   commonCpu: string;
 
   /**
+   * As in VmRecord. After the deletion, this record is all that the trash has of the VM.
+   *
+   * @generated from field: google.protobuf.Timestamp purge_time = 140;
+   */
+  purgeTime?: Timestamp | undefined;
+
+  /**
    * As in VmRecord.
    *
    * @generated from field: uint64 root_reset_time_ms = 30;
@@ -983,7 +1040,7 @@ export type AssignmentRecord = Message<"blixard.store.v1.AssignmentRecord"> & {
  * Use `create(AssignmentRecordSchema)` to create a new message.
  */
 export const AssignmentRecordSchema: GenMessage<AssignmentRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 14);
+  messageDesc(file_blixard_store_v1_records, 15);
 
 /**
  * status/<node>/<vm>: written by that node alone.
@@ -1064,6 +1121,13 @@ export type VmStatusRecord = Message<"blixard.store.v1.VmStatusRecord"> & {
    * @generated from field: repeated blixard.store.v1.SetAsideDisksRecord set_aside_disks = 12;
    */
   setAsideDisks: SetAsideDisksRecord[];
+
+  /**
+   * Stands for the volumes and their states, as far as the node has acted on them.
+   *
+   * @generated from field: string volumes_key = 140;
+   */
+  volumesKey: string;
 };
 
 /**
@@ -1071,7 +1135,7 @@ export type VmStatusRecord = Message<"blixard.store.v1.VmStatusRecord"> & {
  * Use `create(VmStatusRecordSchema)` to create a new message.
  */
 export const VmStatusRecordSchema: GenMessage<VmStatusRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 15);
+  messageDesc(file_blixard_store_v1_records, 16);
 
 /**
  * Disks of an earlier placement or copy of the VM, as their node finds them.
@@ -1097,7 +1161,7 @@ export type SetAsideDisksRecord = Message<"blixard.store.v1.SetAsideDisksRecord"
  * Use `create(SetAsideDisksRecordSchema)` to create a new message.
  */
 export const SetAsideDisksRecordSchema: GenMessage<SetAsideDisksRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 16);
+  messageDesc(file_blixard_store_v1_records, 17);
 
 /**
  * What a node keeps of a VM. Without a spec the description beside the disks is missing.
@@ -1138,7 +1202,7 @@ export type KeptVmRecord = Message<"blixard.store.v1.KeptVmRecord"> & {
  * Use `create(KeptVmRecordSchema)` to create a new message.
  */
 export const KeptVmRecordSchema: GenMessage<KeptVmRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 17);
+  messageDesc(file_blixard_store_v1_records, 18);
 
 /**
  * nodes/<node>
@@ -1297,7 +1361,7 @@ export type NodeRecord = Message<"blixard.store.v1.NodeRecord"> & {
  * Use `create(NodeRecordSchema)` to create a new message.
  */
 export const NodeRecordSchema: GenMessage<NodeRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 18);
+  messageDesc(file_blixard_store_v1_records, 19);
 
 /**
  * How other nodes send the packets of private networks to a node.
@@ -1337,7 +1401,7 @@ export type TunnelRecord = Message<"blixard.store.v1.TunnelRecord"> & {
  * Use `create(TunnelRecordSchema)` to create a new message.
  */
 export const TunnelRecordSchema: GenMessage<TunnelRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 19);
+  messageDesc(file_blixard_store_v1_records, 20);
 
 /**
  * node-policies/<node>: written by the API.
@@ -1389,7 +1453,7 @@ export type NodePolicyRecord = Message<"blixard.store.v1.NodePolicyRecord"> & {
  * Use `create(NodePolicyRecordSchema)` to create a new message.
  */
 export const NodePolicyRecordSchema: GenMessage<NodePolicyRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 20);
+  messageDesc(file_blixard_store_v1_records, 21);
 
 /**
  * @generated from message blixard.store.v1.NodePolicyEventRecord
@@ -1425,7 +1489,7 @@ export type NodePolicyEventRecord = Message<"blixard.store.v1.NodePolicyEventRec
  * Use `create(NodePolicyEventRecordSchema)` to create a new message.
  */
 export const NodePolicyEventRecordSchema: GenMessage<NodePolicyEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 21);
+  messageDesc(file_blixard_store_v1_records, 22);
 
 /**
  * node-history/<node>: what the leader saw of it, for `blixard explain`.
@@ -1473,7 +1537,7 @@ export type NodeHistoryRecord = Message<"blixard.store.v1.NodeHistoryRecord"> & 
  * Use `create(NodeHistoryRecordSchema)` to create a new message.
  */
 export const NodeHistoryRecordSchema: GenMessage<NodeHistoryRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 22);
+  messageDesc(file_blixard_store_v1_records, 23);
 
 /**
  * @generated from message blixard.store.v1.NodeLifeEventRecord
@@ -1497,7 +1561,7 @@ export type NodeLifeEventRecord = Message<"blixard.store.v1.NodeLifeEventRecord"
  * Use `create(NodeLifeEventRecordSchema)` to create a new message.
  */
 export const NodeLifeEventRecordSchema: GenMessage<NodeLifeEventRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 23);
+  messageDesc(file_blixard_store_v1_records, 24);
 
 /**
  * servers/<node>: the part that a node is to have in the consensus. Written by the leader.
@@ -1545,7 +1609,7 @@ export type ServerPartRecord = Message<"blixard.store.v1.ServerPartRecord"> & {
  * Use `create(ServerPartRecordSchema)` to create a new message.
  */
 export const ServerPartRecordSchema: GenMessage<ServerPartRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 24);
+  messageDesc(file_blixard_store_v1_records, 25);
 
 /**
  * @generated from message blixard.store.v1.PeerMemberRecord
@@ -1567,7 +1631,7 @@ export type PeerMemberRecord = Message<"blixard.store.v1.PeerMemberRecord"> & {
  * Use `create(PeerMemberRecordSchema)` to create a new message.
  */
 export const PeerMemberRecordSchema: GenMessage<PeerMemberRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 25);
+  messageDesc(file_blixard_store_v1_records, 26);
 
 /**
  * members/<node>: what a node's consensus member says of itself. Written by that node, every few seconds.
@@ -1633,7 +1697,7 @@ export type MemberReportRecord = Message<"blixard.store.v1.MemberReportRecord"> 
  * Use `create(MemberReportRecordSchema)` to create a new message.
  */
 export const MemberReportRecordSchema: GenMessage<MemberReportRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 26);
+  messageDesc(file_blixard_store_v1_records, 27);
 
 /**
  * live/<node>, under the node's lease.
@@ -1671,7 +1735,7 @@ export type LivenessRecord = Message<"blixard.store.v1.LivenessRecord"> & {
  * Use `create(LivenessRecordSchema)` to create a new message.
  */
 export const LivenessRecordSchema: GenMessage<LivenessRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 27);
+  messageDesc(file_blixard_store_v1_records, 28);
 
 /**
  * images/<name>
@@ -1751,7 +1815,7 @@ export type ImageRecord = Message<"blixard.store.v1.ImageRecord"> & {
  * Use `create(ImageRecordSchema)` to create a new message.
  */
 export const ImageRecordSchema: GenMessage<ImageRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 28);
+  messageDesc(file_blixard_store_v1_records, 29);
 
 /**
  * @generated from message blixard.store.v1.SavedGuestRecord
@@ -1785,7 +1849,7 @@ export type SavedGuestRecord = Message<"blixard.store.v1.SavedGuestRecord"> & {
  * Use `create(SavedGuestRecordSchema)` to create a new message.
  */
 export const SavedGuestRecordSchema: GenMessage<SavedGuestRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 29);
+  messageDesc(file_blixard_store_v1_records, 30);
 
 /**
  * @generated from message blixard.store.v1.ImageFileRecord
@@ -1843,7 +1907,7 @@ export type ImageFileRecord = Message<"blixard.store.v1.ImageFileRecord"> & {
  * Use `create(ImageFileRecordSchema)` to create a new message.
  */
 export const ImageFileRecordSchema: GenMessage<ImageFileRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 30);
+  messageDesc(file_blixard_store_v1_records, 31);
 
 /**
  * trace-rules/<id>, under a lease of its own: it goes when the rule ends.
@@ -1901,7 +1965,7 @@ export type TraceRuleRecord = Message<"blixard.store.v1.TraceRuleRecord"> & {
  * Use `create(TraceRuleRecordSchema)` to create a new message.
  */
 export const TraceRuleRecordSchema: GenMessage<TraceRuleRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 31);
+  messageDesc(file_blixard_store_v1_records, 32);
 
 /**
  * image-deletions/<name>/<digest>: tells nodes that were away to remove the image's bytes. Goes after 90 days.
@@ -1925,7 +1989,7 @@ export type ImageDeletionRecord = Message<"blixard.store.v1.ImageDeletionRecord"
  * Use `create(ImageDeletionRecordSchema)` to create a new message.
  */
 export const ImageDeletionRecordSchema: GenMessage<ImageDeletionRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 32);
+  messageDesc(file_blixard_store_v1_records, 33);
 
 /**
  * image-users/<image>/<vm>: created with the VM, deleted with it; keeps the image from being deleted.
@@ -1949,7 +2013,7 @@ export type ImageUserRecord = Message<"blixard.store.v1.ImageUserRecord"> & {
  * Use `create(ImageUserRecordSchema)` to create a new message.
  */
 export const ImageUserRecordSchema: GenMessage<ImageUserRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 33);
+  messageDesc(file_blixard_store_v1_records, 34);
 
 /**
  * authorities: who signs certificates. Only servers read it.
@@ -1980,7 +2044,7 @@ export type AuthoritiesRecord = Message<"blixard.store.v1.AuthoritiesRecord"> & 
  * Use `create(AuthoritiesRecordSchema)` to create a new message.
  */
 export const AuthoritiesRecordSchema: GenMessage<AuthoritiesRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 34);
+  messageDesc(file_blixard_store_v1_records, 35);
 
 /**
  * @generated from message blixard.store.v1.AuthorityRecord
@@ -2009,7 +2073,7 @@ export type AuthorityRecord = Message<"blixard.store.v1.AuthorityRecord"> & {
  * Use `create(AuthorityRecordSchema)` to create a new message.
  */
 export const AuthorityRecordSchema: GenMessage<AuthorityRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 35);
+  messageDesc(file_blixard_store_v1_records, 36);
 
 /**
  * tokens/<id>, under a lease: it goes when the token expires.
@@ -2088,7 +2152,7 @@ export type AccessTokenRecord = Message<"blixard.store.v1.AccessTokenRecord"> & 
  * Use `create(AccessTokenRecordSchema)` to create a new message.
  */
 export const AccessTokenRecordSchema: GenMessage<AccessTokenRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 36);
+  messageDesc(file_blixard_store_v1_records, 37);
 
 /**
  * @generated from message blixard.store.v1.AccessTokenUse
@@ -2115,7 +2179,7 @@ export type AccessTokenUse = Message<"blixard.store.v1.AccessTokenUse"> & {
  * Use `create(AccessTokenUseSchema)` to create a new message.
  */
 export const AccessTokenUseSchema: GenMessage<AccessTokenUse> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 37);
+  messageDesc(file_blixard_store_v1_records, 38);
 
 /**
  * users/<name>
@@ -2166,7 +2230,7 @@ export type UserRecord = Message<"blixard.store.v1.UserRecord"> & {
  * Use `create(UserRecordSchema)` to create a new message.
  */
 export const UserRecordSchema: GenMessage<UserRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 38);
+  messageDesc(file_blixard_store_v1_records, 39);
 
 /**
  * node-keys/<node>
@@ -2195,7 +2259,7 @@ export type NodeKeysRecord = Message<"blixard.store.v1.NodeKeysRecord"> & {
  * Use `create(NodeKeysRecordSchema)` to create a new message.
  */
 export const NodeKeysRecordSchema: GenMessage<NodeKeysRecord> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 39);
+  messageDesc(file_blixard_store_v1_records, 40);
 
 /**
  * A public key that has a certificate.
@@ -2221,5 +2285,29 @@ export type CertifiedKey = Message<"blixard.store.v1.CertifiedKey"> & {
  * Use `create(CertifiedKeySchema)` to create a new message.
  */
 export const CertifiedKeySchema: GenMessage<CertifiedKey> = /*@__PURE__*/
-  messageDesc(file_blixard_store_v1_records, 40);
+  messageDesc(file_blixard_store_v1_records, 41);
+
+/**
+ * The response to a request about the trash.
+ *
+ * @generated from message blixard.store.v1.TrashAnswerRecord
+ */
+export type TrashAnswerRecord = Message<"blixard.store.v1.TrashAnswerRecord"> & {
+  /**
+   * @generated from field: uint32 schema_version = 1;
+   */
+  schemaVersion: number;
+
+  /**
+   * @generated from field: blixard.v1.TrashItem item = 2;
+   */
+  item?: TrashItem | undefined;
+};
+
+/**
+ * Describes the message blixard.store.v1.TrashAnswerRecord.
+ * Use `create(TrashAnswerRecordSchema)` to create a new message.
+ */
+export const TrashAnswerRecordSchema: GenMessage<TrashAnswerRecord> = /*@__PURE__*/
+  messageDesc(file_blixard_store_v1_records, 42);
 

@@ -1,16 +1,19 @@
-/** Gives the data plane of private networks what the servers deliver to this node. */
+/** Gives private networks and volumes what the servers deliver to this node. */
 import { createNodeNetworks, type NodeServices } from "#agent/node/node-networks.ts";
 import { followObjects } from "#agent/node/node-objects.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
+import { followVolumeFiles } from "#agent/node/node-volumes.ts";
+import { createPeerNodes } from "#peer/guest-tunnel.ts";
+import type { VolumeFiles } from "#runtime/volumes.ts";
 
 /** Call this before the agent starts, because a guest that starts waits for its network. */
-export function followNetworks(
+export function followDelivered(
   { identity, clock, random, telemetry }: StartEnvironment,
-  { controlPlane }: Pick<ClusterLink, "controlPlane">,
-  plane: NetworkPlane,
+  { controlPlane, peers }: Pick<ClusterLink, "controlPlane" | "peers">,
+  { plane, files }: { readonly plane: NetworkPlane; readonly files: VolumeFiles },
   lifecycle: Lifecycle,
 ): NodeServices {
   const objects = followObjects({ controlPlane, clock, random, logger: telemetry.logger });
@@ -18,7 +21,11 @@ export function followNetworks(
   const stopping = new AbortController();
   const following = telemetry.tracing.run(undefined, () => {
     objects.start();
-    return networks.follow(stopping.signal);
+    const volumes = { nodeId: identity.nodeId, objects, files, controlPlane, clock, logger: telemetry.logger };
+    return Promise.all([
+      networks.follow(stopping.signal),
+      followVolumeFiles({ ...volumes, peerNodes: createPeerNodes(peers) }, stopping.signal),
+    ]);
   });
   async function stop(): Promise<void> {
     stopping.abort();

@@ -1,0 +1,94 @@
+/** The node's part of the rules in `model/vm/vm-volumes.ts`. Every step can be repeated after a crash. */
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { hasLastingData } from "#model/vm/older-disks.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { diskWarningPrefix, isLeaving, type VolumeDisk, volumesKeyOf } from "#model/vm/vm-volumes.ts";
+import { volumesFollowed } from "../state/volume-observation.ts";
+import { markDisksAsRun } from "./claim-disks.ts";
+import { chooseDisks } from "./disk-steps.ts";
+import { type StepContext, unlessStopped } from "./step-context.ts";
+import type { StepOrder } from "./step-effects.ts";
+
+const MAXIMUM_PROBLEM_LENGTH = 600;
+
+/** A disk that fails holds up neither the others nor the VM. The status says why, and it is tried again. */
+export async function followVolumes(context: StepContext, { assignment }: StepOrder): Promise<void> {
+  const { vm, environment } = context;
+  const { spec, vmId } = assignment;
+  const instanceId = vm.machine?.instanceId;
+  const problems: string[] = [];
+  for (const disk of spec.disks.toSorted(outerFirst)) {
+    try {
+      await unlessStopped(vm, followDisk(context, assignment, disk));
+    } catch (error) {
+      vm.stopped.throwIfAborted();
+      const failure = toBlixardError(error);
+      const why = [causeChain(failure).join(": "), failure.hint].filter(Boolean).join(". ");
+      const problem = `${diskWarningPrefix(disk)}it cannot be ${isLeaving(disk) ? "detached" : "attached"}: ${why}`;
+      problems.push(problem.slice(0, MAXIMUM_PROBLEM_LENGTH));
+      if (vm.life.observed.volumes?.problems.includes(problems.at(-1) ?? "") !== true)
+        environment.vmTelemetry.telemetry.logger.warn(problem, { "blixard.vm.id": vmId });
+    }
+  }
+  // What is left is worth nothing when the VM leaves, so nobody should find it as older disks.
+  if (!hasLastingData(spec)) await environment.runtime.diskSets.removeMark(vmId);
+  const result = { key: volumesKeyOf(spec), instanceId, problems };
+  vm.observe(volumesFollowed(vm.life.observed, result, environment.clock.monotonicMs()));
+}
+
+/** A disk that is mounted inside another one comes after it, and leaves before it. */
+function outerFirst(left: VmDisk, right: VmDisk): number {
+  const rankOf = (disk: VmDisk): number => (isLeaving(disk) ? -1 : 1) * (disk.path?.length ?? 0);
+  return rankOf(left) - rankOf(right);
+}
+
+async function followDisk(context: StepContext, assignment: VmAssignment, given: VmDisk): Promise<void> {
+  const { vm, environment } = context;
+  const { volumes } = environment.runtime;
+  const { vmId, epoch } = assignment;
+  if (given.volume === undefined) {
+    // The guest has done it while it booted, unless its image cannot.
+    if (given.path !== undefined && vm.machine !== undefined) await volumes.mount(vmId, given);
+    return;
+  }
+  const disk: VolumeDisk = { ...given, volume: given.volume };
+  const { name, volume } = disk;
+  const file = { volumeId: volume.id, version: volume.timeMs };
+  const pluggedBytes = vm.machine === undefined ? undefined : await volumes.pluggedBytes(vmId, disk);
+  async function report(kind: "taken" | "unplugged"): Promise<void> {
+    if (await environment.changeVolume({ ...file, kind, vmId, epoch })) return;
+    throw new BlixardError("VM_STATE_CONFLICT", "the cluster has changed the volume or the VM meanwhile");
+  }
+  switch (volume.state) {
+    case "waiting":
+      return;
+    case "arriving":
+      await claimDisks(context, assignment);
+      await volumes.stage(vmId, disk);
+      return vm.copier.without(`volume ${name} was attached`, () => report("taken"));
+    case "attached":
+      if (vm.machine === undefined) return;
+      if ((pluggedBytes ?? 0) < disk.sizeBytes) {
+        const reason = `volume ${name} ${pluggedBytes === undefined ? "was attached" : "grew"}`;
+        await vm.copier.without(reason, () => volumes.plug(vmId, disk));
+      }
+      return volumes.mount(vmId, disk);
+    case "leaving":
+      if (pluggedBytes !== undefined) {
+        await volumes.unmount(vmId, disk);
+        await vm.copier.without(`volume ${name} was detached`, () => volumes.unplug(vmId, disk));
+      }
+      return report("unplugged");
+    case "released":
+      if (!(await volumes.has(file))) await claimDisks(context, assignment);
+      if (await volumes.release(vmId, disk)) await environment.changeVolume({ ...file, kind: "stored" });
+  }
+}
+
+/** Without a launch, the VM's directory may still be that of another life, or a copy that nobody has checked. */
+async function claimDisks(context: StepContext, assignment: VmAssignment): Promise<void> {
+  const damage = context.vm.machine === undefined ? await chooseDisks(context, assignment) : undefined;
+  if (damage !== undefined) throw new BlixardError("DISK_MISSING", `the copy of the VM's disks is damaged: ${damage}`);
+  await markDisksAsRun(context.environment.runtime.diskSets, assignment);
+}

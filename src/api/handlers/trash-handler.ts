@@ -1,0 +1,27 @@
+/** TrashService. */
+import type { ServiceImpl } from "@connectrpc/connect";
+import type { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import type { Trash } from "#control/disks/trash.ts";
+import { requestOf } from "../call/call.ts";
+import { parsePageRequest, selectPage } from "./pages.ts";
+
+export interface TrashHandlerOptions {
+  readonly trash: Trash;
+}
+
+export function createTrashHandler({ trash }: TrashHandlerOptions): ServiceImpl<typeof TrashService> {
+  return {
+    listTrash(request) {
+      const page = selectPage(trash.list(request.project), parsePageRequest(request), {
+        nameOf: ({ name, id }) => `${name}/${id}`,
+      });
+      return { items: [...page.items], nextPageToken: page.nextToken };
+    },
+    restoreFromTrash: async ({ item, newName, ...request }, context) => ({
+      item: await trash.restore({ item, newName, ...requestOf(request, context) }, context.signal),
+    }),
+    purgeFromTrash: async ({ item, ...request }, context) => ({
+      item: await trash.purge({ item, ...requestOf(request, context) }, context.signal),
+    }),
+  };
+}

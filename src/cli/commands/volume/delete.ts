@@ -1,0 +1,34 @@
+/** `blixard volume delete` */
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { VolumeSchema, VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { dataOf } from "#kinds/volume.ts";
+import { defineCommand } from "../../command.ts";
+import { confirmDeletion, deletionOptions } from "../../confirm.ts";
+import { nodeOptions, operationIdOption } from "../../node-options.ts";
+import { printable } from "../../output/text.ts";
+
+export const volumeDelete = defineCommand({
+  description:
+    "No VM may use it. Its data stays in the trash for a day, and its name is free at once. On a terminal, the command asks first.",
+  arguments: { name: { description: "Name or ID of the volume.", complete: { kind: "volume" } } },
+  options: { ...deletionOptions, operationId: operationIdOption, ...nodeOptions },
+  examples: [{ command: "blixard volume delete pgdata", explanation: "Delete a volume" }],
+  async run(context, { name }, { purge, yes, operationId = "" }) {
+    const { node, io, printer, signal } = context;
+    const volumes = await node.client(VolumeService);
+    if (!yes && io.stdin.isTerminal) {
+      const { spec, status } = await volumes.getVolume({ name }, { signal });
+      const isRefused = spec?.protect === true || status?.vm !== "";
+      if (!isRefused && status?.state !== "empty") await confirmDeletion(context, `the data of volume ${name}`, purge);
+    }
+    const volume = await volumes.deleteVolume({ name, operationId }, { signal });
+    const { id = "", name: deleted = name } = volume.metadata ?? {};
+    const isInTrash = dataOf(volume).files.length > 0;
+    if (isInTrash && purge) {
+      const request = { item: id, operationId: operationId && `${operationId}-purge` };
+      await (await node.client(TrashService)).purgeFromTrash(request, { signal });
+    }
+    const undoing = isInTrash && !purge ? `. To undo this within a day: blixard trash restore ${deleted}` : "";
+    await printer.message(VolumeSchema, volume, () => [printable(`volume ${deleted} is deleted${undoing}`)]);
+  },
+});

@@ -1,0 +1,240 @@
+/**
+ * Undoes deletions of data. Nothing is copied or moved for that:
+ *
+ * - The node of a deleted VM sets its disks aside, like older disks. The assignment that told it so outlives the VM, and has
+ *   its settings. To restore it, the VM gets a new record, and goes back to these disks.
+ * - A deleted volume is an object in the project `TRASH`, and keeps its files.
+ */
+import { create } from "@bufbuild/protobuf";
+import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts";
+import { objectAdmit } from "#gen/telemetry/spans.ts";
+import { BlixardError } from "#base/errors.ts";
+import { TRASH } from "#kinds/kind.ts";
+import { objectNameTaken } from "#kinds/object-errors.ts";
+import { projectKind } from "#kinds/project.ts";
+import { completeFilesOf, dataOf, volumeKind, type VolumeObject, withData } from "#kinds/volume.ts";
+import { requireHostAccess } from "#model/access/host-access.ts";
+import { resourcesOf } from "#model/cluster/vm-resources.ts";
+import { imageOfVm } from "#model/image/image.ts";
+import { parseObjectName, parseVmName, parseVmReference } from "#model/names.ts";
+import { projectOrDefault } from "#model/project.ts";
+import type { VmAssignment, VmIntent, VmPlacement } from "#model/vm/vm.ts";
+import { parseDiskName } from "#model/vm/vm-disk.ts";
+import { TRASH_MS } from "#model/vm/vm-intent.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { Versioned } from "#store/records/record-codec.ts";
+import type { TrashRepository, TrashWrite } from "#store/repositories/trash-repository.ts";
+import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
+import type { Request } from "../request.ts";
+import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts";
+import { planAssignment } from "../scheduler/plan-assignment.ts";
+import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
+
+export interface TrashRequest extends Request {
+  /** ID or name. */
+  readonly item: string;
+  /** For a restore. Absent or empty: the name that it had. */
+  readonly newName?: string | undefined;
+}
+
+export interface Trash {
+  list(project: string | undefined): readonly TrashItem[];
+  /** @throws BlixardError OBJECT_NOT_FOUND, OBJECT_NAME_TAKEN, VM_NAME_TAKEN, IMAGE_NOT_FOUND, VM_STATE_CONFLICT, QUOTA_EXCEEDED, STORE_* */
+  restore(request: TrashRequest, signal?: AbortSignal): Promise<TrashItem>;
+  /** @throws BlixardError OBJECT_NOT_FOUND, STORE_* */
+  purge(request: TrashRequest, signal?: AbortSignal): Promise<TrashItem>;
+}
+
+interface DeletedVm {
+  readonly nodeId: string;
+  readonly assignment: Versioned<VmAssignment>;
+  /** Of the disks that its node has set aside. The last are the VM's own. */
+  readonly epochs: readonly number[];
+}
+
+type Found = { readonly item: TrashItem } & ({ readonly vm: DeletedVm } | { readonly volume: VolumeObject });
+
+export function createTrash(options: AdmissionOptions & { readonly repository: TrashRepository }): Trash {
+  const { cache, clock, repository } = options;
+
+  const accept =
+    (verb: "restore" | "purge", plan: typeof planRestore) =>
+    async (request: TrashRequest, signal?: AbortSignal): Promise<TrashItem> => {
+      const reference = parseVmReference(request.item, "item");
+      const { item } = await admit(options, request, signal, {
+        action: `${verb} from the trash`,
+        content: { reference, newName: request.newName },
+        span: objectAdmit,
+        attributes: () => ({
+          "blixard.object.kind": "trash",
+          "blixard.object.name": reference,
+          "blixard.object.verb": verb === "restore" ? ("create" as const) : ("delete" as const),
+        }),
+        write(operation) {
+          const decide = (view: StoreView): TrashWrite =>
+            plan(view, findItem(contentOf(view, operation.project, clock.now()), reference), request, operation);
+          return repository(`${verb} ${reference}`, operation, decide, signal);
+        },
+      });
+      return item;
+    };
+
+  return {
+    list: (project) => contentOf(cache.snapshot(), projectOrDefault(project), clock.now()).map(({ item }) => item),
+    restore: accept("restore", planRestore),
+    purge: accept("purge", (_view, found) => planPurge(found)),
+  };
+}
+
+function contentOf(view: StoreView, project: string, nowMs: number): readonly Found[] {
+  // An earlier project with the same name had other users.
+  const { time: createTime } = view.object(projectKind, project, project)?.metadata.created ?? {};
+  const timeOf = ({ item: { deleteTime } }: Found): number => (deleteTime === undefined ? 0 : timestampMs(deleteTime));
+  return [...deletedVms(view), ...deletedVolumes(view)]
+    .filter(({ item }) => item.project === project && item.purgeTime && timestampMs(item.purgeTime) > nowMs)
+    .filter((found) => createTime === undefined || timeOf(found) >= timestampMs(createTime));
+}
+
+function* deletedVms(view: StoreView): Generator<Found> {
+  for (const vmId of view.strayVmIds.difference(view.intents)) {
+    for (const nodeId of view.nodeIdsHolding(vmId)) {
+      const assignment = view.assignment(nodeId, vmId);
+      const { purgeTimeMs, obsoleteDisks, epoch } = assignment?.value ?? {};
+      const sets = view.status(nodeId, vmId)?.value.setAsideDisks ?? [];
+      if (assignment === undefined || purgeTimeMs === undefined || obsoleteDisks !== undefined || sets.length === 0)
+        continue;
+      const { vmName: name, project, operationTimeMs } = assignment.value;
+      const item = create(TrashItemSchema, {
+        ...{ kind: "vm", id: vmId, name, project, nodeIds: [nodeId] },
+        sizeBytes: BigInt(resourcesOf(assignment.value).diskBytes),
+        deleteTime: timestampFromMs(Math.round(operationTimeMs)),
+        purgeTime: timestampFromMs(Math.round(purgeTimeMs)),
+      });
+      const rankOf = (set: (typeof sets)[number]): number => (set.epoch === epoch ? 2 : Number(set.hasRun));
+      const epochs = sets.toSorted((left, right) => rankOf(left) - rankOf(right)).map((set) => set.epoch);
+      yield { item, vm: { nodeId, assignment, epochs } };
+    }
+  }
+}
+
+function* deletedVolumes(view: StoreView): Generator<Found> {
+  for (const volume of view.objects(volumeKind, { project: TRASH })) {
+    const data = dataOf(volume);
+    const { project = "", name = "", time: deleteTime, purged = true } = data.deletion ?? {};
+    if (purged || deleteTime === undefined) continue;
+    const item = create(TrashItemSchema, {
+      ...{ kind: volumeKind.name, id: volume.metadata.id, name, project, deleteTime },
+      sizeBytes: volume.spec.sizeBytes,
+      nodeIds: completeFilesOf(data).map(({ nodeId }) => nodeId),
+      purgeTime: timestampFromMs(timestampMs(deleteTime) + TRASH_MS),
+    });
+    yield { item, volume };
+  }
+}
+
+function findItem(content: readonly Found[], reference: string): Found {
+  const matching = content.filter(({ item }) => item.id === reference || item.name === reference);
+  const [found] = matching;
+  if (found !== undefined && matching.length === 1) return found;
+  const options = { field: "item", hint: "`blixard trash list` shows what can be restored, with the IDs." };
+  throw found === undefined
+    ? new BlixardError("OBJECT_NOT_FOUND", `the trash has no VM or volume ${reference}`, options)
+    : new BlixardError("INVALID_ARGUMENT", `${matching.length} items in the trash are named ${reference}`, options);
+}
+
+function planPurge(found: Found): TrashWrite {
+  const { item: answer } = found;
+  if ("vm" in found) {
+    const { nodeId, assignment: before } = found.vm;
+    return {
+      kind: "vm",
+      answer,
+      nodeId,
+      before,
+      after: { ...before.value, purgeTimeMs: before.value.operationTimeMs },
+    };
+  }
+  const { deletion } = dataOf(found.volume);
+  const after = withData(found.volume, { deletion: deletion && { ...deletion, purged: true } });
+  return { kind: "volume", answer, before: found.volume, after };
+}
+
+function planRestore(view: StoreView, found: Found, request: TrashRequest, operation: AdmittedOperation): TrashWrite {
+  const { project } = operation;
+  const given = request.newName || found.item.name;
+  const answer = { ...found.item, name: given };
+  if ("vm" in found) {
+    if (request.principal !== undefined) requireHostAccess(request.principal, found.vm.assignment.value.spec.network);
+    return { answer, ...planVmRestore(view, found.vm, parseVmName(given, "newName"), operation) };
+  }
+  const name = parseDiskName(parseObjectName(volumeKind.name, given, "newName"), "newName");
+  if (view.object(volumeKind, project, name) !== undefined) {
+    const { code, message } = objectNameTaken({ kind: volumeKind.name, project, name });
+    throw new BlixardError(code, message, { field: "newName", hint: OTHER_NAME });
+  }
+  const { volume: before } = found;
+  const after = { ...withData(before, { deletion: undefined }), metadata: { ...before.metadata, project, name } };
+  return { kind: "volume", answer, before, after };
+}
+
+const OTHER_NAME = "Restore it under another name, with --as NAME.";
+
+function planVmRestore(view: StoreView, deleted: DeletedVm, name: string, operation: AdmittedOperation) {
+  const { nodeId, assignment: before, epochs } = deleted;
+  const { operationId, trace, timeMs, caller } = operation;
+  const { vmId, project, spec, imageDigest, imageDiskBytes, rootResetTimeMs, origin } = before.value;
+  const intent: VmIntent = {
+    ...{ id: vmId, project, name, spec, imageDigest, imageDiskBytes, rootResetTimeMs, origin },
+    isImageShared: before.value.isImageShared === true,
+    isNodeLossDefault: !spec.acceptDiskLoss && spec.onNodeLoss === "hold",
+    desiredState: "stopped",
+    generation: before.value.generation + 1,
+    restartGeneration: before.value.restartGeneration,
+    force: false,
+    createTimeMs: timeMs,
+    operations: [{ operationId, kind: "adopt", trace, timeMs, caller }],
+    createOperationId: operationId,
+  };
+  checkVmRestore(view, intent, nodeId);
+  const restoredEpoch = epochs.at(-1) ?? 0;
+  const epoch = Math.max(before.value.epoch, ...epochs) + 1;
+  const placement: VmPlacement = {
+    ...{ vmId, nodeId, epoch, timeMs, restoredEpoch, earlierEpochs: epochs },
+    ...{ refusals: [], attempts: 1, move: undefined, history: [], exits: [] },
+    olderDisks: [{ nodeId, epoch: restoredEpoch, timeMs, reason: "the VM was deleted", isUnknown: false }],
+  };
+  const after = { ...planAssignment(intent, trace, epoch), restoredEpoch };
+  return { kind: "vm", nodeId, before, after, restored: { intent, placement } } as const;
+}
+
+function checkVmRestore(view: StoreView, intent: VmIntent, nodeId: string): void {
+  const { name, project, spec, imageDigest } = intent;
+  if (view.findVm(name, project) !== undefined) {
+    throw new BlixardError("VM_NAME_TAKEN", `a VM named ${name} already exists`, {
+      field: "newName",
+      hint: OTHER_NAME,
+    });
+  }
+  if (view.images.get(imageOfVm(intent))?.value.digest !== imageDigest) {
+    throw new BlixardError(
+      "IMAGE_NOT_FOUND",
+      `VM ${name} needs image ${spec.image} (${imageDigest}), which was deleted`,
+      {
+        hint: "Import the same image under that name again.",
+      },
+    );
+  }
+  const snapshot = placementSnapshot(view, [], Number.POSITIVE_INFINITY);
+  const nodes = snapshot.nodes.filter(({ id }) => id === nodeId).map((node) => ({ ...node, cordoned: false }));
+  const { refusals } = createPlacementPlanner({ ...snapshot, nodes }).place(pendingOf(view, intent));
+  if (refusals.length === 0) return;
+  const reasons = refusals.map(({ message }) => message).join("; ");
+  throw new BlixardError(
+    "VM_STATE_CONFLICT",
+    `VM ${name} cannot be restored on ${nodeId}, where its disks are: ${reasons}`,
+    {
+      hint: "`blixard node list` shows the nodes and what they have left.",
+    },
+  );
+}

@@ -1,0 +1,80 @@
+/**
+ * Gives a disk with a path its file system. The host does this, because only it can see that no byte of a disk has ever
+ * been written. It replaces the file in one step, so a crash leaves no half of a file system.
+ */
+import { mkdir, open, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { parseJson } from "#base/json.ts";
+import { MKE2FS_CONFIG } from "#model/image/mke2fs-config.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { findTool, toolEnvironment } from "#process/find-tool.ts";
+import { runCommandOrThrow } from "#process/tool-failure.ts";
+import { unreadable } from "../monitor/qmp-query.ts";
+import { listSnapshotTags, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
+import { createDisk, diskFileName, replaceFile } from "./vm-disks.ts";
+
+/** The superblock of ext2, ext3 and ext4 has this number. Source: the kernel's documentation of ext4. */
+const EXT_MAGIC = { offset: 1080, value: 0xef53 };
+/** The guest grows it to the size of its disk. Some hosts cannot have a larger file. */
+const MAXIMUM_FORMATTED_BYTES = 2 ** 40;
+const BYTES_PER_INODE = 16_384;
+const TIMEOUT_MS = 10 * 60_000;
+
+const extents = z.array(
+  z.object({ start: z.number(), length: z.number(), data: z.boolean(), offset: z.optional(z.number()) }),
+);
+
+/** No machine may have the disk. @throws BlixardError DISK_NOT_MOUNTABLE, DISK_FULL, TOOL_MISSING, TOOL_FAILED */
+export async function prepareFileSystem(files: VmFiles, disk: VmDisk, signal: AbortSignal): Promise<void> {
+  const { name, path, volume } = disk;
+  if (path === undefined) return;
+  const map = async (...options: readonly string[]) => {
+    const text = await qemuImgOnDisk(files, ["map", "--output=json", ...options], name);
+    return parseJson(extents, text, (problem) => unreadable("qemu-img map", problem)).filter(({ data }) => data);
+  };
+  const [first] = await map(`--max-length=${EXT_MAGIC.offset + 2}`);
+  if (first?.start === 0 && first.offset !== undefined) {
+    await using file = await open(join(files.directory.guest, diskFileName(name)), "r");
+    const { buffer } = await file.read(Buffer.alloc(2), 0, 2, first.offset + EXT_MAGIC.offset);
+    if (buffer.readUInt16LE() === EXT_MAGIC.value) return;
+  }
+  const isBlank = first === undefined && (await map()).length + (await listSnapshotTags(files, name)).length === 0;
+  if (isBlank) return format(files, disk, signal);
+  const what = `${volume === undefined ? "disk" : "volume"} ${name}`;
+  throw new BlixardError(
+    "DISK_NOT_MOUNTABLE",
+    `${what} has content that is not an ext4 file system, so it is neither formatted nor mounted at ${path}`,
+    {
+      hint:
+        volume === undefined
+          ? "Use it without a path, or use a new disk."
+          : `Detach it with \`blixard volume detach ${name} --wait\`. Then attach it without a path, or use a new volume.`,
+    },
+  );
+}
+
+async function format({ vmId, directory, host }: VmFiles, { name, sizeBytes }: VmDisk, signal: AbortSignal) {
+  const { tools, confinement } = host;
+  const folder = join(directory.root, "formatting");
+  const [raw, config] = [join(folder, "disk.raw"), join(folder, "mke2fs.conf")];
+  const run = async (tool: string, args: readonly string[]): Promise<void> => {
+    const command = findTool(tool, tools);
+    const environment = { ...toolEnvironment(command, tools), MKE2FS_CONFIG: config };
+    await runCommandOrThrow({ command, args, environment, timeoutMs: TIMEOUT_MS, signal });
+  };
+  await replaceFile({ dir: directory.guest, user: confinement.userOf(vmId) }, diskFileName(name), async (target) => {
+    await rm(folder, { recursive: true, force: true });
+    await mkdir(folder, { mode: 0o700 });
+    try {
+      await writeFile(config, MKE2FS_CONFIG);
+      const size = `${Math.min(sizeBytes, MAXIMUM_FORMATTED_BYTES) / 1024}K`;
+      await run("mkfs.ext4", ["-q", "-m", "0", "-i", String(BYTES_PER_INODE), "-L", name.slice(0, 16), raw, size]);
+      await createDisk({ findQemuImg: () => findTool("qemu-img", tools), signal }, target, [], sizeBytes);
+      await run("qemu-img", ["convert", "-n", "--target-is-zero", "-f", "raw", "-O", "qcow2", raw, target]);
+    } finally {
+      await rm(folder, { recursive: true, force: true });
+    }
+  });
+}

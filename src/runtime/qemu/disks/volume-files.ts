@@ -1,0 +1,130 @@
+/**
+ * Files of volumes. A detached one is `vms/.volumes/<id>-<version>.qcow2`, on the file system of the VMs' disks, so that
+ * attaching and detaching it copies nothing.
+ */
+import { createReadStream } from "node:fs";
+import { link, mkdir, open, rename, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { BlixardError } from "#base/errors.ts";
+import { isObjectId } from "#model/names.ts";
+import type { VolumeDisk, VolumeVersion } from "#model/vm/vm-volumes.ts";
+import { syncDirectory } from "#process/durable-file.ts";
+import { findTool } from "#process/find-tool.ts";
+import type { VolumeFiles } from "../../volumes.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import { listSnapshotTags, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
+import { describeDisk } from "./vm-description.ts";
+import {
+  createDisk,
+  diskFileName,
+  diskMissing,
+  exists,
+  makeDisksDirectory,
+  replaceFile,
+  withStorageErrors,
+} from "./vm-disks.ts";
+
+const PIECE_BYTES = 2 ** 20;
+const ZEROS = Buffer.alloc(PIECE_BYTES);
+
+function fileNameOf({ volumeId, version }: VolumeVersion): string {
+  if (isObjectId(volumeId)) return `${volumeId}-${version}.qcow2`;
+  throw new BlixardError("INVALID_ARGUMENT", "this is not the ID of a volume");
+}
+
+const folderOf = (vmsDir: string): string => join(vmsDir, ".volumes");
+const pathOf = (vmsDir: string, file: VolumeVersion): string => join(folderOf(vmsDir), fileNameOf(file));
+/** Not the name of a disk, so snapshots and guests leave it alone while the volume may still go to another VM. */
+const stagedName = ({ name }: VolumeDisk): string => `${diskFileName(name)}.arriving`;
+
+async function makeFolder(vmsDir: string): Promise<void> {
+  if ((await mkdir(folderOf(vmsDir), { recursive: true, mode: 0o700 })) !== undefined) await syncDirectory(vmsDir);
+}
+
+async function requireFile(path: string): Promise<string> {
+  if (await exists(path)) return path;
+  throw new BlixardError("DISK_MISSING", `the file of a volume is missing: ${path}`);
+}
+
+export function createVolumeFiles(vmsDir: string): VolumeFiles {
+  return {
+    has: async (file) => exists(pathOf(vmsDir, file)),
+    async *read(file) {
+      yield* createReadStream(await requireFile(pathOf(vmsDir, file)), { highWaterMark: PIECE_BYTES });
+    },
+    write: (file, content) =>
+      withStorageErrors(async () => {
+        await makeFolder(vmsDir);
+        await replaceFile({ dir: folderOf(vmsDir), user: undefined }, fileNameOf(file), (path) =>
+          writeSparse(path, content),
+        );
+      }),
+    async remove(file) {
+      for (const suffix of [".partial", ""]) await rm(pathOf(vmsDir, file) + suffix, { force: true });
+    },
+  };
+}
+
+async function writeSparse(path: string, content: AsyncIterable<Uint8Array>): Promise<void> {
+  await using file = await open(path, "w", 0o600);
+  let sizeBytes = 0;
+  for await (const piece of content) {
+    const isHole = ZEROS.subarray(0, piece.length).equals(piece);
+    for (let done = 0; !isHole && done < piece.length;) {
+      done += (await file.write(piece, done, piece.length - done, sizeBytes + done)).bytesWritten;
+    }
+    sizeBytes += piece.length;
+  }
+  await file.truncate(sizeBytes);
+}
+
+/** As `Volumes.stage`. */
+export async function stageVolume({ vmId, directory, host }: VmFiles, disk: VolumeDisk, signal: AbortSignal) {
+  const { id: volumeId, version } = disk.volume;
+  await makeDisksDirectory(directory.guest);
+  // Renaming a link over the same file would do nothing.
+  await rm(join(directory.guest, stagedName(disk)), { force: true });
+  await replaceFile({ dir: directory.guest, user: host.confinement.userOf(vmId) }, stagedName(disk), async (path) =>
+    version === 0
+      ? createDisk({ findQemuImg: () => findTool("qemu-img", host.tools), signal }, path, [], disk.sizeBytes)
+      : link(await requireFile(pathOf(dirname(directory.root), { volumeId, version })), path),
+  );
+  await syncDirectory(directory.root);
+}
+
+/** Makes a staged file the VM's disk. Call it only when the store says that the VM has the volume. */
+async function adoptStaged({ guest }: VmDirectory, disk: VolumeDisk): Promise<void> {
+  const staged = join(guest, stagedName(disk));
+  if (!(await exists(staged))) return;
+  await rename(staged, join(guest, diskFileName(disk.name)));
+  await syncDirectory(guest);
+}
+
+/** A volume is never replaced by an empty disk. @throws BlixardError DISK_MISSING */
+export async function requireVolume(directory: VmDirectory, disk: VolumeDisk): Promise<void> {
+  await withStorageErrors(() => adoptStaged(directory, disk));
+  const path = join(directory.guest, diskFileName(disk.name));
+  if (!(await exists(path))) throw diskMissing(disk.name, path);
+}
+
+/** As `Volumes.release`. */
+export async function releaseVolume(files: VmFiles, disk: VolumeDisk): Promise<boolean> {
+  const { directory } = files;
+  const { name, volume } = disk;
+  const vmsDir = dirname(directory.root);
+  const source = join(directory.guest, diskFileName(name));
+  const target = pathOf(vmsDir, { volumeId: volume.id, version: volume.timeMs });
+  await withStorageErrors(async () => {
+    await adoptStaged(directory, disk);
+    if (await exists(source)) {
+      // They belong to this VM, and the next one would give the same tags to its own. A damaged file stays as it is.
+      const tags = await listSnapshotTags(files, name).catch(() => []);
+      for (const tag of tags) await qemuImgOnDisk(files, ["snapshot", "-d", tag], name);
+      await makeFolder(vmsDir);
+      await rename(source, target);
+      await Promise.all([syncDirectory(folderOf(vmsDir)), syncDirectory(directory.guest)]);
+    }
+    await describeDisk(directory, name, undefined);
+  });
+  return exists(target);
+}

@@ -1,0 +1,130 @@
+/** Attaches, grows and detaches volumes while the guest runs. QEMU knows which it has, also after a restart of the daemon. */
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { withDeadline } from "#base/waiting.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
+import type { GuestChannel } from "../../guest-channel.ts";
+import { diskFileName } from "../disks/vm-disks.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
+import { query } from "../monitor/qmp-query.ts";
+import type { InstanceNote } from "../plan/instance-note.ts";
+import { guestDiskWord, nodeOfDisk, planVolumeDevice, volumeOfNode } from "../plan/qemu-arguments.ts";
+
+export interface MachineVolumes {
+  /** The instance's note, with the disks that the machine has now. */
+  readonly note: InstanceNote;
+  /** Asks QEMU for them. */
+  refresh(): Promise<void>;
+  /** 0: a daemon ended halfway. Undefined: the machine has nothing of it. */
+  pluggedBytes(disk: VolumeDisk): Promise<number | undefined>;
+  plug(disk: VolumeDisk): Promise<void>;
+  unplug(disk: VolumeDisk): Promise<void>;
+}
+
+const UNPLUG = { attempts: 100, pauseMs: 50 };
+/** Growing a large file system takes a while. */
+const GUEST_TIMEOUT_MS = 120_000;
+const MAXIMUM_MESSAGE_LENGTH = 300;
+const NOT_FOUND_EXIT_CODE = 127;
+
+export function createMachineVolumes(launched: InstanceNote, execute: Execute, clock: Clock): MachineVolumes {
+  let nodes = launched.diskNodes;
+  const nodeOf = ({ name, volume }: VolumeDisk): string => nodeOfDisk({ name, slot: volume.slot }, 0);
+  const listNodes = () => query(execute, "query-named-block-nodes", { flat: true });
+  const hasDevice = async (id: string): Promise<boolean> =>
+    (await query(execute, "query-block")).some(({ qdev }) => qdev === id);
+
+  async function nodeBytes(disk: VolumeDisk): Promise<number | undefined> {
+    return (await listNodes()).find((node) => node["node-name"] === nodeOf(disk))?.image?.["virtual-size"];
+  }
+
+  async function refresh(): Promise<void> {
+    const names = (await listNodes()).flatMap((node) => volumeOfNode(node["node-name"]) ?? []).toSorted();
+    const own = launched.diskNodes.filter((node) => volumeOfNode(node) === undefined);
+    nodes = [...own, ...names.map((name) => nodeOfDisk({ name, slot: 0 }, 0))];
+  }
+
+  return {
+    note: {
+      ...launched,
+      get disks() {
+        return nodes.map((node, index) => volumeOfNode(node) ?? launched.disks[index] ?? node);
+      },
+      get diskNodes() {
+        return nodes;
+      },
+    },
+    refresh,
+    async pluggedBytes(disk) {
+      const sizeBytes = await nodeBytes(disk);
+      return sizeBytes === undefined || (await hasDevice(nodeOf(disk))) ? sizeBytes : 0;
+    },
+    async plug(disk) {
+      const plan = launched.machine?.plan;
+      if (plan?.devices?.scsi !== true) {
+        throw new BlixardError(
+          "VM_STATE_CONFLICT",
+          "an earlier version started the guest, without a place for volumes",
+          {
+            hint: `Restart it: \`blixard vm restart ${launched.vmName}\`.`,
+          },
+        );
+      }
+      const { name, sizeBytes: size, volume } = disk;
+      const { node, device } = planVolumeDevice(plan, { name, fileName: diskFileName(name), slot: volume.slot });
+      if ((await nodeBytes(disk)) === undefined) await execute("blockdev-add", node);
+      await refresh();
+      if (((await nodeBytes(disk)) ?? 0) < size) await execute("block_resize", { "node-name": device.id, size });
+      if (!(await hasDevice(device.id))) await execute("device_add", device);
+    },
+    async unplug(disk) {
+      const id = nodeOf(disk);
+      if (await hasDevice(id)) await execute("device_del", { id });
+      // The device gives its node up a moment later.
+      for (let attempt = 1; (await nodeBytes(disk)) !== undefined; attempt++) {
+        await execute("blockdev-del", { "node-name": id }).catch(async (error: unknown) => {
+          if (attempt === UNPLUG.attempts) throw error;
+          await clock.delay(UNPLUG.pauseMs);
+        });
+      }
+      await refresh();
+    },
+  };
+}
+
+/**
+ * Runs `images/demo/disks` in the guest. Other guests find disks without a path themselves.
+ * @throws BlixardError GUEST_*
+ */
+export async function tellGuest(
+  guest: GuestChannel,
+  clock: Clock,
+  verb: "add" | "remove",
+  disk: VmDisk,
+): Promise<void> {
+  const command = { argv: ["/bin/blixard-disks", verb, guestDiskWord(disk)], isOutsideContainer: true };
+  const isOptional = disk.path === undefined;
+  try {
+    await withDeadline(clock, GUEST_TIMEOUT_MS, undefined, async (signal) => {
+      using program = await guest.run(command, signal);
+      program.stdin.end();
+      program.stdout.resume();
+      let message = "";
+      program.stderr.on(
+        "data",
+        (data: Buffer) => (message = `${message}${data.toString()}`.slice(0, MAXIMUM_MESSAGE_LENGTH)),
+      );
+      const exit = await program.exit;
+      const code = exit.kind === "exited" ? exit.code : 1;
+      if (code === NOT_FOUND_EXIT_CODE) throw new BlixardError("GUEST_AGENT_MISSING", "the guest cannot mount disks");
+      if (code !== 0) throw new BlixardError("GUEST_REQUEST_FAILED", message.trim().replaceAll("\n", "; "));
+    });
+  } catch (error) {
+    if (toBlixardError(error).code !== "GUEST_AGENT_MISSING") throw error;
+    if (isOptional || verb === "remove") return;
+    throw new BlixardError("GUEST_AGENT_MISSING", `the guest has not mounted it at ${disk.path}`, {
+      hint: "Its image is from an earlier version, or has no agent. Import the container image again.",
+    });
+  }
+}

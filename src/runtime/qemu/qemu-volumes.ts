@@ -1,0 +1,46 @@
+/** Volumes with QEMU: their files, the machines that have them, and the guests that mount them. */
+import type { Volumes } from "../volumes.ts";
+import type { VmFiles } from "./disks/confined-qemu-img.ts";
+import { prepareFileSystem } from "./disks/file-system.ts";
+import { describeDisk } from "./disks/vm-description.ts";
+import { createVolumeFiles, releaseVolume, requireVolume, stageVolume } from "./disks/volume-files.ts";
+import { vmDirectoryOf } from "./host/vm-directory.ts";
+import type { LaunchHost } from "./machine/launch-host.ts";
+import { tellGuest } from "./machine/machine-volumes.ts";
+import type { QemuMachines } from "./qemu-machines.ts";
+
+export interface QemuVolumesParts {
+  readonly host: LaunchHost;
+  readonly machines: QemuMachines;
+}
+
+/** Does `work` when nothing else uses the files of the VM's disks. A backup gives way. */
+type WithDisks = <T>(vmId: string, reason: string, work: () => Promise<T>) => Promise<T>;
+const REASON = "a change of its volumes";
+
+/** These steps are short, and each can be repeated, so a daemon that stops does not cancel them. */
+const NEVER = new AbortController().signal;
+
+export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts, withDisks: WithDisks): Volumes {
+  const filesOf = (vmId: string): VmFiles => ({ vmId, directory: vmDirectoryOf(vmsDir, vmId), host: parts().host });
+  const machineOf = (vmId: string) => parts().machines.require(vmId);
+  return {
+    ...createVolumeFiles(vmsDir),
+    stage: async (vmId, disk) => withDisks(vmId, REASON, () => stageVolume(filesOf(vmId), disk, NEVER)),
+    pluggedBytes: async (vmId, disk) => machineOf(vmId).volumes.pluggedBytes(disk),
+    plug: async (vmId, disk) =>
+      withDisks(vmId, REASON, async () => {
+        const [files, machine] = [filesOf(vmId), machineOf(vmId)];
+        if ((await machine.volumes.pluggedBytes(disk)) === undefined) {
+          await requireVolume(files.directory, disk);
+          await prepareFileSystem(files, disk, NEVER);
+        }
+        await describeDisk(files.directory, disk.name, disk);
+        await machine.volumes.plug(disk);
+      }),
+    unplug: async (vmId, disk) => withDisks(vmId, REASON, () => machineOf(vmId).volumes.unplug(disk)),
+    mount: async (vmId, disk) => tellGuest(machineOf(vmId).guest, parts().host.clock, "add", disk),
+    unmount: async (vmId, disk) => tellGuest(machineOf(vmId).guest, parts().host.clock, "remove", disk),
+    release: async (vmId, disk) => withDisks(vmId, REASON, () => releaseVolume(filesOf(vmId), disk)),
+  };
+}
