@@ -9,6 +9,7 @@ import { benchConsoleFlood } from "./console-flood.ts";
 import { benchCreateVms } from "./create-vms.ts";
 import { benchDaemonMemory } from "./daemon-memory.ts";
 import { benchFailover } from "./failover.ts";
+import { benchForwardSpans } from "./forward-spans.ts";
 import { benchFreedMemory } from "./freed-memory.ts";
 import { benchHostileCalls } from "./hostile-calls.ts";
 import { benchLargeCluster } from "./large-cluster.ts";
@@ -26,6 +27,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   "api-throughput": benchApiThroughput,
   "collector-outage": benchCollectorOutage,
   "record-cell": benchRecordCell,
+  "forward-spans": benchForwardSpans,
   "scrape-series": benchScrapeSeries,
   "vm-list": benchVmList,
   apply: benchApply,

@@ -10,7 +10,7 @@ const repositoryDir = join(import.meta.dirname, "..");
 const MAX_LINES = 500;
 const MAX_SOURCES_IN_FOLDER = 30;
 
-const SIGNALS = ["telemetry/port.ts", "gen/telemetry"];
+const SIGNALS = ["telemetry/port.ts", "telemetry/guest-port.ts", "gen/telemetry"];
 const PORTS_OF_NODE = [
   "runtime/runtime.ts",
   "runtime/guest-channel.ts",

@@ -1,10 +1,36 @@
 #!/bin/busybox sh
+start=$EPOCHREALTIME
 read -r up _ </proc/uptime
 read -r name </proc/sys/kernel/hostname
+
+# Each request is a span: in its caller's trace, or else the first one in the trace of the boot, or else in its own.
+read -r trace </proc/sys/kernel/random/uuid
+read -r span </proc/sys/kernel/random/uuid
+read -r boot </proc/sys/kernel/random/boot_id
+trace=${trace//-/} span=${span//-/} parent= context=$HTTP_TRACEPARENT
+span=${span:16}
+if [ -z "$context" ] && [ ! -e "/tmp/served-$boot" ]; then
+	: >"/tmp/served-$boot"
+	read -r context 2>/dev/null </sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/traceparent/raw
+fi
+case $context in
+*[!0-9a-f-]*) ;;
+00-????????????????????????????????-????????????????-??) trace=${context:3:32} parent=${context:36:16} ;;
+esac
+
 printf 'Content-Type: text/html; charset=utf-8\r\n\r\n'
 echo "<!doctype html><title>$name</title><h1>$name</h1><p>A Blixard demo guest, up for $up seconds.</p>"
 # `/?db` adds the page of the VM db, as an application would ask its database.
 case $QUERY_STRING in
 "" | *[!a-z0-9-]*) ;;
-*) wget -q -O - "http://$QUERY_STRING/" | sed 's/.*<h1>/<h1>/' ;;
+*) wget -q -O - --header "traceparent: 00-$trace-$span-01" "http://$QUERY_STRING/" | sed 's/.*<h1>/<h1>/' ;;
 esac
+
+# OTLP needs no SDK, no network and no credentials. The node adds which VM this is.
+wget -q -T 10 -O /dev/null --header 'Content-Type: application/json' --post-data '{"resourceSpans": [{
+	"resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "demo"}}]},
+	"scopeSpans": [{"scope": {"name": "index.cgi"}, "spans": [{
+		"traceId": "'$trace'", "spanId": "'$span'", "parentSpanId": "'$parent'", "name": "GET /", "kind": 2,
+		"startTimeUnixNano": "'${start/./}'000", "endTimeUnixNano": "'${EPOCHREALTIME/./}'000"
+	}]}]
+}]}' http://127.0.0.1:4318/v1/traces </dev/null >/dev/null 2>&1 &

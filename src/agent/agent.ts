@@ -37,7 +37,7 @@ import { changeVmSnapshots } from "./vm/vm-snapshots.ts";
 import type { VmSupervisor } from "./vm/vm-supervisor.ts";
 import { createVmTelemetry } from "./vm/vm-telemetry.ts";
 
-export interface AgentOptions {
+export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   /** When its `server` or what it offers to guests changes, the node registers again. */
   readonly registration: AgentRegistration;
   /** The run of the daemon, under which the control plane stores its reports. */
@@ -151,6 +151,7 @@ export function createAgent(options: AgentOptions): Agent {
     changeDiskCopy: (vmId, change) => controlPlane.changeDiskCopy(vmId, change),
     changeVolume: (change) => controlPlane.changeVolume(change),
     peerNodes: options.peerNodes,
+    openGuestEndpoint: options.openGuestEndpoint,
     logs,
     services: options.services ?? { checksOf: () => undefined, leave: () => Promise.resolve() },
     reporter,
@@ -162,6 +163,8 @@ export function createAgent(options: AgentOptions): Agent {
   };
   const vms = createAssignedVms(environment);
   options.services?.onChecks((vmId, checks) => vms.get(vmId)?.setChecks(checks));
+  const usage = createUsageRecorder({ vms: () => vms.list(), readHost: readHostTotals, clock });
+  usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));
   const firstSnapshot = Promise.withResolvers<void>();
   let watching: Promise<void> | undefined;
 
@@ -251,12 +254,13 @@ export function createAgent(options: AgentOptions): Agent {
     openConsole: async (vmId, signal) => requireMachine(vmId).console(signal),
     openSsh: async (vmId, signal) => requireActiveMachine(vmId).ssh(signal),
     async runCommand(vmId, command, signal) {
-      const { vmName, project } = requireVm(vmId);
+      const { vmName, project, guestSignals } = requireVm(vmId);
+      const onBegin = guestSignals.beginCommand;
       const { guest } = requireActiveMachine(vmId);
-      return runGuestCommand(environment.vmTelemetry, { vmId, vmName, project, guest }, command, signal);
+      return runGuestCommand(environment.vmTelemetry, { vmId, vmName, project, guest, onBegin }, command, signal);
     },
     files: (vmId, user) => requireActiveMachine(vmId).guest.files(user),
-    usage: createUsageRecorder({ vms: () => vms.list(), readHost: readHostTotals, clock }),
+    usage,
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),
     async openChannel(vmId, fromNodeId, channel) {
       const { assignment, machine } = requireVm(vmId);
@@ -279,7 +283,11 @@ export function createAgent(options: AgentOptions): Agent {
     },
     async saveGuest(vmId, signal) {
       requireMachine(vmId);
-      return requireVm(vmId).withoutDiskCopy("a template was made from the VM", () => runtime.save(vmId, signal));
+      const { withoutDiskCopy, guestSignals } = requireVm(vmId);
+      const reason = "a template was made from the VM";
+      const save = () => guestSignals.whileHalted(reason, telemetry.tracing.active(), () => runtime.save(vmId, signal));
+      const { hasSentTelemetry } = guestSignals;
+      return Object.assign(await withoutDiskCopy(reason, save), { hasSentTelemetry });
     },
   };
 }

@@ -6,6 +6,7 @@ import type { DescService } from "@bufbuild/protobuf";
 import type { Client } from "@connectrpc/connect";
 import type { MemberReport } from "#model/cluster/consensus.ts";
 import type { DiskFirmware, ImageManifest, ImageReference, SavedGuest } from "#model/image/image.ts";
+import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import type { LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { GuestSave, GuestState } from "#runtime/runtime.ts";
@@ -86,6 +87,12 @@ export interface TraceReader {
     traceId: string,
   ): { readonly spans: readonly RecordedSpan[]; readonly droppedSpans: number; readonly exported: boolean } | undefined;
   ingest(spans: readonly RecordedSpan[], source: { readonly serviceName: string }): { readonly accepted: number };
+  /** What the guests of these projects have sent. */
+  guestTrace(
+    traceId: string,
+    projects: TraceQuery["projects"],
+  ): Promise<{ readonly spans: readonly RecordedSpan[]; readonly droppedSpans: number }>;
+  search(query: TraceQuery): Promise<readonly TraceSummary[]>;
 }
 
 /** Members of the store: the etcd supervisor or client. */

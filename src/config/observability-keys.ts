@@ -251,12 +251,24 @@ export const observabilityKeys = {
       "Accepted baggage keys to add to spans and log records, as attributes `baggage.<key>`.",
     ),
   }),
+  guests: section("Limits of the telemetry that programs in guests send. Each VM has its own.", {
+    max_rate: withDefault(
+      size({ minimumBytes: 64 * 1024, maximumBytes: 1024 * MEBIBYTE }),
+      telemetryDefaults.guests.bytesPerSecond,
+      "Maximum size per second, after decompression. A VM may send eight times as much at once.",
+    ),
+    max_series: withDefault(
+      integer({ minimum: 100, maximum: 1_000_000 }),
+      telemetryDefaults.guests.maximumSeries,
+      "Maximum number of series of metrics. Each bucket of a histogram counts.",
+    ),
+  }),
   spool: section("The spool stores telemetry in the data directory while a destination is unreachable.", {
     enabled: withDefault(boolean, true, "Buffer telemetry on disk. Only used when a destination is configured."),
     limit: withDefault(
       size({ minimumBytes: MEBIBYTE, maximumBytes: 1024 ** 4 }),
       256 * MEBIBYTE,
-      "Maximum size per signal. The oldest data is removed first.",
+      "Maximum size per signal. The oldest data is removed first. The telemetry of guests may take as much again.",
     ),
     replay_metrics: withDefault(
       boolean,

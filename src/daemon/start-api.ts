@@ -52,7 +52,7 @@ export async function startApi(
       doctor,
       diagnose,
       clock,
-      traces: telemetry.recorder,
+      traces: telemetry.traces,
       logLevel: telemetry,
       cardinality: createCardinalityReader(telemetry, () => agent.vms.length),
     });

@@ -163,6 +163,8 @@ interface KindRules<T extends KindMessage> {
     group(object: ObjectOf<T>): Pick<ObjectName, "kind" | "name">;
     /** If true, every node needs the whole group. */
     isEverywhere?(object: ObjectOf<T>): boolean;
+    /** Only `isEverywhere` decides, and the object brings no facts about other nodes with it. */
+    readonly isSetting?: true;
   };
   /** Instead of `delivery`: only these nodes get the object. */
   deliverTo?(object: ObjectOf<T>): readonly string[];

@@ -1,8 +1,9 @@
-/** A project groups objects, and limits what they may use. */
+/** A project groups objects, limits what they may use, and may have its own destination for their telemetry. */
 import { ProjectSchema, ProjectService, type ProjectSpec } from "#gen/api/blixard/v1/project_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { invalid } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
+import { choiceField, integerField, sizeField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
 import type { Quotas } from "#model/quota.ts";
 import { defineKind } from "./kind.ts";
 
@@ -34,8 +35,44 @@ export const projectKind = defineKind({
       title: "Max disk",
       summary: "Maximum size of all disks, images and templates together",
     }),
+    // Nodes connect to it from the hosts' network, so only the cluster's administrators may change a project.
+    otlpEndpoint: textField({
+      title: "OTLP endpoint",
+      summary: "Destination for the telemetry of the project's guests",
+      otherwise: "the destinations of the nodes",
+      placeholder: "URL",
+      maximumLength: 500,
+      pattern: /^https?:\/\/[^\s/@?#]+(\/[^\s?#]*)?$/,
+      expectation: "a URL without user and query, such as https://otlp.example.com:4318",
+    }),
+    otlpProtocol: choiceField({
+      title: "OTLP protocol",
+      summary: "Protocol of this destination",
+      otherwise: "http/protobuf with port 4318 or a path, else grpc",
+      choices: ["grpc", "http/protobuf", "http/json"],
+      default: undefined,
+    }),
+    otlpHeaders: wordsField({
+      title: "OTLP headers",
+      summary: "Header for this destination, such as a token",
+      option: "otlp-header",
+      placeholder: "NAME=VALUE",
+      pattern: /^(?!(content-(type|length|encoding)|host|te|connection|grpc-[\w.-]*|[\w.-]*-bin)=)[\w.-]+=[ -~]*$/i,
+      expectation: "NAME=VALUE in ASCII, with a name that HTTP and gRPC do not set themselves",
+    }),
   },
-  changeable: ["maxVms", "maxVcpus", "maxMemoryBytes", "maxDiskBytes"],
+  changeable: ["maxVms", "maxVcpus", "maxMemoryBytes", "maxDiskBytes", "otlpEndpoint", "otlpProtocol", "otlpHeaders"],
+  secret: ["otlpHeaders"],
+  normalize(spec) {
+    if (spec.otlpEndpoint === "" || URL.canParse(spec.otlpEndpoint)) return spec;
+    throw invalid("spec.otlpEndpoint", "this is not a URL", "Write it like this: https://otlp.example.com:4318.");
+  },
+  // Every node may get a VM of the project, and must know where its first span goes.
+  delivery: {
+    group: ({ metadata }) => ({ kind: "project", name: metadata.name }),
+    isEverywhere: ({ spec }) => spec.otlpEndpoint !== "",
+    isSetting: true,
+  },
   status({ metadata }, view) {
     const { vmCount, vcpus, memoryBytes, diskBytes } = view.usageOf(metadata.name);
     return { vms: vmCount, vcpus, memoryBytes: BigInt(memoryBytes), diskBytes: BigInt(diskBytes) };

@@ -78,8 +78,9 @@ async function saveRemoteGuest(
   const first = await next();
   if (first?.case !== "header")
     throw new BlixardError("INTERNAL", "the node of the VM did not describe the saved guest");
-  const { machine, bootMs, files } = first.value;
+  const { machine, bootMs, files, hasSentTelemetry } = first.value;
   return {
+    hasSentTelemetry,
     guest: { machine: savedMachineFromMessage(machine), bootMs },
     files: files.flatMap(({ role, sizeBytes }) => {
       const word = imageFileRoleCodec.fromWire(role);

@@ -182,6 +182,8 @@ export interface DiskSets {
 /** A saved guest. Disposing of it removes its temporary files. */
 export interface GuestSave extends AsyncDisposable {
   readonly guest: Pick<SavedGuest, "machine" | "bootMs">;
+  /** A program in it has sent telemetry, so its clones may repeat its trace IDs. The agent sets this. */
+  readonly hasSentTelemetry?: boolean;
   readonly files: readonly { readonly role: ImageFileRole; readonly sizeBytes: number }[];
   /** Content of all files in order, in pieces of at most 1 MiB. Can be read once. */
   readonly data: AsyncIterable<Uint8Array>;
@@ -281,6 +283,8 @@ export type MachineEvent =
   /** With a fault: the guest resumes automatically when the fault is over. */
   | { readonly kind: "paused"; readonly timeMs: number; readonly fault?: DiskFault }
   | { readonly kind: "resumed"; readonly timeMs: number }
+  /** Writes of the guest have waited until now for the copy of its disks on this node. */
+  | { readonly kind: "copy_waited"; readonly startTimeMs: number; readonly timeMs: number; readonly nodeId: string }
   /** Something does not work as it should, although the guest runs. */
   | { readonly kind: "warned"; readonly message: string; readonly timeMs: number }
   | { readonly kind: "exited"; readonly exit: VmExit };

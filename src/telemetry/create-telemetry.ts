@@ -12,6 +12,7 @@
 import { otelSdkLogCreated, telemetryLogAttributesDropped, telemetryLogSuppressed } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
+import { createGuestTelemetry, type GuestTelemetryRuntime } from "./guest/guest-telemetry.ts";
 import { createMetricsServer, type MetricsServer, type MetricsServerOptions } from "./http/metrics-server.ts";
 import { createHumanFormatter, formatJson, withPriority } from "./logging/format.ts";
 import type { LogSink } from "./logging/log-record.ts";
@@ -24,6 +25,7 @@ import { createMetricsEngine, type MetricsEngine } from "./metrics/metrics-engin
 import type { DestinationStatus } from "./otlp/destination-status.ts";
 import { createOtlpClient, type OtlpClient, type OtlpClientOptions } from "./otlp/otlp-client.ts";
 import type { Logger, LogLevel, Metrics, Telemetry } from "./port.ts";
+import { createTraceReader, type TraceReader } from "./trace-reader.ts";
 import { observeRecorder } from "./recorder/observe-recorder.ts";
 import { createRecorder, type RecordingPipeline, type SpanRecorder } from "./recorder/recorder.ts";
 import { readHostFacts } from "./resource/host-facts.ts";
@@ -50,6 +52,9 @@ export type ListenerOptions = Pick<
 export interface TelemetryRuntime extends Telemetry {
   /** Spans of this node and those that clients sent, by trace. */
   readonly recorder: SpanRecorder;
+  readonly guests: GuestTelemetryRuntime;
+  /** The recorder's spans and those of guests, for the API. */
+  readonly traces: TraceReader;
   /** Resource attributes of this node, on all signals. */
   readonly resource: SpanResource;
   readonly clock: Clock;
@@ -81,6 +86,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
   const client = createClient(options, foundation, {
     logger: () => logger,
   });
+  const guests = createGuests(options, foundation);
   const policy = createContextPolicy(options.context ?? {}, metrics);
   const recorder = createRecorder({
     resource,
@@ -126,7 +132,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
 
   async function stop(timeoutMs: number): Promise<void> {
     logger.flush();
-    await shutDownClient(client, timeoutMs);
+    await Promise.all([client, guests.routes].map((each) => shutDownClient(each, timeoutMs)));
     groups.dispose();
     engine?.stop();
     stderrLogger.flush();
@@ -137,6 +143,8 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     tracing,
     logger,
     recorder,
+    guests,
+    traces: createTraceReader(recorder, guests.traces),
     resource,
     clock,
     startMetricsServer: (server) =>
@@ -220,6 +228,19 @@ function createClient(
   });
 }
 
+function createGuests(
+  { tracing, metrics, logging, spool, guests, resource: { nodeId } }: TelemetryOptions,
+  { clock, resource, scope, metrics: selfMetrics, stderrLogger }: Foundation,
+): GuestTelemetryRuntime {
+  const site = {
+    traces: tracing.enabled ? tracing.destinations : [],
+    metrics: metrics.enabled ? metrics.destinations : [],
+    logs: logging.destinations,
+  };
+  const own = { clock, resource, scope, selfMetrics, stderrLogger, logger: () => stderrLogger };
+  return createGuestTelemetry({ ...own, nodeId, site, spool, limits: guests });
+}
+
 function createSpans(
   { tracing }: TelemetryOptions,
   { clock, resource, scope, metrics }: Foundation,
@@ -288,7 +309,7 @@ function countExports(sink: LogSink, metrics: Metrics): LogSink {
 /** Extra time to flush the spool after the network deadline. */
 const KEEPING_TIMEOUT_MS = 2_000;
 
-async function shutDownClient(client: OtlpClient, timeoutMs: number): Promise<void> {
+async function shutDownClient(client: Pick<OtlpClient, "flush" | "abort" | "close">, timeoutMs: number): Promise<void> {
   // Unlike others, these timers keep the process alive until the last data has been sent.
   const deadline = setTimeout(() => client.abort(), timeoutMs);
   const ended = client.flush().then(() => {

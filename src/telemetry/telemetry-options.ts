@@ -170,6 +170,13 @@ export interface LoggingOptions {
   readonly limits?: { readonly attributeCount?: number; readonly attributeValueLength?: number };
 }
 
+/** Limits of what each VM may send. */
+export interface GuestOptions {
+  readonly bytesPerSecond: number;
+  /** Each bucket of a histogram counts. */
+  readonly maximumSeries: number;
+}
+
 /** Base URLs of backends from which the doctor reads its test data. */
 export interface DoctorOptions {
   readonly prometheusUrl?: string | undefined;
@@ -183,6 +190,7 @@ export interface TelemetryOptions {
   readonly metrics: MetricsOptions;
   readonly logging: LoggingOptions;
   readonly context?: ContextOptions;
+  readonly guests?: GuestOptions;
   /** Absent: nothing is buffered on disk. */
   readonly spool?: SpoolOptions | undefined;
   readonly doctor?: DoctorOptions;

@@ -15,6 +15,7 @@ export function foldSpans(all: readonly Span[]): FoldedSpans {
   const parents = new Set(all.map(({ parentSpanId }) => parentSpanId));
   const isSmall = (span: Span): boolean =>
     span.attributes["db.system.name"]?.value.value === "etcd" &&
+    !span.guest &&
     !span.error &&
     span.parentSpanId !== "" &&
     !parents.has(span.spanId) &&

@@ -15,6 +15,7 @@ export function traceSentence({ traceId, spans }: GetTraceResponse): string {
 }
 
 export function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallSpan {
+  const interruption = span.attributes["blixard.vm.interruption.summary"];
   const links = span.links.map(
     ({ relation, traceId }) => `linked to ${relation === "" ? "" : `${relation} `}trace ${traceId}`,
   );
@@ -29,6 +30,7 @@ export function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallS
     error: span.error,
     statusMessage: span.statusMessage,
     notes: [
+      ...(interruption === undefined ? [] : [attributeText(interruption)]),
       ...links,
       ...replacedBoot(span),
       ...(withAttributes ? attributes.map(([name, value]) => `${name} = ${attributeText(value)}`) : []),

@@ -1,4 +1,4 @@
-/** Converts finished spans between model and the API's messages. */
+/** Converts finished spans, and searches for traces, between model and the API's messages. */
 import { create } from "@bufbuild/protobuf";
 import {
   SpanKind as SpanKindEnum,
@@ -6,7 +6,10 @@ import {
   type AttributeValue as AttributeValueMessage,
   type RecordSpansRequest,
   type Span as SpanMessage,
+  type TraceSummary as TraceSummaryMessage,
+  TraceSummarySchema,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import type { TraceQuery, TraceSummary } from "#model/telemetry/trace-search.ts";
 import type { RecordedSpan, SpanAttributes, SpanAttributeValue, SpanKind } from "#model/telemetry/recorded-span.ts";
 
 const kinds: Readonly<Record<SpanKind, SpanKindEnum>> = {
@@ -39,7 +42,34 @@ export function spanToMessage(span: RecordedSpan, exported: boolean): SpanMessag
     statusMessage: span.status.message ?? "",
     service: span.resource.attributes["service.name"],
     sampled: exported,
+    guest: "blixard.vm.id" in span.resource.attributes,
   });
+}
+
+export function traceSummaryToMessage(summary: TraceSummary): TraceSummaryMessage {
+  const { startTimeMs, endTimeMs, isFailed, isOfApplication, ...same } = summary;
+  const nanoOf = (timeMs: number): bigint => BigInt(Math.round(timeMs * 1000)) * 1000n;
+  const times = { startTimeUnixNano: nanoOf(startTimeMs), endTimeUnixNano: nanoOf(endTimeMs) };
+  return create(TraceSummarySchema, { ...same, ...times, failed: isFailed, application: isOfApplication });
+}
+
+export function traceSummaryFromMessage(message: TraceSummaryMessage): TraceSummary {
+  const { traceId, project, name, service, vmId, vmName, spans, failed, application } = message;
+  return {
+    ...{ traceId, project, name, service, vmId, vmName, spans },
+    startTimeMs: Number(message.startTimeUnixNano) / 1e6,
+    endTimeMs: Number(message.endTimeUnixNano) / 1e6,
+    isFailed: failed,
+    isOfApplication: application,
+  };
+}
+
+export function projectsToMessage(projects: TraceQuery["projects"]): { all: boolean; names: string[] } {
+  return { all: projects === undefined, names: [...(projects ?? [])] };
+}
+
+export function projectsFromMessage(message: { all: boolean; names: string[] } | undefined): TraceQuery["projects"] {
+  return message?.all === true ? undefined : (message?.names ?? []);
 }
 
 /** Does not validate: the recorder truncates and refuses. */

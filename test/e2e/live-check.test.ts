@@ -34,6 +34,11 @@ const inNetwork = { why: "needs a private network; test/integration/network-edge
 const onServers = { why: "needs a private network; test/integration/networks.test.ts" };
 const backups = { why: "needs a backup target; test/e2e/backup.test.ts" };
 const place = { why: "only in a container, or where the firmware says it; src/telemetry/resource", varies: true };
+const ofGuests = { why: "needs a program in a guest; test/integration/guest-telemetry.test.ts", varies: true };
+const guestFigures = {
+  why: "only if a guest runs while the node measures; test/e2e/guest-telemetry.test.ts",
+  varies: true,
+};
 const mistake = { why: "only when a program measures what is no number; src/telemetry/metrics has the tests" };
 
 /** Registered signals that this test does not cause. */
@@ -101,6 +106,19 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "attribute blixard.backup.done_size": backups,
   "attribute blixard.backup.read_size": backups,
   "attribute blixard.backup.added_size": backups,
+  "metric blixard.vm.telemetry.accepted": ofGuests,
+  "metric blixard.vm.telemetry.dropped": ofGuests,
+  "metric blixard.vm.telemetry.refused": ofGuests,
+  "metric blixard.vm.telemetry.attributes.removed": ofGuests,
+  "span vm.interruption": ofGuests,
+  "attribute blixard.vm.interruption.kind": ofGuests,
+  "attribute blixard.vm.interruption.duration": ofGuests,
+  "attribute blixard.vm.interruption.summary": ofGuests,
+  "metric blixard.telemetry.forwarded": guestFigures,
+  "metric blixard.vm.load": guestFigures,
+  "metric system.memory.linux.available": guestFigures,
+  "metric system.filesystem.limit": guestFigures,
+  "attribute blixard.vm.load_period": guestFigures,
   "span node.lost": nodeLoss,
   "span vm.migrate": migration,
   "span vm.receive": migration,

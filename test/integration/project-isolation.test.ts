@@ -109,6 +109,7 @@ const table = new Map<string, Requests | typeof DENIED>([
     "TelemetryService/GetTrace",
     ({ vm }) => [{ subject: { case: "vm", value: vm } }, { subject: { case: "traceId", value: TRACE_ID } }],
   ],
+  ["TelemetryService/SearchTraces", ({ vm }) => [{}, { vm }, { text: TRACE_ID }]],
   ["TelemetryService/ListTraceRules", nothing],
   ["TelemetryService/CreateTraceRule", aboutVm({ duration: { seconds: 60n } })],
   ["TelemetryService/DeleteTraceRule", ({ ruleId }) => [{ ruleId }]],

@@ -8,7 +8,7 @@ import { createClusterMachines } from "#peer/cluster-machines.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { noMachines } from "#test/support/api-server.ts";
+import { noMachines, traceReaderOf } from "#test/support/api-server.ts";
 
 test("the snapshots of a VM are changed and listed on its node", async () => {
   const clock = createSystemClock();
@@ -16,7 +16,7 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
   const handler = createMachineHandler({
     diagnose: () => assert.fail("no doctor is needed"),
     machines: { ...noMachines, listSnapshots: there.listSnapshots, changeSnapshots: there.changeSnapshots },
-    traces: { trace: () => undefined },
+    traces: traceReaderOf(new Map()),
     images: { keptManifests: async () => [], readChunk: () => Promise.reject(new Error("not asked for here")) },
     controlLoops: () => [],
     nodeId: "node-2",

@@ -7,7 +7,7 @@ import { createFakeControlPlane, type FakeControlPlane, noPeerNodes } from "#tes
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
-import { type Agent, createAgent } from "#agent/agent.ts";
+import { type Agent, type AgentOptions, createAgent } from "#agent/agent.ts";
 
 export interface AgentBench {
   readonly clock: ManualClock;
@@ -23,7 +23,7 @@ export interface AgentBench {
   spans(...names: string[]): { name: string; traceId: string; parent: string | undefined }[];
 }
 
-export interface AgentBenchOptions {
+export interface AgentBenchOptions extends Pick<AgentOptions, "openGuestEndpoint"> {
   readonly recovered?: readonly RecoveredMachine[];
   /** VMs whose memory an earlier daemon has saved. */
   readonly suspendedVmIds?: readonly string[];
@@ -87,6 +87,7 @@ export function createAgentBench(
     },
     controlPlane,
     peerNodes: noPeerNodes,
+    openGuestEndpoint: options.openGuestEndpoint,
     clock,
     readUptimeMs: () => clock.monotonicMs(),
     random: () => 0.5,

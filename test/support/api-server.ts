@@ -385,7 +385,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     images,
     listCatalog: () => loadImageCatalog(undefined),
     traces: traceReaderOf(parts.traces),
-    collectTrace: async () => ({ spans: [], droppedSpans: 0, silentNodeIds: [] }),
+    otherTraces: { read: noOtherNodes, search: noOtherNodes },
     logLevel: createLogLevel(),
     doctor: options.doctor ?? noDoctor,
     diagnose: noDiagnosis,
@@ -413,8 +413,12 @@ function createLogLevel(): LogLevelControl {
   return { logLevel: () => level, setLogLevel: (next) => void (level = next) };
 }
 
-function traceReaderOf(traces: Map<string, RecordedSpan[]>): TraceReader {
+const noOtherNodes = async () => ({ parts: [], silentNodeIds: [] });
+
+export function traceReaderOf(traces: Map<string, RecordedSpan[]>): TraceReader {
   return {
+    guestTrace: async () => ({ spans: [], droppedSpans: 0 }),
+    search: async () => [],
     trace(traceId) {
       const spans = traces.get(traceId);
       return spans === undefined ? undefined : { spans, droppedSpans: 0, exported: true };

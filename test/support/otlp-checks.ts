@@ -108,6 +108,7 @@ function checkMetric(metric: Metric, scopeName: string, series: Set<string>): st
   if (metric.description === "") say("no description");
   const { case: kind, value: data } = metric.data;
   if (kind === undefined) return [...found, `metric ${metric.name}: no data`];
+  if (kind === "summary") return [...found, `metric ${metric.name}: summaries are not checked`];
   if (kind !== "gauge") checkTemporality(metric, data.aggregationTemporality, say);
   if (data.dataPoints.length === 0) say("no points");
   for (const point of data.dataPoints) {

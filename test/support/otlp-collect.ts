@@ -81,7 +81,7 @@ export function collectPoints(request: ExportMetricsServiceRequest): ReceivedPoi
 
 function pointsOf(metric: Metric, scopeName: string, resource: ReceivedPoint["resource"]): ReceivedPoint[] {
   const { case: kind, value: data } = metric.data;
-  if (kind === undefined) return [];
+  if (kind === undefined || kind === "summary") return [];
   const isHistogram = kind === "histogram" || kind === "exponentialHistogram";
   return data.dataPoints.map((point) => ({
     name: metric.name,
@@ -104,7 +104,7 @@ function pointsOf(metric: Metric, scopeName: string, resource: ReceivedPoint["re
   }));
 }
 
-type Point = NonNullable<Metric["data"]["value"]>["dataPoints"][number];
+type Point = Exclude<Metric["data"], { case: "summary" | undefined }>["value"]["dataPoints"][number];
 type Values = Pick<ReceivedPoint, "value" | "sum" | "bucketCounts" | "exponential" | "minimum" | "maximum">;
 
 function valuesOf(point: Point): Values {

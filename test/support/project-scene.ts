@@ -25,6 +25,7 @@ import {
   noPlane,
   noSeries,
   noUsage,
+  traceReaderOf,
   startApi,
 } from "./api-server.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
@@ -132,7 +133,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           doctor: noDoctor,
           diagnose: noDiagnosis,
           cardinality: noSeries,
-          traces: { trace: () => undefined, ingest: (spans) => ({ accepted: spans.length }) },
+          traces: traceReaderOf(new Map()),
           logLevel: { logLevel: () => "info", setLogLevel: () => undefined },
         }),
         telemetry: parts.telemetry,

@@ -77,6 +77,8 @@ export function machineReported(
       return machineResumed(observed, now);
     case "warned":
       return machineWarned(observed, event.message);
+    case "copy_waited":
+      return observed;
   }
 }
 

@@ -149,12 +149,17 @@ async function pause({ vm, environment }: StepContext, order: StepOrder): Promis
   vm.observe(machinePaused(vm.life.observed, environment.clock.now()));
 }
 
-async function suspend({ vm, environment }: StepContext, order: StepOrder): Promise<void> {
+async function suspend({ vm, environment, signals }: StepContext, order: StepOrder): Promise<void> {
   const { clock } = environment;
   const { assignment } = order;
   const target = machineOf(vm);
   vm.observe(acknowledge(vm.life.observed, assignment));
-  const saving = vm.copier.without("the VM was suspended", () => suspendMachine(environment, order, target));
+  const reason = "the VM was suspended";
+  const saving = vm.copier.without(reason, () => {
+    signals.guest.halted(reason, assignment.cause, clock.now());
+    return suspendMachine(environment, order, target);
+  });
+  saving.catch(() => signals.guest.continued(clock.now()));
   await unlessStopped(vm, saving);
   // Only now, because a guest whose memory cannot be saved keeps running.
   vm.observe(stopBegan(vm.life.observed, assignment, "suspend", clock.now()));

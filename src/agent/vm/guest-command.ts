@@ -1,6 +1,7 @@
 /** Runs a user's command in a guest, as part of the caller's trace. */
 import { posix } from "node:path";
 import { vmExec } from "#gen/telemetry/spans.ts";
+import type { TraceContext } from "#base/trace-context.ts";
 import { exitCodeOf } from "#model/vm/guest-command.ts";
 import type { GuestChannel, GuestCommand, GuestProcess, GuestProcessExit } from "#runtime/guest-channel.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
@@ -11,7 +12,11 @@ const MAXIMUM_NAME_LENGTH = 64;
 /** The span lasts as long as the command, and is the parent of the command's own spans. */
 export async function runGuestCommand(
   { telemetry, identify }: VmTelemetry,
-  vm: Parameters<VmTelemetry["identify"]>[0] & { readonly guest: GuestChannel },
+  vm: Parameters<VmTelemetry["identify"]>[0] & {
+    readonly guest: GuestChannel;
+    /** Called at the start. Returns what to call at the end. */
+    readonly onBegin: (context: TraceContext) => () => void;
+  },
   command: GuestCommand,
   signal: AbortSignal,
 ): Promise<GuestProcess> {
@@ -20,13 +25,16 @@ export async function runGuestCommand(
   const span = telemetry.tracing.startSpan(vmExec, {
     attributes: { ...identify(vm), "process.executable.name": program },
   });
+  const onEnd = vm.onBegin(span.context);
   const succeed = (exit: GuestProcessExit): void => {
     span.setAttributes({ "process.exit.code": exitCodeOf(exit) });
     span.end();
+    onEnd();
   };
   const fail = (error: unknown): void => {
     span.setError(signal.aborted ? signal.reason : error);
     span.end();
+    onEnd();
   };
   try {
     const environment = { TRACEPARENT: formatTraceparent(span.context), ...command.environment };

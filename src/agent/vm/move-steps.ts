@@ -9,6 +9,7 @@ import { vmMigrate } from "#gen/telemetry/spans.ts";
 import type { VmAssignment, VmMigration } from "#model/vm/vm.ts";
 import type { MigrationEnd } from "#model/vm/vm-migration.ts";
 import type { GuestState, Machine } from "#runtime/runtime.ts";
+import { reasonOfMove } from "../guest/guest-history.ts";
 import {
   arrivalFailed,
   guestArrived,
@@ -73,8 +74,13 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
 
 /** The guest has arrived, and belongs to this node from now on. */
 export async function continueGuest(context: StepContext, order: StepOrder): Promise<void> {
-  const { vm, environment } = context;
+  const { vm, environment, signals } = context;
   const arrived = machineOf(vm);
+  const { migration } = order.assignment;
+  // Spans that were open when the other node halted the guest arrive here.
+  if (migration?.haltTimeMs !== undefined) {
+    signals.guest.halted(reasonOfMove(migration), migration.trace, migration.haltTimeMs);
+  }
   let pauseMs: number;
   try {
     pauseMs = await unlessStopped(vm, continueMachine(environment, order, arrived));
@@ -85,6 +91,7 @@ export async function continueGuest(context: StepContext, order: StepOrder): Pro
     const { exit } = await unlessStopped(vm, arrived.shutdown({ timeoutMs: 0, force: true }));
     return vm.machineEnded(arrived, exit);
   }
+  signals.guest.continued(environment.clock.now());
   vm.observe(guestArrived(vm.life.observed, order.assignment, pauseMs, momentOf(environment.clock)));
   await unlessStopped(vm, publishPorts(environment, arrived));
   await markDisksAsRun(environment.runtime.diskSets, order.assignment);

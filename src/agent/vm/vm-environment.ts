@@ -4,6 +4,7 @@ import type { Accelerator, RuntimeDriver } from "#model/vm/vm.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import type { ControlPlane, PeerNodes } from "../control-plane.ts";
+import type { GuestSignalsEnvironment } from "../guest/guest-signals.ts";
 import type { ImageSource } from "../image-source.ts";
 import type { LogCourier } from "../log/log-courier.ts";
 import type { LaunchGate } from "../node/launch-gate.ts";
@@ -11,7 +12,7 @@ import type { NodeServices } from "../node/node-networks.ts";
 import type { StatusReporter } from "../node/status-reporter.ts";
 import type { VmTelemetry } from "./vm-telemetry.ts";
 
-export interface VmEnvironment {
+export interface VmEnvironment extends Pick<GuestSignalsEnvironment, "openGuestEndpoint"> {
   readonly identity: { readonly nodeId: string; readonly driver: RuntimeDriver; readonly accelerator: Accelerator };
   readonly capabilities: RuntimeCapabilities;
   readonly runtime: Runtime;

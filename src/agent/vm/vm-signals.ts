@@ -6,8 +6,9 @@ import { BlixardError } from "#base/errors.ts";
 import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import type { VmAssignment, VmExit, VmStatus } from "#model/vm/vm.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
-import type { DiskFault, Machine } from "#runtime/runtime.ts";
-import { type BootAttempt, type BootAttemptOptions, beginBootAttempt, type GuestReady } from "./vm-boot.ts";
+import type { Machine, MachineEvent } from "#runtime/runtime.ts";
+import { createGuestSignals, type GuestSignals } from "../guest/guest-signals.ts";
+import { type BootAttempt, type BootAttemptOptions, beginBootAttempt } from "./vm-boot.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { endBeforeLaunch } from "../state/guest-end.ts";
 import { createOperationTracker } from "./vm-operation.ts";
@@ -15,6 +16,7 @@ import { identityOf, isKnown, isWorthReporting, statusOf, type VmLife } from "./
 import type { StepOrder } from "./step-effects.ts";
 
 export interface VmSignals {
+  readonly guest: GuestSignals;
   /** Reports what has changed. */
   follow(before: VmLife, after: VmLife): void;
   /** Reports the status again if the control plane has another one. */
@@ -25,9 +27,10 @@ export interface VmSignals {
   orderOf(assignment: VmAssignment): StepOrder;
   /** Until the guest is ready, everything that happens to the VM belongs to the trace of this attempt. */
   beginBoot(options: Omit<BootAttemptOptions, "environment">): BootAttempt;
-  ready(event: GuestReady): void;
+  /** Undefined: the VM has none any more. */
+  machineChanged(machine: Machine | undefined): void;
+  machineReported(life: VmLife, event: MachineEvent): void;
   exited(life: VmLife, machine: Machine, exit: VmExit): void;
-  diskFault(life: VmLife, fault: DiskFault): void;
   /** The supervisor ends. The guest may keep running. */
   end(life: VmLife): void;
 }
@@ -39,6 +42,10 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
   const operation = createOperationTracker(vmTelemetry);
   let lastReport = reported;
   let boot: BootAttempt | undefined;
+  let endBoot: ((timeMs: number) => void) | undefined;
+  let currentMachine: Machine | undefined;
+  let { goal: currentGoal } = first;
+  const guest = createGuestSignals(environment, () => currentGoal.assignment, vmTelemetry.telemetry.logger);
 
   appear(first);
   report(first);
@@ -49,6 +56,12 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
 
   function inCurrentTrace(report: () => void): void {
     tracing.run(traceNow(), report);
+  }
+
+  function machineChanged(machine: Machine | undefined): void {
+    currentMachine = machine;
+    if (machine === undefined) guest.detach();
+    else tracing.run(undefined, () => guest.attach(machine));
   }
 
   /** Only VMs with an assignment have their own series. */
@@ -91,8 +104,12 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
   }
 
   return {
+    guest,
     inCurrentTrace,
     follow(before, after) {
+      currentGoal = after.goal;
+      // An orphan was adopted.
+      if (before.goal.kind !== after.goal.kind) machineChanged(currentMachine);
       if (before.goal.kind !== after.goal.kind || isCounted(before) !== isCounted(after)) {
         if (isCounted(before)) vmTelemetry.disappeared(before.vmId, before.observed);
         appear({ ...after, observed: before.observed });
@@ -109,15 +126,24 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     orderOf: (assignment) => ({ assignment, trace: operation.traceOf(assignment) }),
     beginBoot(options) {
       boot = beginBootAttempt({ environment, ...options });
+      endBoot = guest.begin("boot", boot.context, options.startTimeMs);
       return boot;
     },
-    ready: (event) => boot?.ready(event),
+    machineChanged,
+    machineReported(life, event) {
+      guest.follow(event);
+      const fault = event.kind === "paused" ? event.fault : undefined;
+      if (fault !== undefined) inCurrentTrace(() => vmTelemetry.diskFault(identityOf(life), fault));
+      if (event.kind !== "ready") return;
+      endBoot?.(event.timeMs);
+      boot?.ready(event);
+    },
     exited(life, machine, exit) {
       inCurrentTrace(() => vmTelemetry.exited(identityOf(life), machine.instanceId, exit));
       boot?.failed(new BlixardError("VM_FAILED", `the guest ended before it was ready: ${exit.cause}`), exit.timeMs);
     },
-    diskFault: (life, fault) => inCurrentTrace(() => vmTelemetry.diskFault(identityOf(life), fault)),
     end(life) {
+      guest.detach();
       operation.abandon(clock.now());
       if (isCounted(life)) vmTelemetry.disappeared(life.vmId, life.observed);
     },

@@ -22,6 +22,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { createDiskCopier, type DiskCopier } from "./disk-copier.ts";
 import { executeStep } from "./execute-step.ts";
 import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
+import type { GuestSignals } from "../guest/guest-signals.ts";
 import { arrivalFailed } from "../state/migration-observation.ts";
 import { supersedes, planVmStep, type VmAction, type VmGoal } from "../state/plan-vm-step.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
@@ -74,6 +75,7 @@ export interface VmSupervisor {
   readonly readSnapshots: () => Promise<readonly VmSnapshot[]>;
   /** Does `work`, which is impossible while the disks are copied to another node. */
   readonly withoutDiskCopy: DiskCopier["without"];
+  readonly guestSignals: GuestSignals;
   setChecks(checks: readonly VmCheck[]): void;
   /** Cancels a launch. A running guest keeps running. */
   stop(): Promise<void>;
@@ -150,6 +152,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   function attach(next: Machine): void {
     machine = next;
     followCopy();
+    signals.machineChanged(next);
     // Listening continues for as long as the machine lives, so it belongs to no span.
     void telemetry.tracing.run(undefined, () => listen(next, onMachineEvent, telemetry));
   }
@@ -157,14 +160,14 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   function onMachineEvent(from: Machine, event: MachineEvent): void {
     if (event.kind === "exited") return machineEnded(from, event.exit);
     observe(machineReported(life.observed, event, { ...momentOf(clock), timeMs: event.timeMs }));
-    if (event.kind === "paused" && event.fault !== undefined) signals.diskFault(life, event.fault);
-    if (event.kind === "ready") signals.ready(event);
+    signals.machineReported(life, event);
   }
 
   /** Both the machine and the step that ended it report the end. The first report counts. */
   function machineEnded(gone: Machine, exit: VmExit): void {
     if (machine !== gone) return;
     machine = undefined;
+    signals.machineChanged(undefined);
     // Its guest never ran here.
     if (life.observed.machine?.phase === "arriving") return observe(arrivalFailed(life.observed));
     try {
@@ -272,6 +275,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     receive: offers.receive,
     readSnapshots: () => readSnapshots(context),
     withoutDiskCopy: copier.without,
+    guestSignals: signals.guest,
     setChecks: (results) => update({ checks: results }),
     compare({ assignment, status }) {
       const { goal } = life;

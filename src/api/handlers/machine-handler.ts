@@ -3,9 +3,10 @@ import type { ServiceImpl } from "@connectrpc/connect";
 import type { MachineService } from "#gen/api/blixard/node/v1/machine_pb.ts";
 import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { savedMachineFromMessage, savedMachineToMessage } from "#wire/template-codec.ts";
-import { spanToMessage } from "#wire/span-message.ts";
+import { projectsFromMessage, spanToMessage, traceSummaryToMessage } from "#wire/span-message.ts";
 import type { Clock } from "#base/clock.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
+import type { TraceQuery } from "#model/telemetry/trace-search.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
@@ -18,7 +19,7 @@ import { attachConsole } from "./attach-console.ts";
 
 export interface MachineHandlerOptions {
   readonly machines: Machines & GuestReceiver;
-  readonly traces: Pick<TraceReader, "trace">;
+  readonly traces: Omit<TraceReader, "ingest">;
   readonly images: ChunkReader;
   readonly controlLoops: () => readonly LoopPass[];
   /** Runs both doctors on this node. */
@@ -57,7 +58,12 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
         role: imageFileRoleCodec.toWire(role),
         sizeBytes: BigInt(sizeBytes),
       }));
-      const header = { machine: savedMachineToMessage(machine), bootMs: Math.round(bootMs), files };
+      const header = {
+        machine: savedMachineToMessage(machine),
+        bootMs: Math.round(bootMs),
+        files,
+        hasSentTelemetry: saved.hasSentTelemetry === true,
+      };
       yield { message: { case: "header" as const, value: header } };
       for await (const value of saved.data) yield { message: { case: "data" as const, value } };
     },
@@ -81,11 +87,26 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
       for await (const data of machines.readVolume({ volumeId, version: Number(version) })) yield { data };
     },
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
-    readTrace({ traceId }) {
-      const trace = traces.trace(traceId);
-      if (trace === undefined) return {};
-      const { spans, droppedSpans, exported } = trace;
-      return { spans: spans.map((span) => spanToMessage(span, exported)), droppedSpans, exported };
+    readTrace: ({ traceId, guests }) => readTrace(traces, traceId, projectsFromMessage(guests)),
+    async findTraces({ projects, vmId, text, onlyFailed, minimumDurationMs, limit }) {
+      const query = { projects: projectsFromMessage(projects), vmId, text, onlyFailed, minimumDurationMs, limit };
+      return { traces: (await traces.search(query)).map(traceSummaryToMessage) };
     },
+  };
+}
+
+/** This node's part of a trace. */
+export async function readTrace(
+  traces: MachineHandlerOptions["traces"],
+  traceId: string,
+  guests: TraceQuery["projects"],
+) {
+  const { spans = [], droppedSpans = 0, exported = false } = traces.trace(traceId) ?? {};
+  const ofGuests = await traces.guestTrace(traceId, guests);
+  return {
+    spans: spans.map((span) => spanToMessage(span, exported)),
+    guestSpans: ofGuests.spans.map((span) => spanToMessage(span, true)),
+    droppedSpans: droppedSpans + ofGuests.droppedSpans,
+    exported,
   };
 }

@@ -1,31 +1,35 @@
-/** TelemetryService: traces from this node's recorder, and spans from clients. */
+/** TelemetryService: traces from the memory of the nodes, and spans from clients. */
 import type { ServiceImpl } from "@connectrpc/connect";
 import { create } from "@bufbuild/protobuf";
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import {
   type GetTraceRequest,
   type RecordSpansRequest,
-  type Span,
+  type SearchTracesRequest,
   type TelemetryService,
   type TraceRule as TraceRuleMessage,
   TraceRuleSchema,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { invalid } from "#model/names.ts";
 import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { newest } from "#kinds/backup-view.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import { spansFromRequest, spanToMessage } from "#wire/span-message.ts";
+import { spansFromRequest, traceSummaryToMessage } from "#wire/span-message.ts";
 import type { TraceRules } from "#control/trace-rules.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
-import { selectProjects } from "#model/access/principal.ts";
+import { joinSummaries, type TraceQuery, traceSearchLimits } from "#model/telemetry/trace-search.ts";
+import type { OtherTraces } from "#peer/other-traces.ts";
+import { hasRole, ownProjects, type Principal, selectProjects } from "#model/access/principal.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { principalOf, requestOf } from "../call/call.ts";
 import type { CardinalityForecast, CardinalityReader, TraceReader } from "../ports.ts";
 import { createDiagnoseTelemetry, type DiagnoseTelemetryOptions } from "./diagnose-telemetry.ts";
 import { createLogLevelHandler, type LogLevelHandlerOptions } from "./log-level-handler.ts";
-import { CLIENT_SERVICE_NAME, visibleSpans } from "./visible-spans.ts";
+import { readTrace } from "./machine-handler.ts";
+import { visibleSpans } from "./visible-spans.ts";
 
 export interface NodeTelemetryHandlerOptions
   extends LogLevelHandlerOptions, DiagnoseTelemetryOptions, CardinalityHandlerOptions {
@@ -34,19 +38,12 @@ export interface NodeTelemetryHandlerOptions
 
 export interface TelemetryHandlerOptions extends NodeTelemetryHandlerOptions, TraceRulesHandlerOptions {
   readonly cache: Pick<WatchCache, "snapshot">;
-  /** Parts of a trace on other nodes. */
-  readonly collectTrace: (traceId: string, signal: AbortSignal) => Promise<CollectedSpans>;
-}
-
-export interface CollectedSpans {
-  readonly spans: readonly Span[];
-  readonly droppedSpans: number;
-  /** IDs of nodes that did not respond. */
-  readonly silentNodeIds: readonly string[];
+  readonly otherTraces: OtherTraces;
 }
 
 const TRACE_ID = /^(?!0{32})[0-9a-f]{32}$/;
 const MAXIMUM_SPANS = 256;
+const MAXIMUM_GUEST_SPANS = 4_000;
 
 /** Methods about the node that is called. */
 export function createNodeTelemetryHandler(options: NodeTelemetryHandlerOptions) {
@@ -68,16 +65,36 @@ export function createNodeTelemetryHandler(options: NodeTelemetryHandlerOptions)
 export function createTelemetryHandler(options: TelemetryHandlerOptions): ServiceImpl<typeof TelemetryService> {
   const { traces, cache } = options;
 
-  function traceIdOf({ subject, operation, project }: GetTraceRequest): string {
+  /** A guest can choose the ID of any trace, so only its own project sees it in the trace of a VM. */
+  function subjectOf({ subject, operation, project }: GetTraceRequest, principal: Principal) {
     switch (subject.case) {
       case "traceId":
-        if (TRACE_ID.test(subject.value)) return subject.value;
+        if (TRACE_ID.test(subject.value)) return { traceId: subject.value, guests: visibleProjects(principal) };
         throw invalid("traceId", "this is not a trace id", "Use 32 lower-case hex digits.");
-      case "vm":
-        return traceIdOfVm(findVm(cache.snapshot(), subject.value, project), operation);
+      case "vm": {
+        const vm = findVm(cache.snapshot(), subject.value, project);
+        return { traceId: traceIdOfVm(vm, operation), guests: [vm.intent.project] };
+      }
       default:
         throw invalid("subject", "the request is empty", "Give a trace id or a VM.");
     }
+  }
+
+  function queryOf(request: SearchTracesRequest, principal: Principal): TraceQuery {
+    const { vm, project, text, onlyFailed, minimumDuration, limit } = request;
+    const { textLength, maximumResults, defaultResults } = traceSearchLimits;
+    if (text.length > textLength)
+      throw invalid("text", "the text is too long", `Use at most ${textLength} characters.`);
+    if (limit > maximumResults)
+      throw invalid("limit", `${limit} traces are too many`, `Use at most ${maximumResults}.`);
+    return {
+      projects: request.allProjects ? visibleProjects(principal) : [project],
+      vmId: vm === "" ? "" : findVm(cache.snapshot(), vm, project).intent.id,
+      text,
+      onlyFailed,
+      minimumDurationMs: minimumDuration === undefined ? 0 : durationMs(minimumDuration),
+      limit: limit || defaultResults,
+    };
   }
 
   function traceIdOfVm(vm: Vm, operation: string): string {
@@ -100,20 +117,41 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
     ...createTraceRulesHandler(options),
     ...createNodeTelemetryHandler(options),
     async getTrace(request, { signal, values }) {
-      const traceId = traceIdOf(request);
-      const own = traces.trace(traceId);
-      const others = await options.collectTrace(traceId, signal);
-      const all = [...(own?.spans.map((span) => spanToMessage(span, own.exported)) ?? []), ...others.spans];
-      const spans = visibleSpans(all, principalOf(values), (vmId) => cache.snapshot().intents.get(vmId)?.value.project);
+      const principal = principalOf(values);
+      const { traceId, guests } = subjectOf(request, principal);
+      const own = await readTrace(traces, traceId, guests);
+      const others = await options.otherTraces.read(traceId, guests, signal);
+      const parts = [own, ...others.parts];
+      const projectOfVm = (vmId: string) => cache.snapshot().intents.get(vmId)?.value.project;
+      // Spans of guests have no say in what else the caller sees.
+      const spans = [
+        ...visibleSpans(
+          parts.flatMap((part) => part.spans),
+          principal,
+          projectOfVm,
+        ),
+        ...parts.flatMap((part) => part.guestSpans).slice(0, MAXIMUM_GUEST_SPANS),
+      ];
       if (spans.length === 0) throw unknownTrace(traceId, others.silentNodeIds);
+      const excess = parts.reduce((sum, part) => sum + part.guestSpans.length, -MAXIMUM_GUEST_SPANS);
       return {
         traceId,
         spans: spans.toSorted((left, right) => Number(left.startTimeUnixNano - right.startTimeUnixNano)),
-        droppedSpans: BigInt((own?.droppedSpans ?? 0) + others.droppedSpans),
+        droppedSpans: BigInt(parts.reduce((sum, part) => sum + part.droppedSpans, Math.max(0, excess))),
         silentNodes: [...others.silentNodeIds],
       };
     },
+    async searchTraces(request, { signal, values }) {
+      const query = queryOf(request, principalOf(values));
+      const [own, others] = await Promise.all([traces.search(query), options.otherTraces.search(query, signal)]);
+      const found = joinSummaries([own, ...others.parts].flat(), query.limit);
+      return { traces: found.map(traceSummaryToMessage), silentNodes: [...others.silentNodeIds] };
+    },
   };
+}
+
+function visibleProjects(principal: Principal): TraceQuery["projects"] {
+  return hasRole(principal, "viewer") ? undefined : ownProjects(principal);
 }
 
 function unknownTrace(traceId: string, silentNodeIds: readonly string[]): BlixardError {

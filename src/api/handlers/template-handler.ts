@@ -28,6 +28,9 @@ export interface TemplateHandlerOptions {
   readonly newOperationId: () => string;
 }
 
+const REPEATED_IDS =
+  "A program in the guest has already sent telemetry. In all VMs from this template, it will use the same trace and span IDs. Save the guest before the program starts, or restart it in each VM.";
+
 export function createTemplateHandler(options: TemplateHandlerOptions): ServiceImpl<typeof TemplateService> {
   const { machines, images, manifests, cache, clock } = options;
 
@@ -78,7 +81,8 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
         manifests.createTemplate({ ...imported.manifest, appliedFrom }, { project, name, vm }),
       );
       await readBack(cache, clock, revision, signal);
-      return { template: toMessage({ image: image.value, usedBy: [], shared: false }) };
+      const warnings = saved.hasSentTelemetry === true ? [REPEATED_IDS] : [];
+      return { template: toMessage({ image: image.value, usedBy: [], shared: false }), warnings };
     },
     getTemplate({ project, ...request }, { values }) {
       const name = parseImageName(request.name);

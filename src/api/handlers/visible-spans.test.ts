@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { buildSpan } from "#test/support/spans.ts";
 import { spanToMessage } from "#wire/span-message.ts";
-import { CLIENT_SERVICE_NAME, visibleSpans } from "./visible-spans.ts";
+import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
+import { visibleSpans } from "./visible-spans.ts";
 
 const eve = { kind: "user", name: "eve", role: undefined, projects: new Map([["shop", "viewer"]] as const) } as const;
 const inProject = (name: string) => ({ "blixard.project.name": name });

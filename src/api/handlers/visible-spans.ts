@@ -4,9 +4,7 @@
  */
 import type { Span } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { hasRole, maySee, type Principal } from "#model/access/principal.ts";
-
-/** Spans from clients cannot claim to be from a node. */
-export const CLIENT_SERVICE_NAME = "blixard-cli";
+import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 
 /**
  * A span belongs to the project that it names, or else to that of its parent. The spans of a command are shown if all

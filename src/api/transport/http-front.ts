@@ -16,6 +16,7 @@ import {
 } from "node:http2";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { createTokenBucket } from "#base/token-bucket.ts";
 import {
   type ConnectionLimits,
   createHttpConnections,
@@ -75,7 +76,7 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   const connections = createHttpConnections<Certified>(limits, onOverload);
   const bySocket = new WeakMap<Socket, HttpConnection<Certified>>();
   const bySession = new WeakMap<Http2Session, HttpConnection<Certified>>();
-  const resets = createTokenBucket(RESET_BURST, RESETS_PER_SECOND);
+  const resets = createTokenBucket(RESET_BURST, RESETS_PER_SECOND, () => performance.now());
   /** Node.js announces the session synchronously while it takes over the socket. */
   let takenOver: HttpConnection<Certified> | undefined;
 
@@ -184,22 +185,6 @@ function createHttpServers(limits: HttpFrontLimits) {
     streamResetRate: RESETS_PER_SECOND,
   });
   return { http1, http2 };
-}
-
-/** Allows at most `burst` at once, and a fixed rate in the long run. */
-function createTokenBucket(burst: number, perSecond: number): { take(): boolean } {
-  let tokens = burst;
-  let filledMs = performance.now();
-  return {
-    take() {
-      const nowMs = performance.now();
-      tokens = Math.min(burst, tokens + ((nowMs - filledMs) / 1000) * perSecond);
-      filledMs = nowMs;
-      if (tokens < 1) return false;
-      tokens--;
-      return true;
-    },
-  };
 }
 
 type Protocol = "http1" | "http2" | "tls";

@@ -58,7 +58,8 @@ const NODES = "nodes";
 export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDelivery {
   const { store, cache, clock, kinds = { stored: allKinds, derived: derivedKinds } } = options;
   const stored = kinds.stored.filter((kind) => kind.delivery !== undefined || kind.deliverTo !== undefined);
-  const grouped = stored.filter(({ delivery }) => delivery !== undefined);
+  const grouped = stored.filter(({ delivery }) => delivery !== undefined && delivery.isSetting !== true);
+  const isUsable = (path: string): boolean => grouped.some(({ name }) => path.startsWith(`${name}/`));
   const items = new Map<string, Item>();
   const addressed = new Map<string, AddressedObject>();
   const itemsOfGroup = new Map<string, Set<Item>>();
@@ -131,8 +132,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
   }
 
   function groupsOfVm(vmId: string): readonly string[] {
-    const paths = [...cache.snapshot().pathsUsedBy(vmId)];
-    return paths.filter((path) => grouped.some(({ name }) => path.startsWith(`${name}/`)));
+    return [...cache.snapshot().pathsUsedBy(vmId)].filter(isUsable);
   }
 
   const groupsEverywhere = (): ReadonlySet<string> => new Set(itemsEverywhere.values().map(({ group }) => group));
@@ -140,7 +140,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
   function neededGroups(nodeId: string): ReadonlySet<string> {
     const vmIds = cache.snapshot().assignmentsOf(nodeId).keys();
     const groups = new Set([...groupsEverywhere(), ...vmIds.filter((id) => needs.has(id)).flatMap(groupsOfVm)]);
-    return groups.size === 0 ? groups : groups.add(NODES);
+    return groups.values().some(isUsable) ? groups.add(NODES) : groups;
   }
 
   function setGroups(watcher: Watcher, groups: ReadonlySet<string>): void {
@@ -189,7 +189,7 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
       };
     }
     const users = objects.flatMap(({ kind, id }) => {
-      const object = view.objectById(kind, id);
+      const object = kind.delivery?.isSetting === true ? undefined : view.objectById(kind, id);
       return object === undefined ? [] : [...view.usersOf(nameOf(kind, object)).keys()];
     });
     // Losing a node changes no record of its VMs, but their state.

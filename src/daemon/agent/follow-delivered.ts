@@ -1,6 +1,6 @@
 /** Gives private networks and volumes what the servers deliver to this node. */
 import { createNodeNetworks, type NodeServices } from "#agent/node/node-networks.ts";
-import { followObjects } from "#agent/node/node-objects.ts";
+import { followObjects, type NodeObjects } from "#agent/node/node-objects.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -15,7 +15,7 @@ export function followDelivered(
   { controlPlane, peers }: Pick<ClusterLink, "controlPlane" | "peers">,
   { plane, files }: { readonly plane: NetworkPlane; readonly files: VolumeFiles },
   lifecycle: Lifecycle,
-): NodeServices {
+): { readonly services: NodeServices; readonly objects: NodeObjects } {
   const objects = followObjects({ controlPlane, clock, random, logger: telemetry.logger });
   const networks = createNodeNetworks({ nodeId: identity.nodeId, plane, objects, clock });
   const stopping = new AbortController();
@@ -32,5 +32,5 @@ export function followDelivered(
     await Promise.all([following, objects.stop()]);
   }
   lifecycle.started({ name: "delivered objects", stop, stopTimeoutMs: 2_000 });
-  return networks;
+  return { services: networks, objects };
 }

@@ -23,6 +23,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
 import { observePeers } from "../telemetry/observe-peers.ts";
 import { followDelivered } from "./follow-delivered.ts";
+import { receiveGuestTelemetry } from "./receive-guest-telemetry.ts";
 import { preparePortForwarding } from "./start-port-forwarding.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
 
@@ -44,6 +45,12 @@ export async function startAgent(
   const { clock, telemetry } = environment;
   const resources = await measureResources(environment);
   const ports = await preparePortForwarding(environment, link, () => agent.vms);
+  const { services, objects } = followDelivered(
+    environment,
+    link,
+    { plane: networks, files: runtime.volumes },
+    lifecycle,
+  );
   const agent = createAgent({
     registration: await registrationOf(environment, { capabilities, networkSupport }, resources, link),
     instanceId: environment.instanceId,
@@ -52,7 +59,8 @@ export async function startAgent(
     images,
     controlPlane: link.controlPlane,
     onGrant,
-    services: followDelivered(environment, link, { plane: networks, files: runtime.volumes }, lifecycle),
+    services,
+    openGuestEndpoint: receiveGuestTelemetry(environment, objects, lifecycle),
     peerNodes: createPeerNodes(link.peers),
     freePorts: async (wanted) => ports?.makeWay(wanted),
     clock,

@@ -25,7 +25,7 @@ import { createVotersReconciler } from "#control/cluster/voters-reconciler.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
 import { createClusterMachines } from "#peer/cluster-machines.ts";
 import { createClusterNetworks } from "#peer/cluster-networks.ts";
-import { collectTrace } from "#peer/collect-trace.ts";
+import { createOtherTraces } from "#peer/other-traces.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import type { EtcdSupervisor } from "#store/etcd/member/supervisor.ts";
@@ -262,15 +262,12 @@ function createServices(
     manifests: createImageRepository(store, withinQuota),
     images,
     listCatalog: () => loadImageCatalog(config.images.catalogFile),
-    traces: telemetry.recorder,
-    collectTrace: (traceId, signal) =>
-      collectTrace(peers, {
-        traceId,
-        nodes: view()
-          .nodes()
-          .filter(({ id, alive }) => alive && id !== nodeId),
-        signal,
-      }),
+    traces: telemetry.traces,
+    otherTraces: createOtherTraces(peers, () =>
+      view()
+        .nodes()
+        .filter(({ id, alive }) => alive && id !== nodeId),
+    ),
     logLevel: telemetry,
     doctor: node.doctor,
     diagnose: node.diagnose,

@@ -33,11 +33,10 @@ async function optionsOf(
   return telemetryOptionsOf(config, resource, { colour: false });
 }
 
-test("without a destination, nothing is exported or stored", () =>
+test("without a destination, nothing is exported", () =>
   withDirectory(async (directory) => {
-    const { logging, metrics, spool, tracing } = await optionsOf(directory, "");
+    const { logging, metrics, tracing } = await optionsOf(directory, "");
     assert.deepEqual([tracing.destinations, metrics.destinations, logging.destinations], [[], [], []]);
-    assert.equal(spool, undefined);
     assert.equal(tracing.enabled, true, "spans are recorded in any case");
   }));
 

@@ -27,7 +27,7 @@ export async function telemetryOptionsOf(
     otlpOptionsOf(config.destinations.metrics, resource.environment),
     otlpOptionsOf(config.destinations.logs, resource.environment),
   ]);
-  const spool = traces.length + metricsTo.length + logs.length === 0 ? undefined : spoolOptionsOf(config);
+  const { guests } = config.observability;
   const { maxSpans, maxSizeBytes } = tracing.recorder;
   return {
     resource: {
@@ -76,7 +76,8 @@ export async function telemetryOptionsOf(
     },
     context,
     doctor,
-    spool,
+    guests: { bytesPerSecond: guests.maxRateBytes, maximumSeries: guests.maxSeries },
+    spool: spoolOptionsOf(config),
   };
 }
 

@@ -2102,6 +2102,102 @@ export const vmUsageAge = {
   seriesLimit: 50000,
 } as const;
 
+/** Load average of a guest. It is sent with the guest's resource, over OTLP only. */
+export const vmLoad = {
+  name: "blixard.vm.load",
+  prometheusName: "blixard_vm_load",
+  instrument: "gauge",
+  unit: "{thread}",
+  valueType: "int",
+  brief: "Load average of a guest. It is sent with the guest's resource, over OTLP only.",
+  attributes: {
+    "blixard.vm.load_period": { type: "string", requirement: "required", values: attributes["blixard.vm.load_period"].values },
+  },
+} as const;
+
+/** Spans, metric points or log records that the node has accepted from a guest. */
+export const vmTelemetryAccepted = {
+  name: "blixard.vm.telemetry.accepted",
+  prometheusName: "blixard_vm_telemetry_accepted_total",
+  instrument: "counter",
+  unit: "{item}",
+  valueType: "int",
+  brief: "Spans, metric points or log records that the node has accepted from a guest.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name` or `invalid_id`. */
+export const vmTelemetryDropped = {
+  name: "blixard.vm.telemetry.dropped",
+  prometheusName: "blixard_vm_telemetry_dropped_total",
+  instrument: "counter",
+  unit: "{item}",
+  valueType: "int",
+  brief: "Items that were dropped from the requests of a guest, because of `future`, `past`, `series_limit`, `reserved_name` or `invalid_id`.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+    "error.type": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Requests of a guest that were refused, because of `rate_limited`, `unavailable`, `too_large`, `malformed` or `unsupported`. */
+export const vmTelemetryRefused = {
+  name: "blixard.vm.telemetry.refused",
+  prometheusName: "blixard_vm_telemetry_refused_total",
+  instrument: "counter",
+  unit: "{request}",
+  valueType: "int",
+  brief: "Requests of a guest that were refused, because of `rate_limited`, `unavailable`, `too_large`, `malformed` or `unsupported`.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Attributes that were removed from the requests of a guest, because only the node may set them. */
+export const vmTelemetryAttributesRemoved = {
+  name: "blixard.vm.telemetry.attributes.removed",
+  prometheusName: "blixard_vm_telemetry_attributes_removed_total",
+  instrument: "counter",
+  unit: "{attribute}",
+  valueType: "int",
+  brief: "Attributes that were removed from the requests of a guest, because only the node may set them.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+  },
+  seriesLimit: 50000,
+} as const;
+
+/** Items of guests that reached a destination or, with `error.type`, were lost on the way. */
+export const telemetryForwarded = {
+  name: "blixard.telemetry.forwarded",
+  prometheusName: "blixard_telemetry_forwarded_total",
+  instrument: "counter",
+  unit: "{item}",
+  valueType: "int",
+  brief: "Items of guests that reached a destination or, with `error.type`, were lost on the way.",
+  attributes: {
+    "blixard.telemetry.destination": { type: "string", requirement: "required" },
+    "blixard.telemetry.signal": { type: "string", requirement: "required", values: attributes["blixard.telemetry.signal"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** Size of a volume, as a guest sees it. Only the leader reports it. */
 export const volumeSize = {
   name: "blixard.volume.size",
@@ -2806,6 +2902,17 @@ export const systemMemoryLimit = {
   attributes: {},
 } as const;
 
+/** Memory that new programs can get without swapping. Only for guests. */
+export const systemMemoryLinuxAvailable = {
+  name: "system.memory.linux.available",
+  prometheusName: "system_memory_linux_available_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "Memory that new programs can get without swapping. Only for guests.",
+  attributes: {},
+} as const;
+
 /** Share of memory in use by state. */
 export const systemMemoryUtilization = {
   name: "system.memory.utilization",
@@ -2925,6 +3032,22 @@ export const systemFilesystemUsage = {
   attributes: {
     "system.device.name": { type: "string", requirement: "required" },
     "system.filesystem.state": { type: "string", requirement: "required", values: attributes["system.filesystem.state"].values },
+    "system.filesystem.type": { type: "string", requirement: "recommended" },
+    "system.filesystem.mode": { type: "string", requirement: "recommended" },
+    "system.filesystem.mountpoint": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Size of a filesystem. Only for guests. */
+export const systemFilesystemLimit = {
+  name: "system.filesystem.limit",
+  prometheusName: "system_filesystem_limit_bytes",
+  instrument: "updowncounter",
+  unit: "By",
+  valueType: "int",
+  brief: "Size of a filesystem. Only for guests.",
+  attributes: {
+    "system.device.name": { type: "string", requirement: "required" },
     "system.filesystem.type": { type: "string", requirement: "recommended" },
     "system.filesystem.mode": { type: "string", requirement: "recommended" },
     "system.filesystem.mountpoint": { type: "string", requirement: "required" },

@@ -834,6 +834,22 @@ export const vmNetwork = {
   },
 } as const;
 
+/** The host kept a guest from working during a span of its application, which is the parent of this one. */
+export const vmInterruption = {
+  name: "vm.interruption",
+  kind: "internal",
+  brief: "The host kept a guest from working during a span of its application, which is the parent of this one.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.interruption.kind": { type: "string", requirement: "required", values: attributes["blixard.vm.interruption.kind"].values },
+    "blixard.vm.interruption.duration": { type: "double", requirement: "required" },
+    "blixard.vm.interruption.summary": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** A call to the store. */
 export const dbClient = {
   name: "db.client",

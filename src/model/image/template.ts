@@ -11,7 +11,7 @@ import { isAbsent, type VmSpecInput } from "../vm/vm-spec.ts";
 const decidedFields = [
   ...(["vcpus", "cpu", "memoryBytes", "disks", "diskSizeBytes"] as const),
   ...(["commandLine", "sshKeys", "userData", "guestAgent", "machine", "readyCommand", "watchdog"] as const),
-  ...(["environment", "entrypoint", "command", "user"] as const),
+  ...(["environment", "entrypoint", "command", "user", "guestTelemetry"] as const),
 ] satisfies readonly VmFieldName[];
 
 /** What a file can say about the VM that is saved for a template. It has no other disks, and always the agent. */

@@ -3,6 +3,9 @@
  * sends it.
  */
 
+/** Spans from clients cannot claim to be from a node. */
+export const CLIENT_SERVICE_NAME = "blixard-cli";
+
 export const spanKinds = ["internal", "server", "client", "producer", "consumer"] as const;
 export type SpanKind = (typeof spanKinds)[number];
 

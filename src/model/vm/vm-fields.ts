@@ -342,6 +342,15 @@ export const vmFields = {
     otherwise: "the image's setting",
     default: undefined,
   }),
+  guestTelemetry: choiceField({
+    title: "Guest telemetry",
+    change: "next-start",
+    summary:
+      "Whether the node forwards the guest's metrics and the OTLP that its programs send to localhost, and with journal also systemd's journal",
+    otherwise: "on",
+    choices: ["on", "journal", "off"],
+    default: undefined,
+  }),
 } as const satisfies Readonly<
   Record<string, FieldWords & { readonly kind: string; parse(value: unknown, path: string): unknown }>
 >;

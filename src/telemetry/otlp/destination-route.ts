@@ -16,7 +16,7 @@ import type { SpoolPlace } from "./spool/signal-spool.ts";
 import { createSpoolFolder, type SpoolFolder } from "./spool/spool-folder.ts";
 import type { Destination, OtlpSignal } from "./destination.ts";
 import type { DestinationStatus, SpoolUsage } from "./destination-status.ts";
-import { createExporterSignals, type ExporterSignals } from "./exporter-signals.ts";
+import { createExporterSignals, type ExporterSignals, type ExporterSignalsOptions } from "./exporter-signals.ts";
 import { createSignalSender, type SignalSender, type SignalSenderTiming } from "./signal-sender.ts";
 import type { SendOutcome, Transport } from "./send-outcome.ts";
 
@@ -47,6 +47,7 @@ export interface DestinationRouteOptions {
   readonly stderrLogger: Logger;
   /** For the event about an outage. */
   readonly logger: () => Logger;
+  readonly onExported?: ExporterSignalsOptions["onExported"];
   readonly timing?: SignalSenderTiming | undefined;
 }
 
@@ -59,6 +60,7 @@ export function createDestinationRoute(options: DestinationRouteOptions): Destin
     metrics: options.metrics,
     stderrLogger: options.stderrLogger,
     logger: options.logger,
+    onExported: options.onExported,
     now: () => clock.now(),
   });
   const where = { "blixard.telemetry.destination": destination.display, "blixard.telemetry.signal": signal };

@@ -63,6 +63,8 @@ export interface ExporterSignalsOptions {
   readonly stderrLogger: Logger;
   /** For the event about an outage, which is also exported. Default: the other logger. */
   readonly logger?: () => Logger;
+  /** Called for exported items, and with `errorType` for lost ones. */
+  readonly onExported?: ((destination: Destination, items: number, errorType?: string) => void) | undefined;
   /** Unix time in ms. */
   readonly now: () => number;
 }
@@ -116,6 +118,7 @@ export function createExporterSignals(options: ExporterSignalsOptions): Exporter
     inflight: (change) => items.inflight.add(change),
     exported(count, errorType, error) {
       items.exported(errorType).add(count);
+      options.onExported?.(destination, count, errorType);
       if (errorType === undefined) standing = { ...standing, exportedItems: standing.exportedItems + count };
       else {
         standing = { ...standing, failedItems: standing.failedItems + count };

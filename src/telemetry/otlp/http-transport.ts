@@ -103,8 +103,8 @@ function wayOf(destination: HttpDestination): Pick<RequestOptions, "host" | "por
 }
 
 function createAgent(destination: HttpDestination): HttpAgent {
-  // One connection for new data, one for buffered data.
-  const shared = { keepAlive: true, maxSockets: 2 };
+  // Senders limit how many requests are on their way.
+  const shared = { keepAlive: true };
   const agent = destination.secure ? createTlsAgent(destination, shared) : new HttpAgent(shared);
   if (destination.proxy !== undefined) {
     agent.createConnection = (_options, done) => {

@@ -6,7 +6,7 @@
  * request that is being sent; for metrics, one request of 4 MiB; with a spool, one more request of 4 MiB. If the process is killed, the data in memory is lost: about one second's worth, or more while a
  * destination does not respond.
  *
- * Only create-telemetry.ts uses it.
+ * Only create-telemetry.ts uses it. The telemetry of guests has routes of its own (forwarder.ts).
  */
 import { join } from "node:path";
 import { telemetryGap } from "#gen/telemetry/events.ts";
@@ -21,7 +21,7 @@ import { systemDisk, type SpoolDisk } from "./spool/spool-disk.ts";
 import type { BatchOptions, OtlpOptions, SpoolOptions } from "../telemetry-options.ts";
 import { batchLimitsOf, createBatchExporter, createBatchSignals, type BatchExporter } from "./batch-exporter.ts";
 import { resolveDestination, type Destination, type OtlpSignal } from "./destination.ts";
-import { createDestinationRoute, type DestinationRoute } from "./destination-route.ts";
+import { createDestinationRoute, type DestinationRoute, type DestinationRouteOptions } from "./destination-route.ts";
 import type { DestinationStatus } from "./destination-status.ts";
 import { createLogEncoding } from "./encode/encode-logs.ts";
 import { spanEncoding } from "./encode/encode-spans.ts";
@@ -53,7 +53,7 @@ export interface OtlpClient {
   ): Promise<SendOutcome> | undefined;
 }
 
-export interface OtlpClientOptions {
+export interface OtlpClientOptions extends RoutesOptions {
   readonly tracing: readonly OtlpOptions[];
   readonly tracingBatch?: BatchOptions | undefined;
   readonly metrics: readonly OtlpOptions[];
@@ -63,11 +63,14 @@ export interface OtlpClientOptions {
   readonly metricsIntervalMs: number | undefined;
   /** Maximum time of one export with its retries. Default: the exporter's. */
   readonly metricsTimeoutMs?: number | undefined;
-  /** Absent: undelivered data waits in memory. */
-  readonly spool?: SpoolOptions | undefined;
   /** Absent if metrics are disabled. */
   readonly source: MetricsSource | undefined;
   readonly resource: SpanResource;
+}
+
+export interface RoutesOptions {
+  /** Absent: undelivered data waits in memory. */
+  readonly spool?: SpoolOptions | undefined;
   readonly scope: SpanScope;
   readonly clock: Clock;
   /** For the client's own metrics. */
@@ -76,6 +79,9 @@ export interface OtlpClientOptions {
   readonly stderrLogger: Logger;
   /** For events that are also exported, such as the one about an outage. Called when needed. */
   readonly logger: () => Logger;
+  /** Whose data the routes carry, if not the node's. It becomes part of their names. */
+  readonly owner?: string;
+  readonly onExported?: DestinationRouteOptions["onExported"];
   readonly disk?: SpoolDisk;
   readonly timing?: SignalSenderTiming;
 }
@@ -149,12 +155,16 @@ interface SignalRoutes {
   readonly spool: SignalSpool | undefined;
 }
 
-function createRoutes(
+/** @throws BlixardError CONFIG_INVALID */
+export function createRoutes(
   signal: OtlpSignal,
   destinations: readonly OtlpOptions[],
-  options: OtlpClientOptions,
+  options: RoutesOptions,
 ): SignalRoutes {
-  const resolved = withOwnNames(destinations.map((otlp) => resolveDestination(otlp, signal)));
+  const resolved = withOwnNames(
+    destinations.map((otlp) => resolveDestination(otlp, signal)),
+    options.owner,
+  );
   const spool = createSpool(signal, resolved, options);
   const routes = destinations.map((otlp, index) => {
     const destination = resolved[index] ?? resolveDestination(otlp, signal);
@@ -169,6 +179,7 @@ function createRoutes(
       stderrLogger: options.stderrLogger,
       logger: options.logger,
       spool: spool?.placeOf(destination),
+      onExported: options.onExported,
       timing: options.timing,
     });
     return { route, destination, otlp, index };
@@ -177,19 +188,20 @@ function createRoutes(
 }
 
 /** Two destinations with the same address (for example for two tenants) are distinguished by their number. */
-function withOwnNames(destinations: readonly Destination[]): readonly Destination[] {
+function withOwnNames(destinations: readonly Destination[], owner: string | undefined): readonly Destination[] {
   const seen = new Map<string, number>();
   return destinations.map((destination) => {
     const count = (seen.get(destination.display) ?? 0) + 1;
     seen.set(destination.display, count);
-    return count === 1 ? destination : { ...destination, display: `${destination.display} #${count}` };
+    const display = count === 1 ? destination.display : `${destination.display} #${count}`;
+    return { ...destination, display: owner === undefined ? display : `${display} (${owner})` };
   });
 }
 
 function createSpool(
   signal: OtlpSignal,
   destinations: readonly Destination[],
-  options: OtlpClientOptions,
+  options: RoutesOptions,
 ): SignalSpool | undefined {
   const { spool } = options;
   if (spool === undefined || destinations.length === 0) return undefined;

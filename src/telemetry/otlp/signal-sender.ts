@@ -9,7 +9,7 @@
  * attempt is due. Nothing queues behind a destination that is down. `replay` (spool/replay.ts) sends the stored
  * requests later. Without a spool, the request waits in memory and blocks the ones behind it.
  *
- * At most one new and one stored request are sent at the same time.
+ * The node sends one new and one stored request of its own at a time. Forwarders send a few more.
  */
 import type { Clock } from "#base/clock.ts";
 import { pause, type Backoff } from "#base/waiting.ts";

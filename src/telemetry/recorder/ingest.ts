@@ -77,7 +77,7 @@ function isPlausible(span: RecordedSpan, nowMs: number): boolean {
   );
 }
 
-function trimSpan(span: RecordedSpan, resource: SpanResource): RecordedSpan {
+export function trimSpan(span: RecordedSpan, resource: SpanResource): RecordedSpan {
   return {
     traceId: span.traceId,
     spanId: span.spanId,

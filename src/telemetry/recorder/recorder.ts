@@ -44,6 +44,8 @@ export interface SpanRecorder {
    * They never promote a trace.
    */
   ingest(spans: readonly RecordedSpan[], source: IngestSource): IngestResult;
+  /** Of all traces. Read them before the next `await`. */
+  spans(): Iterable<RecordedSpan>;
   usage(): RecorderUsage;
   /** Replaces the trace rules. Traces of these VMs are exported until the end of each rule. */
   setRules(rules: readonly VmTraceRule[]): void;
@@ -149,6 +151,7 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
       }
       return { accepted: accepted.length, rejected };
     },
+    spans: () => Iterator.from(store.all()).flatMap(({ spans }) => spans),
     usage: () => ({ ...store.usage(), maximumSpans: limits.maximumSpans }),
   };
 }

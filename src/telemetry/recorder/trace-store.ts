@@ -31,6 +31,7 @@ export interface StoredTrace {
 
 export interface TraceStore {
   get(traceId: string): StoredTrace | undefined;
+  all(): Iterable<StoredTrace>;
   /** Remembers that the whole trace is exported. */
   promote(trace: StoredTrace): void;
   isPromoted(traceId: string): boolean;
@@ -82,6 +83,7 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
 
   return {
     get: (traceId) => traces.get(traceId),
+    all: () => traces.values(),
     promote: ({ traceId }) => void promoted.add(traceId),
     isPromoted: (traceId) => promoted.size > 0 && promoted.has(traceId),
     open,

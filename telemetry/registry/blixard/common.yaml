@@ -28,7 +28,7 @@ groups:
         type: string
         stability: development
         brief: Reason for a link between two spans.
-        examples: ["origin", "caller"]
+        examples: ["origin", "caller", "boot", "command", "cause"]
       - id: blixard.cli.command
         type: string
         stability: development

@@ -258,6 +258,9 @@ groups:
       - { ref: host.type, role: descriptive }
       # Only for a guest.
       - { ref: blixard.project.name, role: descriptive }
+      - { ref: blixard.vm.id, role: descriptive }
+      - { ref: blixard.vm.name, role: descriptive }
+      - { ref: blixard.node.id, role: descriptive }
 
   - id: entity.os
     type: entity

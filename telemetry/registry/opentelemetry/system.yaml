@@ -117,6 +117,14 @@ groups:
     instrument: updowncounter
     unit: By
 
+  - id: metric.system.memory.linux.available
+    type: metric
+    metric_name: system.memory.linux.available
+    stability: development
+    brief: Memory that new programs can get without swapping. Only for guests.
+    instrument: updowncounter
+    unit: By
+
   - id: metric.system.memory.utilization
     type: metric
     metric_name: system.memory.utilization
@@ -211,6 +219,19 @@ groups:
     attributes:
       - { ref: system.device.name, requirement_level: required }
       - { ref: system.filesystem.state, requirement_level: required }
+      - ref: system.filesystem.type
+      - ref: system.filesystem.mode
+      - { ref: system.filesystem.mountpoint, requirement_level: required }
+
+  - id: metric.system.filesystem.limit
+    type: metric
+    metric_name: system.filesystem.limit
+    stability: development
+    brief: Size of a filesystem. Only for guests.
+    instrument: updowncounter
+    unit: By
+    attributes:
+      - { ref: system.device.name, requirement_level: required }
       - ref: system.filesystem.type
       - ref: system.filesystem.mode
       - { ref: system.filesystem.mountpoint, requirement_level: required }

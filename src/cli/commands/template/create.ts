@@ -17,7 +17,7 @@ import { bootText } from "./template-view.ts";
 /** Of `vm create`: what matters for a VM that only exists until it is saved. */
 const sourceOptions = pick(vmSpecOptions, [
   ...["image", "vcpus", "memory", "machine", "diskSize", "sshKey", "userData", "cmdline", "network", "egress"],
-  ...["env", "user", "constraint"],
+  ...["env", "user", "constraint", "guestTelemetry"],
 ]);
 
 export const templateCreate = defineCommand({
@@ -74,6 +74,7 @@ export const templateCreate = defineCommand({
             await import("./source-vm.ts")
           ).withSourceVm(context, { name, operationId, draft, after, timeoutMs: timeout }, save)
         : await save(vm, operationId ?? io.randomHex(16));
+    for (const warning of response.warnings) await io.stderr.write(`warning: ${printable(warning)}\n`);
     await printer.message(CreateTemplateResponseSchema, response, () => {
       const { template } = response;
       if (template === undefined) return [];

@@ -4,15 +4,20 @@ import {
   GetTraceRequestSchema,
   type GetTraceResponse,
   GetTraceResponseSchema,
+  SearchTracesResponseSchema,
   TelemetryService,
+  type TraceSummary,
 } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { anyText, defineCommand, flag, option } from "../../command.ts";
 import type { CliIo } from "../../io.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { supportsUnicode } from "../../output/style.ts";
-import type { TableLayout } from "../../output/table.ts";
+import { renderTable, type TableLayout } from "../../output/table.ts";
+import { usageError } from "../../usage-error.ts";
+import { timeAgo } from "#view/relative-time.ts";
+import { shortDuration } from "#view/time.ts";
 import { foldSpans } from "#view/fold-spans.ts";
-import { toWaterfallSpan, traceSentence } from "#view/trace-texts.ts";
+import { shortName, toWaterfallSpan, traceSentence } from "#view/trace-texts.ts";
 import { renderWaterfall } from "../../waterfall/render-waterfall.ts";
 import { vmArgument } from "./vm-operation.ts";
 
@@ -20,7 +25,7 @@ const WIDTH_WITHOUT_TERMINAL = 120;
 
 export const vmTrace = defineCommand({
   description:
-    "The trace comes from the node's memory. It is available at any sampling ratio and without a tracing backend.",
+    "The trace comes from the node's memory. It is available at any sampling ratio and without a tracing backend. It includes the spans that programs in the guest have sent to localhost over OTLP.",
   arguments: { vm: vmArgument },
   options: {
     operation: option(
@@ -31,6 +36,8 @@ export const vmTrace = defineCommand({
         values: ["create", "latest", "move", "backup"],
       },
     ),
+    list: flag("List the latest traces of the VM and of its application."),
+    id: option("TRACE", "Trace to show, by its ID from --list.", anyText),
     attributes: flag("Show the attributes of spans.", { short: "a" }),
     all: flag("Also show calls to the store that succeeded within 100 ms."),
     ...nodeOptions,
@@ -45,17 +52,41 @@ export const vmTrace = defineCommand({
       command: "blixard vm trace web --operation latest -a",
       explanation: "Show the latest operation with all attributes",
     },
+    { command: "blixard vm trace web --list", explanation: "Find the traces of the application's requests" },
   ],
   readOnly: true,
-  run: async ({ node, io, printer, signal }, { vm }, { operation = "", ...shown }) => {
+  run: async ({ node, io, printer, signal }, { vm }, { operation, list, id, ...shown }) => {
+    if ([list, id !== undefined, operation !== undefined].filter(Boolean).length > 1) {
+      usageError("--operation, --list and --id exclude each other", "Use one of them.");
+    }
     const telemetry = await node.client(TelemetryService);
-    const response = await telemetry.getTrace(
-      create(GetTraceRequestSchema, { subject: { case: "vm", value: vm }, operation }),
-      { signal },
-    );
+    if (list) {
+      const found = await telemetry.searchTraces({ vm }, { signal });
+      return printer.message(SearchTracesResponseSchema, found, (layout) => listLines(found.traces, layout, io.now()));
+    }
+    const subject = id === undefined ? ({ case: "vm", value: vm } as const) : ({ case: "traceId", value: id } as const);
+    const request = create(GetTraceRequestSchema, { subject, operation: operation ?? "" });
+    const response = await telemetry.getTrace(request, { signal });
     await printer.message(GetTraceResponseSchema, response, (layout) => traceLines(response, shown, layout, io));
   },
 });
+
+function listLines(traces: readonly TraceSummary[], layout: TableLayout, nowMs: number): readonly string[] {
+  if (traces.length === 0) return ["The nodes have no traces of this VM in their memory."];
+  const durationMs = (trace: TraceSummary): number => Number(trace.endTimeUnixNano - trace.startTimeUnixNano) / 1e6;
+  return renderTable<TraceSummary>(
+    [
+      { title: "TRACE", value: ({ traceId }) => traceId },
+      { title: "BEGAN", value: ({ startTimeUnixNano }) => timeAgo(Number(startTimeUnixNano) / 1e6, nowMs) },
+      { title: "DURATION", align: "right", value: (trace) => shortDuration(durationMs(trace)) },
+      { title: "SPANS", align: "right", value: ({ spans }) => String(spans) },
+      { title: "SERVICE", value: ({ service }) => service },
+      { title: "NAME", value: ({ name, failed }) => `${shortName(name)}${failed ? " (failed)" : ""}` },
+    ],
+    traces,
+    layout,
+  );
+}
 
 function traceLines(
   trace: GetTraceResponse,

@@ -44,7 +44,7 @@ function writeEvent(writer: ProtobufWriter, field: number, event: RecordedSpanEv
   writer.end(mark);
 }
 
-function writeLink(writer: ProtobufWriter, field: number, link: RecordedSpanLink): void {
+export function writeLink(writer: ProtobufWriter, field: number, link: RecordedSpanLink): void {
   const mark = writer.begin(field);
   writer.hex(1, link.traceId);
   writer.hex(2, link.spanId);

@@ -3,6 +3,8 @@ export interface EncodedRequest {
   readonly bytes: Uint8Array;
   /** Number of spans, data points or log records. */
   readonly items: number;
+  /** ID of the VM that sent it. Absent: the node itself. */
+  readonly owner?: string | undefined;
 }
 
 /**

@@ -178,6 +178,16 @@ export class ProtobufWriter {
     this.end(mark);
   }
 
+  /** Encoded fields including tags. */
+  copy(source: Buffer, start: number, end: number): void {
+    this.#reserve(end - start);
+    const buffer = this.#buffer;
+    const offset = this.#length - start;
+    if (end - start > MAXIMUM_COPIED_LENGTH) source.copy(buffer, this.#length, start, end);
+    else for (let at = start; at < end; at++) buffer[offset + at] = source[at] ?? 0;
+    this.#length = offset + end;
+  }
+
   /** Encoded fields including tags, one character per byte. */
   raw(byteText: string): void {
     this.#reserve(byteText.length);
@@ -231,7 +241,7 @@ export class ProtobufWriter {
   }
 }
 
-function varintSize(value: number): number {
+export function varintSize(value: number): number {
   let size = 1;
   for (let rest = value; rest > 0x7f; rest = Math.floor(rest / 0x80)) size++;
   return size;

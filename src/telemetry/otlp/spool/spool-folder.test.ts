@@ -225,3 +225,21 @@ test("a deleted directory is created again, and its requests are counted as lost
     4,
   );
 });
+
+test("a VM that fills the spool loses its own requests and no other's, also after a restart", async (t) => {
+  const scene = await prepare(t);
+  const limitBytes = (): number => 6 * BLOCK_BYTES;
+  const flood = async (folder: SpoolFolder): Promise<void> => {
+    for (let count = 0; count < 10; count++) await folder.append({ bytes: Buffer.from("noisy"), items: 7, owner: "b" });
+  };
+  const first = scene.folder({ limitBytes });
+  await first.append({ bytes: Buffer.from("quiet"), items: 1, owner: "a" });
+  await flood(first);
+  const second = scene.folder({ limitBytes });
+  await flood(second);
+  assert.equal(Buffer.from((await second.next())?.bytes ?? []).toString(), "quiet");
+  assert.deepEqual(
+    scene.lost,
+    Array.from({ length: 15 }, () => [7, "spool_full"]),
+  );
+});

@@ -6,7 +6,7 @@
  * but not of the machine, because files are not synced. A request that is being sent during a crash is sent again after
  * the restart (at-least-once delivery). Losses are reported in items, with the reason:
  *
- *   spool_full       the oldest made room for the newest
+ *   spool_full       the oldest made room for the newest; among guests, the oldest of the VM that has most
  *   spool_corrupted  cut off, damaged or gone
  *   expired          older than the age limit
  */
@@ -16,6 +16,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import type { EncodedRequest } from "../encode/encoded-request.ts";
 import type { SpoolUsage } from "../destination-status.ts";
 import { createDiskQueue } from "./disk-queue.ts";
+import { OwnedQueue } from "./owned-queue.ts";
 import type { SpoolDisk } from "./spool-disk.ts";
 import { isIntact, parseSpooledFile, spaceOf, type SpooledFile, spooledFileOf } from "./spooled-file.ts";
 
@@ -65,10 +66,10 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
   const { directory, limitBytes, disk, now } = options;
   /** Oldest first. */
   const files = new Set<SpooledFile>();
+  const owned = new OwnedQueue<SpooledFile>((file) => spaceOf(file.bytes));
   /** The file whose request `next` returned. It may have been dropped since. */
   let out: SpooledFile | undefined;
   let items = 0;
-  let bytes = 0;
   let nextItem = 0;
   let loaded = false;
   let readFailures = 0;
@@ -79,7 +80,12 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
 
   function usage(): SpoolUsage {
     const first = oldest();
-    return { bytes, limitBytes: limitBytes(), items, ...(first === undefined ? {} : { oldestMs: first.timeMs }) };
+    return {
+      bytes: owned.bytes,
+      limitBytes: limitBytes(),
+      items,
+      ...(first === undefined ? {} : { oldestMs: first.timeMs }),
+    };
   }
 
   const serially = <T>(work: () => Promise<T>, fallback: T): Promise<T> =>
@@ -92,7 +98,8 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
     const names = (await disk.list(directory)).toSorted();
     for (const file of names.map(parseSpooledFile)) {
       if (file === undefined) continue;
-      if (files.size > 0) lose(file.first - nextItem, "spool_corrupted");
+      // Requests of guests are also dropped from the middle.
+      if (files.size > 0 && file.owner === undefined) lose(file.first - nextItem, "spool_corrupted");
       add(file);
     }
     loaded = true;
@@ -101,7 +108,7 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
   function add(file: SpooledFile): void {
     files.add(file);
     items += file.items;
-    bytes += spaceOf(file.bytes);
+    owned.add(file);
     nextItem = Math.max(nextItem, file.first + file.items);
   }
 
@@ -112,7 +119,7 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
   async function remove(file: SpooledFile): Promise<void> {
     if (!files.delete(file)) return;
     items -= file.items;
-    bytes -= spaceOf(file.bytes);
+    owned.delete(file);
     await disk.remove(join(directory, file.name));
   }
 
@@ -124,13 +131,15 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
 
   /** Drops the oldest requests until there is space for `neededBytes`. */
   async function makeRoom(neededBytes: number, maximumBytes: number): Promise<void> {
-    for (let file = oldest(); file !== undefined && bytes + neededBytes > maximumBytes; file = oldest()) {
+    while (owned.bytes + neededBytes > maximumBytes) {
+      const file = owned.victim();
+      if (file === undefined) return;
       await drop(file, "spool_full");
     }
   }
 
   async function write(request: EncodedRequest): Promise<void> {
-    const file = spooledFileOf(request.bytes, nextItem, request.items, now());
+    const file = spooledFileOf(request.bytes, nextItem, request.items, now(), request.owner);
     const path = join(directory, file.name);
     await disk.makeDirectory(directory);
     try {
@@ -188,7 +197,7 @@ export function createSpoolFolder(options: SpoolFolderOptions): SpoolFolder {
           await write(request);
         } catch (error) {
           if (!isDiskFull(error) || files.size === 0) throw error;
-          await makeRoom(neededBytes, bytes);
+          await makeRoom(neededBytes, owned.bytes);
           await write(request);
         }
         waiting.resolve();

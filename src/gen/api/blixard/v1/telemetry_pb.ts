@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/telemetry.proto.
  */
 export const file_blixard_v1_telemetry: GenFile = /*@__PURE__*/
-  fileDesc("ChpibGl4YXJkL3YxL3RlbGVtZXRyeS5wcm90bxIKYmxpeGFyZC52MSJiCg9HZXRUcmFjZVJlcXVlc3QSEgoIdHJhY2VfaWQYASABKAlIABIMCgJ2bRgCIAEoCUgAEhEKCW9wZXJhdGlvbhgDIAEoCRIPCgdwcm9qZWN0GA8gASgJQgkKB3N1YmplY3QicgoQR2V0VHJhY2VSZXNwb25zZRIQCgh0cmFjZV9pZBgBIAEoCRIfCgVzcGFucxgCIAMoCzIQLmJsaXhhcmQudjEuU3BhbhIVCg1kcm9wcGVkX3NwYW5zGAMgASgEEhQKDHNpbGVudF9ub2RlcxgEIAMoCSKgAwoEU3BhbhIQCgh0cmFjZV9pZBgBIAEoCRIPCgdzcGFuX2lkGAIgASgJEhYKDnBhcmVudF9zcGFuX2lkGAMgASgJEgwKBG5hbWUYBCABKAkSIgoEa2luZBgFIAEoDjIULmJsaXhhcmQudjEuU3BhbktpbmQSHAoUc3RhcnRfdGltZV91bml4X25hbm8YBiABKAYSGgoSZW5kX3RpbWVfdW5peF9uYW5vGAcgASgGEjQKCmF0dHJpYnV0ZXMYCCADKAsyIC5ibGl4YXJkLnYxLlNwYW4uQXR0cmlidXRlc0VudHJ5EiMKBWxpbmtzGAkgAygLMhQuYmxpeGFyZC52MS5TcGFuTGluaxINCgVlcnJvchgKIAEoCBIWCg5zdGF0dXNfbWVzc2FnZRgLIAEoCRIPCgdzZXJ2aWNlGAwgASgJEg8KB3NhbXBsZWQYDSABKAgaTQoPQXR0cmlidXRlc0VudHJ5EgsKA2tleRgBIAEoCRIpCgV2YWx1ZRgCIAEoCzIaLmJsaXhhcmQudjEuQXR0cmlidXRlVmFsdWU6AjgBInQKDkF0dHJpYnV0ZVZhbHVlEhYKDHN0cmluZ192YWx1ZRgBIAEoCUgAEhMKCWludF92YWx1ZRgCIAEoA0gAEhYKDGRvdWJsZV92YWx1ZRgDIAEoAUgAEhQKCmJvb2xfdmFsdWUYBCABKAhIAEIHCgV2YWx1ZSI/CghTcGFuTGluaxIQCgh0cmFjZV9pZBgBIAEoCRIPCgdzcGFuX2lkGAIgASgJEhAKCHJlbGF0aW9uGAMgASgJIsIBChJSZWNvcmRTcGFuc1JlcXVlc3QSHwoFc3BhbnMYASADKAsyEC5ibGl4YXJkLnYxLlNwYW4SPgoIcmVzb3VyY2UYAiADKAsyLC5ibGl4YXJkLnYxLlJlY29yZFNwYW5zUmVxdWVzdC5SZXNvdXJjZUVudHJ5GksKDVJlc291cmNlRW50cnkSCwoDa2V5GAEgASgJEikKBXZhbHVlGAIgASgLMhouYmxpeGFyZC52MS5BdHRyaWJ1dGVWYWx1ZToCOAEiJwoTUmVjb3JkU3BhbnNSZXNwb25zZRIQCghhY2NlcHRlZBgBIAEoDSJUChVHZXRDYXJkaW5hbGl0eVJlcXVlc3QSFgoOYWRkaXRpb25hbF92bXMYASABKA0SIwobYWRkaXRpb25hbF9hdHRyaWJ1dGVfdmFsdWVzGAIgASgNIqkBChZHZXRDYXJkaW5hbGl0eVJlc3BvbnNlEi4KB21ldHJpY3MYASADKAsyHS5ibGl4YXJkLnYxLk1ldHJpY0NhcmRpbmFsaXR5Eg4KBnNlcmllcxgCIAEoBBIPCgdzYW1wbGVzGAMgASgEEgsKA3ZtcxgEIAEoDRIxCghmb3JlY2FzdBgFIAEoCzIfLmJsaXhhcmQudjEuQ2FyZGluYWxpdHlGb3JlY2FzdCKKAgoRTWV0cmljQ2FyZGluYWxpdHkSDAoEbmFtZRgBIAEoCRIXCg9wcm9tZXRoZXVzX25hbWUYAiABKAkSEgoKaW5zdHJ1bWVudBgDIAEoCRIOCgZzZXJpZXMYBCABKA0SDwoHc2FtcGxlcxgFIAEoDRINCgVsaW1pdBgGIAEoDRIRCglvdmVyZmxvd3MYByABKAQSNAoKYXR0cmlidXRlcxgIIAMoCzIgLmJsaXhhcmQudjEuQXR0cmlidXRlQ2FyZGluYWxpdHkSDgoGcGVyX3ZtGAkgASgIEjEKCGZvcmVjYXN0GAogASgLMh8uYmxpeGFyZC52MS5DYXJkaW5hbGl0eUZvcmVjYXN0Ij0KFEF0dHJpYnV0ZUNhcmRpbmFsaXR5EgwKBG5hbWUYASABKAkSFwoPZGlzdGluY3RfdmFsdWVzGAIgASgNIpUBChNDYXJkaW5hbGl0eUZvcmVjYXN0EiIKGnNlcmllc193aXRoX2FkZGl0aW9uYWxfdm1zGAEgASgEEigKIHNlcmllc193aXRoX2FkZGl0aW9uYWxfYXR0cmlidXRlGAIgASgEEhwKD3Ztc191bnRpbF9saW1pdBgDIAEoBEgAiAEBQhIKEF92bXNfdW50aWxfbGltaXQiRgoYRGlhZ25vc2VUZWxlbWV0cnlSZXF1ZXN0EioKB3RpbWVvdXQYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ihgEKGURpYWdub3NlVGVsZW1ldHJ5UmVzcG9uc2USKwoFY2hlY2sYASABKAsyGi5ibGl4YXJkLnYxLlRlbGVtZXRyeUNoZWNrSAASMwoJZGlhZ25vc2lzGAIgASgLMh4uYmxpeGFyZC52MS5UZWxlbWV0cnlEaWFnbm9zaXNIAEIHCgVldmVudCLFAQoOVGVsZW1ldHJ5Q2hlY2sSDgoGdGFyZ2V0GAEgASgJEg4KBnNpZ25hbBgCIAEoCRIMCgRzdGVwGAMgASgJEikKB291dGNvbWUYBCABKA4yGC5ibGl4YXJkLnYxLkNoZWNrT3V0Y29tZRIrCghkdXJhdGlvbhgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIPCgdtZXNzYWdlGAYgASgJEg8KB2ZpbmRpbmcYByABKAkSCwoDZml4GAggASgJIpABChJUZWxlbWV0cnlEaWFnbm9zaXMSKQoHb3V0Y29tZRgBIAEoDjIYLmJsaXhhcmQudjEuQ2hlY2tPdXRjb21lEgoKAm9rGAIgASgNEhAKCHdhcm5pbmdzGAMgASgNEg4KBmZhaWxlZBgEIAEoDRIPCgdza2lwcGVkGAUgASgNEhAKCHRyYWNlX2lkGAYgASgJIsEBCglUcmFjZVJ1bGUSDwoHcnVsZV9pZBgBIAEoCRINCgV2bV9pZBgCIAEoCRIPCgd2bV9uYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEAoIdHJhY2VfaWQYBiABKAkSDwoHcHJvamVjdBgHIAEoCSJ4ChZDcmVhdGVUcmFjZVJ1bGVSZXF1ZXN0EgoKAnZtGAEgASgJEisKCGR1cmF0aW9uGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRIPCgdwcm9qZWN0GA8gASgJIj4KF0NyZWF0ZVRyYWNlUnVsZVJlc3BvbnNlEiMKBHJ1bGUYASABKAsyFS5ibGl4YXJkLnYxLlRyYWNlUnVsZSI+ChVMaXN0VHJhY2VSdWxlc1JlcXVlc3QSDwoHcHJvamVjdBgPIAEoCRIUCgxhbGxfcHJvamVjdHMYDiABKAgiPgoWTGlzdFRyYWNlUnVsZXNSZXNwb25zZRIkCgVydWxlcxgBIAMoCzIVLmJsaXhhcmQudjEuVHJhY2VSdWxlIlAKFkRlbGV0ZVRyYWNlUnVsZVJlcXVlc3QSDwoHcnVsZV9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDwoHcHJvamVjdBgPIAEoCSIZChdEZWxldGVUcmFjZVJ1bGVSZXNwb25zZSIUChJHZXRMb2dMZXZlbFJlcXVlc3QiOgoTR2V0TG9nTGV2ZWxSZXNwb25zZRIjCgVsZXZlbBgBIAEoDjIULmJsaXhhcmQudjEuTG9nTGV2ZWwiTwoSU2V0TG9nTGV2ZWxSZXF1ZXN0EiMKBWxldmVsGAEgASgOMhQuYmxpeGFyZC52MS5Mb2dMZXZlbBIUCgxvcGVyYXRpb25faWQYAiABKAkiQwoTU2V0TG9nTGV2ZWxSZXNwb25zZRIsCg5wcmV2aW91c19sZXZlbBgBIAEoDjIULmJsaXhhcmQudjEuTG9nTGV2ZWwqmQEKCFNwYW5LaW5kEhkKFVNQQU5fS0lORF9VTlNQRUNJRklFRBAAEhYKElNQQU5fS0lORF9JTlRFUk5BTBABEhQKEFNQQU5fS0lORF9TRVJWRVIQAhIUChBTUEFOX0tJTkRfQ0xJRU5UEAMSFgoSU1BBTl9LSU5EX1BST0RVQ0VSEAQSFgoSU1BBTl9LSU5EX0NPTlNVTUVSEAUqkwEKDENoZWNrT3V0Y29tZRIdChlDSEVDS19PVVRDT01FX1VOU1BFQ0lGSUVEEAASFAoQQ0hFQ0tfT1VUQ09NRV9PSxABEhkKFUNIRUNLX09VVENPTUVfV0FSTklORxACEhgKFENIRUNLX09VVENPTUVfRkFJTEVEEAMSGQoVQ0hFQ0tfT1VUQ09NRV9TS0lQUEVEEAQqdwoITG9nTGV2ZWwSGQoVTE9HX0xFVkVMX1VOU1BFQ0lGSUVEEAASEwoPTE9HX0xFVkVMX0RFQlVHEAESEgoOTE9HX0xFVkVMX0lORk8QAhISCg5MT0dfTEVWRUxfV0FSThADEhMKD0xPR19MRVZFTF9FUlJPUhAEMvMGChBUZWxlbWV0cnlTZXJ2aWNlEk8KCEdldFRyYWNlEhsuYmxpeGFyZC52MS5HZXRUcmFjZVJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldFRyYWNlUmVzcG9uc2UiCPrKGAQIAhgBEloKC1JlY29yZFNwYW5zEh4uYmxpeGFyZC52MS5SZWNvcmRTcGFuc1JlcXVlc3QaHy5ibGl4YXJkLnYxLlJlY29yZFNwYW5zUmVzcG9uc2UiCvrKGAYIAhgBKAISYQoOR2V0Q2FyZGluYWxpdHkSIS5ibGl4YXJkLnYxLkdldENhcmRpbmFsaXR5UmVxdWVzdBoiLmJsaXhhcmQudjEuR2V0Q2FyZGluYWxpdHlSZXNwb25zZSII+soYBAgCGAESbAoRRGlhZ25vc2VUZWxlbWV0cnkSJC5ibGl4YXJkLnYxLkRpYWdub3NlVGVsZW1ldHJ5UmVxdWVzdBolLmJsaXhhcmQudjEuRGlhZ25vc2VUZWxlbWV0cnlSZXNwb25zZSII+soYBAgDGAEwARJkCg9DcmVhdGVUcmFjZVJ1bGUSIi5ibGl4YXJkLnYxLkNyZWF0ZVRyYWNlUnVsZVJlcXVlc3QaIy5ibGl4YXJkLnYxLkNyZWF0ZVRyYWNlUnVsZVJlc3BvbnNlIgj6yhgECAMQARJhCg5MaXN0VHJhY2VSdWxlcxIhLmJsaXhhcmQudjEuTGlzdFRyYWNlUnVsZXNSZXF1ZXN0GiIuYmxpeGFyZC52MS5MaXN0VHJhY2VSdWxlc1Jlc3BvbnNlIgj6yhgECAIYARJkCg9EZWxldGVUcmFjZVJ1bGUSIi5ibGl4YXJkLnYxLkRlbGV0ZVRyYWNlUnVsZVJlcXVlc3QaIy5ibGl4YXJkLnYxLkRlbGV0ZVRyYWNlUnVsZVJlc3BvbnNlIgj6yhgECAMQARJYCgtHZXRMb2dMZXZlbBIeLmJsaXhhcmQudjEuR2V0TG9nTGV2ZWxSZXF1ZXN0Gh8uYmxpeGFyZC52MS5HZXRMb2dMZXZlbFJlc3BvbnNlIgj6yhgECAIYARJYCgtTZXRMb2dMZXZlbBIeLmJsaXhhcmQudjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh8uYmxpeGFyZC52MS5TZXRMb2dMZXZlbFJlc3BvbnNlIgj6yhgECAQQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChpibGl4YXJkL3YxL3RlbGVtZXRyeS5wcm90bxIKYmxpeGFyZC52MSJiCg9HZXRUcmFjZVJlcXVlc3QSEgoIdHJhY2VfaWQYASABKAlIABIMCgJ2bRgCIAEoCUgAEhEKCW9wZXJhdGlvbhgDIAEoCRIPCgdwcm9qZWN0GA8gASgJQgkKB3N1YmplY3QicgoQR2V0VHJhY2VSZXNwb25zZRIQCgh0cmFjZV9pZBgBIAEoCRIfCgVzcGFucxgCIAMoCzIQLmJsaXhhcmQudjEuU3BhbhIVCg1kcm9wcGVkX3NwYW5zGAMgASgEEhQKDHNpbGVudF9ub2RlcxgEIAMoCSKvAQoTU2VhcmNoVHJhY2VzUmVxdWVzdBIKCgJ2bRgBIAEoCRIMCgR0ZXh0GAIgASgJEhMKC29ubHlfZmFpbGVkGAMgASgIEjMKEG1pbmltdW1fZHVyYXRpb24YBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDQoFbGltaXQYBSABKA0SFAoMYWxsX3Byb2plY3RzGA4gASgIEg8KB3Byb2plY3QYDyABKAkiVgoUU2VhcmNoVHJhY2VzUmVzcG9uc2USKAoGdHJhY2VzGAEgAygLMhguYmxpeGFyZC52MS5UcmFjZVN1bW1hcnkSFAoMc2lsZW50X25vZGVzGAIgAygJIt4BCgxUcmFjZVN1bW1hcnkSEAoIdHJhY2VfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdzZXJ2aWNlGAMgASgJEg0KBXZtX2lkGAQgASgJEg8KB3ZtX25hbWUYBSABKAkSDwoHcHJvamVjdBgGIAEoCRIcChRzdGFydF90aW1lX3VuaXhfbmFubxgHIAEoBhIaChJlbmRfdGltZV91bml4X25hbm8YCCABKAYSDQoFc3BhbnMYCSABKA0SDgoGZmFpbGVkGAogASgIEhMKC2FwcGxpY2F0aW9uGAsgASgIIq8DCgRTcGFuEhAKCHRyYWNlX2lkGAEgASgJEg8KB3NwYW5faWQYAiABKAkSFgoOcGFyZW50X3NwYW5faWQYAyABKAkSDAoEbmFtZRgEIAEoCRIiCgRraW5kGAUgASgOMhQuYmxpeGFyZC52MS5TcGFuS2luZBIcChRzdGFydF90aW1lX3VuaXhfbmFubxgGIAEoBhIaChJlbmRfdGltZV91bml4X25hbm8YByABKAYSNAoKYXR0cmlidXRlcxgIIAMoCzIgLmJsaXhhcmQudjEuU3Bhbi5BdHRyaWJ1dGVzRW50cnkSIwoFbGlua3MYCSADKAsyFC5ibGl4YXJkLnYxLlNwYW5MaW5rEg0KBWVycm9yGAogASgIEhYKDnN0YXR1c19tZXNzYWdlGAsgASgJEg8KB3NlcnZpY2UYDCABKAkSDwoHc2FtcGxlZBgNIAEoCBINCgVndWVzdBgOIAEoCBpNCg9BdHRyaWJ1dGVzRW50cnkSCwoDa2V5GAEgASgJEikKBXZhbHVlGAIgASgLMhouYmxpeGFyZC52MS5BdHRyaWJ1dGVWYWx1ZToCOAEidAoOQXR0cmlidXRlVmFsdWUSFgoMc3RyaW5nX3ZhbHVlGAEgASgJSAASEwoJaW50X3ZhbHVlGAIgASgDSAASFgoMZG91YmxlX3ZhbHVlGAMgASgBSAASFAoKYm9vbF92YWx1ZRgEIAEoCEgAQgcKBXZhbHVlIj8KCFNwYW5MaW5rEhAKCHRyYWNlX2lkGAEgASgJEg8KB3NwYW5faWQYAiABKAkSEAoIcmVsYXRpb24YAyABKAkiwgEKElJlY29yZFNwYW5zUmVxdWVzdBIfCgVzcGFucxgBIAMoCzIQLmJsaXhhcmQudjEuU3BhbhI+CghyZXNvdXJjZRgCIAMoCzIsLmJsaXhhcmQudjEuUmVjb3JkU3BhbnNSZXF1ZXN0LlJlc291cmNlRW50cnkaSwoNUmVzb3VyY2VFbnRyeRILCgNrZXkYASABKAkSKQoFdmFsdWUYAiABKAsyGi5ibGl4YXJkLnYxLkF0dHJpYnV0ZVZhbHVlOgI4ASInChNSZWNvcmRTcGFuc1Jlc3BvbnNlEhAKCGFjY2VwdGVkGAEgASgNIlQKFUdldENhcmRpbmFsaXR5UmVxdWVzdBIWCg5hZGRpdGlvbmFsX3ZtcxgBIAEoDRIjChthZGRpdGlvbmFsX2F0dHJpYnV0ZV92YWx1ZXMYAiABKA0iqQEKFkdldENhcmRpbmFsaXR5UmVzcG9uc2USLgoHbWV0cmljcxgBIAMoCzIdLmJsaXhhcmQudjEuTWV0cmljQ2FyZGluYWxpdHkSDgoGc2VyaWVzGAIgASgEEg8KB3NhbXBsZXMYAyABKAQSCwoDdm1zGAQgASgNEjEKCGZvcmVjYXN0GAUgASgLMh8uYmxpeGFyZC52MS5DYXJkaW5hbGl0eUZvcmVjYXN0IooCChFNZXRyaWNDYXJkaW5hbGl0eRIMCgRuYW1lGAEgASgJEhcKD3Byb21ldGhldXNfbmFtZRgCIAEoCRISCgppbnN0cnVtZW50GAMgASgJEg4KBnNlcmllcxgEIAEoDRIPCgdzYW1wbGVzGAUgASgNEg0KBWxpbWl0GAYgASgNEhEKCW92ZXJmbG93cxgHIAEoBBI0CgphdHRyaWJ1dGVzGAggAygLMiAuYmxpeGFyZC52MS5BdHRyaWJ1dGVDYXJkaW5hbGl0eRIOCgZwZXJfdm0YCSABKAgSMQoIZm9yZWNhc3QYCiABKAsyHy5ibGl4YXJkLnYxLkNhcmRpbmFsaXR5Rm9yZWNhc3QiPQoUQXR0cmlidXRlQ2FyZGluYWxpdHkSDAoEbmFtZRgBIAEoCRIXCg9kaXN0aW5jdF92YWx1ZXMYAiABKA0ilQEKE0NhcmRpbmFsaXR5Rm9yZWNhc3QSIgoac2VyaWVzX3dpdGhfYWRkaXRpb25hbF92bXMYASABKAQSKAogc2VyaWVzX3dpdGhfYWRkaXRpb25hbF9hdHRyaWJ1dGUYAiABKAQSHAoPdm1zX3VudGlsX2xpbWl0GAMgASgESACIAQFCEgoQX3Ztc191bnRpbF9saW1pdCJGChhEaWFnbm9zZVRlbGVtZXRyeVJlcXVlc3QSKgoHdGltZW91dBgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiKGAQoZRGlhZ25vc2VUZWxlbWV0cnlSZXNwb25zZRIrCgVjaGVjaxgBIAEoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2tIABIzCglkaWFnbm9zaXMYAiABKAsyHi5ibGl4YXJkLnYxLlRlbGVtZXRyeURpYWdub3Npc0gAQgcKBWV2ZW50IsUBCg5UZWxlbWV0cnlDaGVjaxIOCgZ0YXJnZXQYASABKAkSDgoGc2lnbmFsGAIgASgJEgwKBHN0ZXAYAyABKAkSKQoHb3V0Y29tZRgEIAEoDjIYLmJsaXhhcmQudjEuQ2hlY2tPdXRjb21lEisKCGR1cmF0aW9uGAUgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg8KB21lc3NhZ2UYBiABKAkSDwoHZmluZGluZxgHIAEoCRILCgNmaXgYCCABKAkikAEKElRlbGVtZXRyeURpYWdub3NpcxIpCgdvdXRjb21lGAEgASgOMhguYmxpeGFyZC52MS5DaGVja091dGNvbWUSCgoCb2sYAiABKA0SEAoId2FybmluZ3MYAyABKA0SDgoGZmFpbGVkGAQgASgNEg8KB3NraXBwZWQYBSABKA0SEAoIdHJhY2VfaWQYBiABKAkiwQEKCVRyYWNlUnVsZRIPCgdydWxlX2lkGAEgASgJEg0KBXZtX2lkGAIgASgJEg8KB3ZtX25hbWUYAyABKAkSLwoLY3JlYXRlX3RpbWUYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIQCgh0cmFjZV9pZBgGIAEoCRIPCgdwcm9qZWN0GAcgASgJIngKFkNyZWF0ZVRyYWNlUnVsZVJlcXVlc3QSCgoCdm0YASABKAkSKwoIZHVyYXRpb24YAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAMgASgJEg8KB3Byb2plY3QYDyABKAkiPgoXQ3JlYXRlVHJhY2VSdWxlUmVzcG9uc2USIwoEcnVsZRgBIAEoCzIVLmJsaXhhcmQudjEuVHJhY2VSdWxlIj4KFUxpc3RUcmFjZVJ1bGVzUmVxdWVzdBIPCgdwcm9qZWN0GA8gASgJEhQKDGFsbF9wcm9qZWN0cxgOIAEoCCI+ChZMaXN0VHJhY2VSdWxlc1Jlc3BvbnNlEiQKBXJ1bGVzGAEgAygLMhUuYmxpeGFyZC52MS5UcmFjZVJ1bGUiUAoWRGVsZXRlVHJhY2VSdWxlUmVxdWVzdBIPCgdydWxlX2lkGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIPCgdwcm9qZWN0GA8gASgJIhkKF0RlbGV0ZVRyYWNlUnVsZVJlc3BvbnNlIhQKEkdldExvZ0xldmVsUmVxdWVzdCI6ChNHZXRMb2dMZXZlbFJlc3BvbnNlEiMKBWxldmVsGAEgASgOMhQuYmxpeGFyZC52MS5Mb2dMZXZlbCJPChJTZXRMb2dMZXZlbFJlcXVlc3QSIwoFbGV2ZWwYASABKA4yFC5ibGl4YXJkLnYxLkxvZ0xldmVsEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSJDChNTZXRMb2dMZXZlbFJlc3BvbnNlEiwKDnByZXZpb3VzX2xldmVsGAEgASgOMhQuYmxpeGFyZC52MS5Mb2dMZXZlbCqZAQoIU3BhbktpbmQSGQoVU1BBTl9LSU5EX1VOU1BFQ0lGSUVEEAASFgoSU1BBTl9LSU5EX0lOVEVSTkFMEAESFAoQU1BBTl9LSU5EX1NFUlZFUhACEhQKEFNQQU5fS0lORF9DTElFTlQQAxIWChJTUEFOX0tJTkRfUFJPRFVDRVIQBBIWChJTUEFOX0tJTkRfQ09OU1VNRVIQBSqTAQoMQ2hlY2tPdXRjb21lEh0KGUNIRUNLX09VVENPTUVfVU5TUEVDSUZJRUQQABIUChBDSEVDS19PVVRDT01FX09LEAESGQoVQ0hFQ0tfT1VUQ09NRV9XQVJOSU5HEAISGAoUQ0hFQ0tfT1VUQ09NRV9GQUlMRUQQAxIZChVDSEVDS19PVVRDT01FX1NLSVBQRUQQBCp3CghMb2dMZXZlbBIZChVMT0dfTEVWRUxfVU5TUEVDSUZJRUQQABITCg9MT0dfTEVWRUxfREVCVUcQARISCg5MT0dfTEVWRUxfSU5GTxACEhIKDkxPR19MRVZFTF9XQVJOEAMSEwoPTE9HX0xFVkVMX0VSUk9SEAQy0AcKEFRlbGVtZXRyeVNlcnZpY2USTwoIR2V0VHJhY2USGy5ibGl4YXJkLnYxLkdldFRyYWNlUmVxdWVzdBocLmJsaXhhcmQudjEuR2V0VHJhY2VSZXNwb25zZSII+soYBAgCGAESWwoMU2VhcmNoVHJhY2VzEh8uYmxpeGFyZC52MS5TZWFyY2hUcmFjZXNSZXF1ZXN0GiAuYmxpeGFyZC52MS5TZWFyY2hUcmFjZXNSZXNwb25zZSII+soYBAgCGAESWgoLUmVjb3JkU3BhbnMSHi5ibGl4YXJkLnYxLlJlY29yZFNwYW5zUmVxdWVzdBofLmJsaXhhcmQudjEuUmVjb3JkU3BhbnNSZXNwb25zZSIK+soYBggCGAEoAhJhCg5HZXRDYXJkaW5hbGl0eRIhLmJsaXhhcmQudjEuR2V0Q2FyZGluYWxpdHlSZXF1ZXN0GiIuYmxpeGFyZC52MS5HZXRDYXJkaW5hbGl0eVJlc3BvbnNlIgj6yhgECAIYARJsChFEaWFnbm9zZVRlbGVtZXRyeRIkLmJsaXhhcmQudjEuRGlhZ25vc2VUZWxlbWV0cnlSZXF1ZXN0GiUuYmxpeGFyZC52MS5EaWFnbm9zZVRlbGVtZXRyeVJlc3BvbnNlIgj6yhgECAMYATABEmQKD0NyZWF0ZVRyYWNlUnVsZRIiLmJsaXhhcmQudjEuQ3JlYXRlVHJhY2VSdWxlUmVxdWVzdBojLmJsaXhhcmQudjEuQ3JlYXRlVHJhY2VSdWxlUmVzcG9uc2UiCPrKGAQIAxABEmEKDkxpc3RUcmFjZVJ1bGVzEiEuYmxpeGFyZC52MS5MaXN0VHJhY2VSdWxlc1JlcXVlc3QaIi5ibGl4YXJkLnYxLkxpc3RUcmFjZVJ1bGVzUmVzcG9uc2UiCPrKGAQIAhgBEmQKD0RlbGV0ZVRyYWNlUnVsZRIiLmJsaXhhcmQudjEuRGVsZXRlVHJhY2VSdWxlUmVxdWVzdBojLmJsaXhhcmQudjEuRGVsZXRlVHJhY2VSdWxlUmVzcG9uc2UiCPrKGAQIAxABElgKC0dldExvZ0xldmVsEh4uYmxpeGFyZC52MS5HZXRMb2dMZXZlbFJlcXVlc3QaHy5ibGl4YXJkLnYxLkdldExvZ0xldmVsUmVzcG9uc2UiCPrKGAQIAhgBElgKC1NldExvZ0xldmVsEh4uYmxpeGFyZC52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHy5ibGl4YXJkLnYxLlNldExvZ0xldmVsUmVzcG9uc2UiCPrKGAQIBBABYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.GetTraceRequest
@@ -72,7 +72,7 @@ export type GetTraceResponse = Message<"blixard.v1.GetTraceResponse"> & {
   traceId: string;
 
   /**
-   * Sorted by start time.
+   * Sorted by start time. Also those of applications, and of their traces that began during this boot or command.
    *
    * @generated from field: repeated blixard.v1.Span spans = 2;
    */
@@ -99,6 +99,160 @@ export type GetTraceResponse = Message<"blixard.v1.GetTraceResponse"> & {
  */
 export const GetTraceResponseSchema: GenMessage<GetTraceResponse> = /*@__PURE__*/
   messageDesc(file_blixard_v1_telemetry, 1);
+
+/**
+ * @generated from message blixard.v1.SearchTracesRequest
+ */
+export type SearchTracesRequest = Message<"blixard.v1.SearchTracesRequest"> & {
+  /**
+   * Name or ID. Empty: all VMs.
+   *
+   * @generated from field: string vm = 1;
+   */
+  vm: string;
+
+  /**
+   * Part of a span's name or service, of a VM's name, or of the trace ID. Case is ignored. At most 200 characters.
+   *
+   * @generated from field: string text = 2;
+   */
+  text: string;
+
+  /**
+   * @generated from field: bool only_failed = 3;
+   */
+  onlyFailed: boolean;
+
+  /**
+   * @generated from field: google.protobuf.Duration minimum_duration = 4;
+   */
+  minimumDuration?: Duration | undefined;
+
+  /**
+   * Default 50, at most 200.
+   *
+   * @generated from field: uint32 limit = 5;
+   */
+  limit: number;
+
+  /**
+   * All projects that the caller may see.
+   *
+   * @generated from field: bool all_projects = 14;
+   */
+  allProjects: boolean;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+};
+
+/**
+ * Describes the message blixard.v1.SearchTracesRequest.
+ * Use `create(SearchTracesRequestSchema)` to create a new message.
+ */
+export const SearchTracesRequestSchema: GenMessage<SearchTracesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_telemetry, 2);
+
+/**
+ * @generated from message blixard.v1.SearchTracesResponse
+ */
+export type SearchTracesResponse = Message<"blixard.v1.SearchTracesResponse"> & {
+  /**
+   * Newest first.
+   *
+   * @generated from field: repeated blixard.v1.TraceSummary traces = 1;
+   */
+  traces: TraceSummary[];
+
+  /**
+   * Nodes that did not respond. Their traces may be missing.
+   *
+   * @generated from field: repeated string silent_nodes = 2;
+   */
+  silentNodes: string[];
+};
+
+/**
+ * Describes the message blixard.v1.SearchTracesResponse.
+ * Use `create(SearchTracesResponseSchema)` to create a new message.
+ */
+export const SearchTracesResponseSchema: GenMessage<SearchTracesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_telemetry, 3);
+
+/**
+ * What one project has of a trace. The name and the service are those of its first span.
+ *
+ * @generated from message blixard.v1.TraceSummary
+ */
+export type TraceSummary = Message<"blixard.v1.TraceSummary"> & {
+  /**
+   * @generated from field: string trace_id = 1;
+   */
+  traceId: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string service = 3;
+   */
+  service: string;
+
+  /**
+   * @generated from field: string vm_id = 4;
+   */
+  vmId: string;
+
+  /**
+   * @generated from field: string vm_name = 5;
+   */
+  vmName: string;
+
+  /**
+   * @generated from field: string project = 6;
+   */
+  project: string;
+
+  /**
+   * @generated from field: fixed64 start_time_unix_nano = 7;
+   */
+  startTimeUnixNano: bigint;
+
+  /**
+   * @generated from field: fixed64 end_time_unix_nano = 8;
+   */
+  endTimeUnixNano: bigint;
+
+  /**
+   * @generated from field: uint32 spans = 9;
+   */
+  spans: number;
+
+  /**
+   * @generated from field: bool failed = 10;
+   */
+  failed: boolean;
+
+  /**
+   * A program in a guest sent some of its spans.
+   *
+   * @generated from field: bool application = 11;
+   */
+  application: boolean;
+};
+
+/**
+ * Describes the message blixard.v1.TraceSummary.
+ * Use `create(TraceSummarySchema)` to create a new message.
+ */
+export const TraceSummarySchema: GenMessage<TraceSummary> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_telemetry, 4);
 
 /**
  * @generated from message blixard.v1.Span
@@ -172,6 +326,13 @@ export type Span = Message<"blixard.v1.Span"> & {
    * @generated from field: bool sampled = 13;
    */
   sampled: boolean;
+
+  /**
+   * A program in a guest sent it. Only its attributes `blixard.*` are the node's.
+   *
+   * @generated from field: bool guest = 14;
+   */
+  guest: boolean;
 };
 
 /**
@@ -179,7 +340,7 @@ export type Span = Message<"blixard.v1.Span"> & {
  * Use `create(SpanSchema)` to create a new message.
  */
 export const SpanSchema: GenMessage<Span> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 2);
+  messageDesc(file_blixard_v1_telemetry, 5);
 
 /**
  * @generated from message blixard.v1.AttributeValue
@@ -220,7 +381,7 @@ export type AttributeValue = Message<"blixard.v1.AttributeValue"> & {
  * Use `create(AttributeValueSchema)` to create a new message.
  */
 export const AttributeValueSchema: GenMessage<AttributeValue> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 3);
+  messageDesc(file_blixard_v1_telemetry, 6);
 
 /**
  * @generated from message blixard.v1.SpanLink
@@ -247,7 +408,7 @@ export type SpanLink = Message<"blixard.v1.SpanLink"> & {
  * Use `create(SpanLinkSchema)` to create a new message.
  */
 export const SpanLinkSchema: GenMessage<SpanLink> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 4);
+  messageDesc(file_blixard_v1_telemetry, 7);
 
 /**
  * @generated from message blixard.v1.RecordSpansRequest
@@ -273,7 +434,7 @@ export type RecordSpansRequest = Message<"blixard.v1.RecordSpansRequest"> & {
  * Use `create(RecordSpansRequestSchema)` to create a new message.
  */
 export const RecordSpansRequestSchema: GenMessage<RecordSpansRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 5);
+  messageDesc(file_blixard_v1_telemetry, 8);
 
 /**
  * @generated from message blixard.v1.RecordSpansResponse
@@ -290,7 +451,7 @@ export type RecordSpansResponse = Message<"blixard.v1.RecordSpansResponse"> & {
  * Use `create(RecordSpansResponseSchema)` to create a new message.
  */
 export const RecordSpansResponseSchema: GenMessage<RecordSpansResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 6);
+  messageDesc(file_blixard_v1_telemetry, 9);
 
 /**
  * @generated from message blixard.v1.GetCardinalityRequest
@@ -316,7 +477,7 @@ export type GetCardinalityRequest = Message<"blixard.v1.GetCardinalityRequest"> 
  * Use `create(GetCardinalityRequestSchema)` to create a new message.
  */
 export const GetCardinalityRequestSchema: GenMessage<GetCardinalityRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 7);
+  messageDesc(file_blixard_v1_telemetry, 10);
 
 /**
  * @generated from message blixard.v1.GetCardinalityResponse
@@ -361,7 +522,7 @@ export type GetCardinalityResponse = Message<"blixard.v1.GetCardinalityResponse"
  * Use `create(GetCardinalityResponseSchema)` to create a new message.
  */
 export const GetCardinalityResponseSchema: GenMessage<GetCardinalityResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 8);
+  messageDesc(file_blixard_v1_telemetry, 11);
 
 /**
  * @generated from message blixard.v1.MetricCardinality
@@ -433,7 +594,7 @@ export type MetricCardinality = Message<"blixard.v1.MetricCardinality"> & {
  * Use `create(MetricCardinalitySchema)` to create a new message.
  */
 export const MetricCardinalitySchema: GenMessage<MetricCardinality> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 9);
+  messageDesc(file_blixard_v1_telemetry, 12);
 
 /**
  * @generated from message blixard.v1.AttributeCardinality
@@ -455,7 +616,7 @@ export type AttributeCardinality = Message<"blixard.v1.AttributeCardinality"> & 
  * Use `create(AttributeCardinalitySchema)` to create a new message.
  */
 export const AttributeCardinalitySchema: GenMessage<AttributeCardinality> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 10);
+  messageDesc(file_blixard_v1_telemetry, 13);
 
 /**
  * @generated from message blixard.v1.CardinalityForecast
@@ -488,7 +649,7 @@ export type CardinalityForecast = Message<"blixard.v1.CardinalityForecast"> & {
  * Use `create(CardinalityForecastSchema)` to create a new message.
  */
 export const CardinalityForecastSchema: GenMessage<CardinalityForecast> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 11);
+  messageDesc(file_blixard_v1_telemetry, 14);
 
 /**
  * @generated from message blixard.v1.DiagnoseTelemetryRequest
@@ -507,7 +668,7 @@ export type DiagnoseTelemetryRequest = Message<"blixard.v1.DiagnoseTelemetryRequ
  * Use `create(DiagnoseTelemetryRequestSchema)` to create a new message.
  */
 export const DiagnoseTelemetryRequestSchema: GenMessage<DiagnoseTelemetryRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 12);
+  messageDesc(file_blixard_v1_telemetry, 15);
 
 /**
  * @generated from message blixard.v1.DiagnoseTelemetryResponse
@@ -538,7 +699,7 @@ export type DiagnoseTelemetryResponse = Message<"blixard.v1.DiagnoseTelemetryRes
  * Use `create(DiagnoseTelemetryResponseSchema)` to create a new message.
  */
 export const DiagnoseTelemetryResponseSchema: GenMessage<DiagnoseTelemetryResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 13);
+  messageDesc(file_blixard_v1_telemetry, 16);
 
 /**
  * @generated from message blixard.v1.TelemetryCheck
@@ -602,7 +763,7 @@ export type TelemetryCheck = Message<"blixard.v1.TelemetryCheck"> & {
  * Use `create(TelemetryCheckSchema)` to create a new message.
  */
 export const TelemetryCheckSchema: GenMessage<TelemetryCheck> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 14);
+  messageDesc(file_blixard_v1_telemetry, 17);
 
 /**
  * @generated from message blixard.v1.TelemetryDiagnosis
@@ -646,7 +807,7 @@ export type TelemetryDiagnosis = Message<"blixard.v1.TelemetryDiagnosis"> & {
  * Use `create(TelemetryDiagnosisSchema)` to create a new message.
  */
 export const TelemetryDiagnosisSchema: GenMessage<TelemetryDiagnosis> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 15);
+  messageDesc(file_blixard_v1_telemetry, 18);
 
 /**
  * @generated from message blixard.v1.TraceRule
@@ -697,7 +858,7 @@ export type TraceRule = Message<"blixard.v1.TraceRule"> & {
  * Use `create(TraceRuleSchema)` to create a new message.
  */
 export const TraceRuleSchema: GenMessage<TraceRule> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 16);
+  messageDesc(file_blixard_v1_telemetry, 19);
 
 /**
  * @generated from message blixard.v1.CreateTraceRuleRequest
@@ -735,7 +896,7 @@ export type CreateTraceRuleRequest = Message<"blixard.v1.CreateTraceRuleRequest"
  * Use `create(CreateTraceRuleRequestSchema)` to create a new message.
  */
 export const CreateTraceRuleRequestSchema: GenMessage<CreateTraceRuleRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 17);
+  messageDesc(file_blixard_v1_telemetry, 20);
 
 /**
  * @generated from message blixard.v1.CreateTraceRuleResponse
@@ -752,7 +913,7 @@ export type CreateTraceRuleResponse = Message<"blixard.v1.CreateTraceRuleRespons
  * Use `create(CreateTraceRuleResponseSchema)` to create a new message.
  */
 export const CreateTraceRuleResponseSchema: GenMessage<CreateTraceRuleResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 18);
+  messageDesc(file_blixard_v1_telemetry, 21);
 
 /**
  * @generated from message blixard.v1.ListTraceRulesRequest
@@ -778,7 +939,7 @@ export type ListTraceRulesRequest = Message<"blixard.v1.ListTraceRulesRequest"> 
  * Use `create(ListTraceRulesRequestSchema)` to create a new message.
  */
 export const ListTraceRulesRequestSchema: GenMessage<ListTraceRulesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 19);
+  messageDesc(file_blixard_v1_telemetry, 22);
 
 /**
  * @generated from message blixard.v1.ListTraceRulesResponse
@@ -797,7 +958,7 @@ export type ListTraceRulesResponse = Message<"blixard.v1.ListTraceRulesResponse"
  * Use `create(ListTraceRulesResponseSchema)` to create a new message.
  */
 export const ListTraceRulesResponseSchema: GenMessage<ListTraceRulesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 20);
+  messageDesc(file_blixard_v1_telemetry, 23);
 
 /**
  * @generated from message blixard.v1.DeleteTraceRuleRequest
@@ -826,7 +987,7 @@ export type DeleteTraceRuleRequest = Message<"blixard.v1.DeleteTraceRuleRequest"
  * Use `create(DeleteTraceRuleRequestSchema)` to create a new message.
  */
 export const DeleteTraceRuleRequestSchema: GenMessage<DeleteTraceRuleRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 21);
+  messageDesc(file_blixard_v1_telemetry, 24);
 
 /**
  * @generated from message blixard.v1.DeleteTraceRuleResponse
@@ -839,7 +1000,7 @@ export type DeleteTraceRuleResponse = Message<"blixard.v1.DeleteTraceRuleRespons
  * Use `create(DeleteTraceRuleResponseSchema)` to create a new message.
  */
 export const DeleteTraceRuleResponseSchema: GenMessage<DeleteTraceRuleResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 22);
+  messageDesc(file_blixard_v1_telemetry, 25);
 
 /**
  * @generated from message blixard.v1.GetLogLevelRequest
@@ -852,7 +1013,7 @@ export type GetLogLevelRequest = Message<"blixard.v1.GetLogLevelRequest"> & {
  * Use `create(GetLogLevelRequestSchema)` to create a new message.
  */
 export const GetLogLevelRequestSchema: GenMessage<GetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 23);
+  messageDesc(file_blixard_v1_telemetry, 26);
 
 /**
  * @generated from message blixard.v1.GetLogLevelResponse
@@ -869,7 +1030,7 @@ export type GetLogLevelResponse = Message<"blixard.v1.GetLogLevelResponse"> & {
  * Use `create(GetLogLevelResponseSchema)` to create a new message.
  */
 export const GetLogLevelResponseSchema: GenMessage<GetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 24);
+  messageDesc(file_blixard_v1_telemetry, 27);
 
 /**
  * @generated from message blixard.v1.SetLogLevelRequest
@@ -893,7 +1054,7 @@ export type SetLogLevelRequest = Message<"blixard.v1.SetLogLevelRequest"> & {
  * Use `create(SetLogLevelRequestSchema)` to create a new message.
  */
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 25);
+  messageDesc(file_blixard_v1_telemetry, 28);
 
 /**
  * @generated from message blixard.v1.SetLogLevelResponse
@@ -910,7 +1071,7 @@ export type SetLogLevelResponse = Message<"blixard.v1.SetLogLevelResponse"> & {
  * Use `create(SetLogLevelResponseSchema)` to create a new message.
  */
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_telemetry, 26);
+  messageDesc(file_blixard_v1_telemetry, 29);
 
 /**
  * @generated from enum blixard.v1.SpanKind
@@ -1057,6 +1218,16 @@ export const TelemetryService: GenService<{
     methodKind: "unary";
     input: typeof GetTraceRequestSchema;
     output: typeof GetTraceResponseSchema;
+  },
+  /**
+   * Finds traces about VMs, and those of their applications, in the memory of all nodes.
+   *
+   * @generated from rpc blixard.v1.TelemetryService.SearchTraces
+   */
+  searchTraces: {
+    methodKind: "unary";
+    input: typeof SearchTracesRequestSchema;
+    output: typeof SearchTracesResponseSchema;
   },
   /**
    * Stores spans that a client (the CLI) recorded.

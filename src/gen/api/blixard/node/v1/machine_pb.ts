@@ -9,7 +9,7 @@ import { file_blixard_v1_cluster } from "../../v1/cluster_pb.ts";
 import type { ImageFileRole } from "../../v1/image_pb.ts";
 import { file_blixard_v1_image } from "../../v1/image_pb.ts";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
-import type { Span, TelemetryCheck } from "../../v1/telemetry_pb.ts";
+import type { Span, TelemetryCheck, TraceSummary } from "../../v1/telemetry_pb.ts";
 import { file_blixard_v1_telemetry } from "../../v1/telemetry_pb.ts";
 import type { SavedMachine } from "../../v1/template_pb.ts";
 import { file_blixard_v1_template } from "../../v1/template_pb.ts";
@@ -21,7 +21,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/machine.proto.
  */
 export const file_blixard_node_v1_machine: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbWFjaGluZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhEKD0RpYWdub3NlUmVxdWVzdCJ5ChBEaWFnbm9zZVJlc3BvbnNlEi8KC2hvc3RfY2hlY2tzGAEgAygLMhouYmxpeGFyZC52MS5UZWxlbWV0cnlDaGVjaxI0ChB0ZWxlbWV0cnlfY2hlY2tzGAIgAygLMhouYmxpeGFyZC52MS5UZWxlbWV0cnlDaGVjayIXChVMaXN0S2VwdEltYWdlc1JlcXVlc3QiKQoWTGlzdEtlcHRJbWFnZXNSZXNwb25zZRIPCgdkaWdlc3RzGAEgAygJIhkKF0xpc3RDb250cm9sTG9vcHNSZXF1ZXN0IkoKGExpc3RDb250cm9sTG9vcHNSZXNwb25zZRIuCg1jb250cm9sX2xvb3BzGAEgAygLMhcuYmxpeGFyZC52MS5Db250cm9sTG9vcCINCgtQaW5nUmVxdWVzdCI1CgxQaW5nUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRIUCgx1bml4X3RpbWVfbXMYAiABKAEiIgoQUmVhZENodW5rUmVxdWVzdBIOCgZzaGEyNTYYASABKAkiIQoRUmVhZENodW5rUmVzcG9uc2USDAoEZGF0YRgBIAEoDCLHAQoOUmVhZExvZ1JlcXVlc3QSDQoFdm1faWQYASABKAkSDgoGZm9sbG93GAIgASgIEhIKCnRhaWxfYnl0ZXMYAyABKAQSFwoKdGFpbF9saW5lcxgEIAEoDUgAiAEBEisKBWFmdGVyGAUgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkxvZ1Bvc2l0aW9uEi0KB2VhcmxpZXIYBiADKAsyHC5ibGl4YXJkLm5vZGUudjEuRWFybGllclN0YXlCDQoLX3RhaWxfbGluZXMiLAoLTG9nUG9zaXRpb24SDQoFZXBvY2gYASABKAQSDgoGb2Zmc2V0GAIgASgEIkIKC0VhcmxpZXJTdGF5Eg0KBWVwb2NoGAEgASgEEg8KB25vZGVfaWQYAiABKAkSEwoLaXNfZXhwZWN0ZWQYAyABKAgikwEKD1JlYWRMb2dSZXNwb25zZRIMCgRkYXRhGAEgASgMEhUKDXNraXBwZWRfYnl0ZXMYAiABKAQSKQoDZW5kGAMgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkxvZ1Bvc2l0aW9uEhwKD21pc3Npbmdfbm9kZV9pZBgEIAEoCUgAiAEBQhIKEF9taXNzaW5nX25vZGVfaWQiSwoQQXBwZW5kTG9nUmVxdWVzdBINCgV2bV9pZBgBIAEoCRIoCgVwaWVjZRgCIAEoCzIZLmJsaXhhcmQubm9kZS52MS5Mb2dQaWVjZSJICghMb2dQaWVjZRINCgVlcG9jaBgBIAEoBBIOCgZvZmZzZXQYAiABKAQSDAoEZGF0YRgDIAEoDBIPCgdpc19sYXN0GAQgASgIIjwKEUFwcGVuZExvZ1Jlc3BvbnNlEicKBXBhcnRzGAEgAygLMhguYmxpeGFyZC5ub2RlLnYxLkxvZ1BhcnQiPQoHTG9nUGFydBINCgVlcG9jaBgBIAEoBBIOCgZvZmZzZXQYAiABKAQSEwoLaXNfY29tcGxldGUYAyABKAgiQQoST3BlbkNvbnNvbGVSZXF1ZXN0Eg8KBXZtX2lkGAEgASgJSAASDwoFaW5wdXQYAiABKAxIAEIJCgdtZXNzYWdlIiUKE09wZW5Db25zb2xlUmVzcG9uc2USDgoGb3V0cHV0GAEgASgMIj0KDk9wZW5Tc2hSZXF1ZXN0Eg8KBXZtX2lkGAEgASgJSAASDwoFaW5wdXQYAiABKAxIAEIJCgdtZXNzYWdlIiEKD09wZW5Tc2hSZXNwb25zZRIOCgZvdXRwdXQYASABKAwiIQoQU2F2ZUd1ZXN0UmVxdWVzdBINCgV2bV9pZBgBIAEoCSJiChFTYXZlR3Vlc3RSZXNwb25zZRIyCgZoZWFkZXIYASABKAsyIC5ibGl4YXJkLm5vZGUudjEuU2F2ZUd1ZXN0SGVhZGVySAASDgoEZGF0YRgCIAEoDEgAQgkKB21lc3NhZ2UieAoPU2F2ZUd1ZXN0SGVhZGVyEikKB21hY2hpbmUYASABKAsyGC5ibGl4YXJkLnYxLlNhdmVkTWFjaGluZRIPCgdib290X21zGAIgASgNEikKBWZpbGVzGAMgAygLMhouYmxpeGFyZC5ub2RlLnYxLlNhdmVkRmlsZSJICglTYXZlZEZpbGUSJwoEcm9sZRgBIAEoDjIZLmJsaXhhcmQudjEuSW1hZ2VGaWxlUm9sZRISCgpzaXplX2J5dGVzGAIgASgEIiUKFExpc3RTbmFwc2hvdHNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJIkIKFUxpc3RTbmFwc2hvdHNSZXNwb25zZRIpCglzbmFwc2hvdHMYASADKAsyFi5ibGl4YXJkLnYxLlZtU25hcHNob3QiWQoWQ2hhbmdlU25hcHNob3RzUmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRraW5kGAIgASgJEgwKBG5hbWUYAyABKAkSFAoMb3BlcmF0aW9uX2lkGAQgASgJIkMKF0NoYW5nZVNuYXBzaG90c1Jlc3BvbnNlEigKCHNuYXBzaG90GAEgASgLMhYuYmxpeGFyZC52MS5WbVNuYXBzaG90Im8KE1JlY2VpdmVHdWVzdFJlcXVlc3QSDQoFdm1faWQYASABKAkSDQoFZXBvY2gYAiABKAQSKQoHbWFjaGluZRgDIAEoCzIYLmJsaXhhcmQudjEuU2F2ZWRNYWNoaW5lEg8KB2Jvb3RfbXMYBCABKA0iFgoUUmVjZWl2ZUd1ZXN0UmVzcG9uc2UiJAoQUmVhZFRyYWNlUmVxdWVzdBIQCgh0cmFjZV9pZBgBIAEoCSJdChFSZWFkVHJhY2VSZXNwb25zZRIfCgVzcGFucxgBIAMoCzIQLmJsaXhhcmQudjEuU3BhbhIVCg1kcm9wcGVkX3NwYW5zGAIgASgNEhAKCGV4cG9ydGVkGAMgASgIIjcKEVJlYWRWb2x1bWVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEIiIKElJlYWRWb2x1bWVSZXNwb25zZRIMCgRkYXRhGAEgASgMMsgLCg5NYWNoaW5lU2VydmljZRJNCgRQaW5nEhwuYmxpeGFyZC5ub2RlLnYxLlBpbmdSZXF1ZXN0Gh0uYmxpeGFyZC5ub2RlLnYxLlBpbmdSZXNwb25zZSII+soYBAgFGAESVgoHUmVhZExvZxIfLmJsaXhhcmQubm9kZS52MS5SZWFkTG9nUmVxdWVzdBogLmJsaXhhcmQubm9kZS52MS5SZWFkTG9nUmVzcG9uc2UiBvrKGAIIBTABElwKCUFwcGVuZExvZxIhLmJsaXhhcmQubm9kZS52MS5BcHBlbmRMb2dSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLkFwcGVuZExvZ1Jlc3BvbnNlIgj6yhgECAUYARJkCgtPcGVuQ29uc29sZRIjLmJsaXhhcmQubm9kZS52MS5PcGVuQ29uc29sZVJlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuT3BlbkNvbnNvbGVSZXNwb25zZSIG+soYAggFKAEwARJYCgdPcGVuU3NoEh8uYmxpeGFyZC5ub2RlLnYxLk9wZW5Tc2hSZXF1ZXN0GiAuYmxpeGFyZC5ub2RlLnYxLk9wZW5Tc2hSZXNwb25zZSIG+soYAggFKAEwARJcCglTYXZlR3Vlc3QSIS5ibGl4YXJkLm5vZGUudjEuU2F2ZUd1ZXN0UmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5TYXZlR3Vlc3RSZXNwb25zZSIG+soYAggFMAESZgoNTGlzdFNuYXBzaG90cxIlLmJsaXhhcmQubm9kZS52MS5MaXN0U25hcHNob3RzUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5MaXN0U25hcHNob3RzUmVzcG9uc2UiBvrKGAIIBRJuCg9DaGFuZ2VTbmFwc2hvdHMSJy5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlU25hcHNob3RzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VTbmFwc2hvdHNSZXNwb25zZSII+soYBAgFIAESYwoMUmVjZWl2ZUd1ZXN0EiQuYmxpeGFyZC5ub2RlLnYxLlJlY2VpdmVHdWVzdFJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVjZWl2ZUd1ZXN0UmVzcG9uc2UiBvrKGAIIBRJcCglSZWFkVHJhY2USIS5ibGl4YXJkLm5vZGUudjEuUmVhZFRyYWNlUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5SZWFkVHJhY2VSZXNwb25zZSII+soYBAgFGAESXAoJUmVhZENodW5rEiEuYmxpeGFyZC5ub2RlLnYxLlJlYWRDaHVua1JlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUmVhZENodW5rUmVzcG9uc2UiCPrKGAQIBRgBEl8KClJlYWRWb2x1bWUSIi5ibGl4YXJkLm5vZGUudjEuUmVhZFZvbHVtZVJlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuUmVhZFZvbHVtZVJlc3BvbnNlIgb6yhgCCAUwARJrCg5MaXN0S2VwdEltYWdlcxImLmJsaXhhcmQubm9kZS52MS5MaXN0S2VwdEltYWdlc1JlcXVlc3QaJy5ibGl4YXJkLm5vZGUudjEuTGlzdEtlcHRJbWFnZXNSZXNwb25zZSII+soYBAgFGAESWQoIRGlhZ25vc2USIC5ibGl4YXJkLm5vZGUudjEuRGlhZ25vc2VSZXF1ZXN0GiEuYmxpeGFyZC5ub2RlLnYxLkRpYWdub3NlUmVzcG9uc2UiCPrKGAQIBSABEnEKEExpc3RDb250cm9sTG9vcHMSKC5ibGl4YXJkLm5vZGUudjEuTGlzdENvbnRyb2xMb29wc1JlcXVlc3QaKS5ibGl4YXJkLm5vZGUudjEuTGlzdENvbnRyb2xMb29wc1Jlc3BvbnNlIgj6yhgECAUYAWIGcHJvdG8z", [file_blixard_v1_cluster, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_telemetry, file_blixard_v1_template, file_blixard_v1_vm]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbWFjaGluZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhEKD0RpYWdub3NlUmVxdWVzdCJ5ChBEaWFnbm9zZVJlc3BvbnNlEi8KC2hvc3RfY2hlY2tzGAEgAygLMhouYmxpeGFyZC52MS5UZWxlbWV0cnlDaGVjaxI0ChB0ZWxlbWV0cnlfY2hlY2tzGAIgAygLMhouYmxpeGFyZC52MS5UZWxlbWV0cnlDaGVjayIXChVMaXN0S2VwdEltYWdlc1JlcXVlc3QiKQoWTGlzdEtlcHRJbWFnZXNSZXNwb25zZRIPCgdkaWdlc3RzGAEgAygJIhkKF0xpc3RDb250cm9sTG9vcHNSZXF1ZXN0IkoKGExpc3RDb250cm9sTG9vcHNSZXNwb25zZRIuCg1jb250cm9sX2xvb3BzGAEgAygLMhcuYmxpeGFyZC52MS5Db250cm9sTG9vcCINCgtQaW5nUmVxdWVzdCI1CgxQaW5nUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRIUCgx1bml4X3RpbWVfbXMYAiABKAEiIgoQUmVhZENodW5rUmVxdWVzdBIOCgZzaGEyNTYYASABKAkiIQoRUmVhZENodW5rUmVzcG9uc2USDAoEZGF0YRgBIAEoDCLHAQoOUmVhZExvZ1JlcXVlc3QSDQoFdm1faWQYASABKAkSDgoGZm9sbG93GAIgASgIEhIKCnRhaWxfYnl0ZXMYAyABKAQSFwoKdGFpbF9saW5lcxgEIAEoDUgAiAEBEisKBWFmdGVyGAUgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkxvZ1Bvc2l0aW9uEi0KB2VhcmxpZXIYBiADKAsyHC5ibGl4YXJkLm5vZGUudjEuRWFybGllclN0YXlCDQoLX3RhaWxfbGluZXMiLAoLTG9nUG9zaXRpb24SDQoFZXBvY2gYASABKAQSDgoGb2Zmc2V0GAIgASgEIkIKC0VhcmxpZXJTdGF5Eg0KBWVwb2NoGAEgASgEEg8KB25vZGVfaWQYAiABKAkSEwoLaXNfZXhwZWN0ZWQYAyABKAgikwEKD1JlYWRMb2dSZXNwb25zZRIMCgRkYXRhGAEgASgMEhUKDXNraXBwZWRfYnl0ZXMYAiABKAQSKQoDZW5kGAMgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkxvZ1Bvc2l0aW9uEhwKD21pc3Npbmdfbm9kZV9pZBgEIAEoCUgAiAEBQhIKEF9taXNzaW5nX25vZGVfaWQiSwoQQXBwZW5kTG9nUmVxdWVzdBINCgV2bV9pZBgBIAEoCRIoCgVwaWVjZRgCIAEoCzIZLmJsaXhhcmQubm9kZS52MS5Mb2dQaWVjZSJICghMb2dQaWVjZRINCgVlcG9jaBgBIAEoBBIOCgZvZmZzZXQYAiABKAQSDAoEZGF0YRgDIAEoDBIPCgdpc19sYXN0GAQgASgIIjwKEUFwcGVuZExvZ1Jlc3BvbnNlEicKBXBhcnRzGAEgAygLMhguYmxpeGFyZC5ub2RlLnYxLkxvZ1BhcnQiPQoHTG9nUGFydBINCgVlcG9jaBgBIAEoBBIOCgZvZmZzZXQYAiABKAQSEwoLaXNfY29tcGxldGUYAyABKAgiQQoST3BlbkNvbnNvbGVSZXF1ZXN0Eg8KBXZtX2lkGAEgASgJSAASDwoFaW5wdXQYAiABKAxIAEIJCgdtZXNzYWdlIiUKE09wZW5Db25zb2xlUmVzcG9uc2USDgoGb3V0cHV0GAEgASgMIj0KDk9wZW5Tc2hSZXF1ZXN0Eg8KBXZtX2lkGAEgASgJSAASDwoFaW5wdXQYAiABKAxIAEIJCgdtZXNzYWdlIiEKD09wZW5Tc2hSZXNwb25zZRIOCgZvdXRwdXQYASABKAwiIQoQU2F2ZUd1ZXN0UmVxdWVzdBINCgV2bV9pZBgBIAEoCSJiChFTYXZlR3Vlc3RSZXNwb25zZRIyCgZoZWFkZXIYASABKAsyIC5ibGl4YXJkLm5vZGUudjEuU2F2ZUd1ZXN0SGVhZGVySAASDgoEZGF0YRgCIAEoDEgAQgkKB21lc3NhZ2UilAEKD1NhdmVHdWVzdEhlYWRlchIpCgdtYWNoaW5lGAEgASgLMhguYmxpeGFyZC52MS5TYXZlZE1hY2hpbmUSDwoHYm9vdF9tcxgCIAEoDRIpCgVmaWxlcxgDIAMoCzIaLmJsaXhhcmQubm9kZS52MS5TYXZlZEZpbGUSGgoSaGFzX3NlbnRfdGVsZW1ldHJ5GHggASgIIkgKCVNhdmVkRmlsZRInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQiJQoUTGlzdFNuYXBzaG90c1JlcXVlc3QSDQoFdm1faWQYASABKAkiQgoVTGlzdFNuYXBzaG90c1Jlc3BvbnNlEikKCXNuYXBzaG90cxgBIAMoCzIWLmJsaXhhcmQudjEuVm1TbmFwc2hvdCJZChZDaGFuZ2VTbmFwc2hvdHNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEgwKBGtpbmQYAiABKAkSDAoEbmFtZRgDIAEoCRIUCgxvcGVyYXRpb25faWQYBCABKAkiQwoXQ2hhbmdlU25hcHNob3RzUmVzcG9uc2USKAoIc25hcHNob3QYASABKAsyFi5ibGl4YXJkLnYxLlZtU25hcHNob3QibwoTUmVjZWl2ZUd1ZXN0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRINCgVlcG9jaBgCIAEoBBIpCgdtYWNoaW5lGAMgASgLMhguYmxpeGFyZC52MS5TYXZlZE1hY2hpbmUSDwoHYm9vdF9tcxgEIAEoDSIWChRSZWNlaXZlR3Vlc3RSZXNwb25zZSJUChBSZWFkVHJhY2VSZXF1ZXN0EhAKCHRyYWNlX2lkGAEgASgJEi4KBmd1ZXN0cxgCIAEoCzIeLmJsaXhhcmQubm9kZS52MS5Qcm9qZWN0Q2hvaWNlIisKDVByb2plY3RDaG9pY2USCwoDYWxsGAEgASgIEg0KBW5hbWVzGAIgAygJIoQBChFSZWFkVHJhY2VSZXNwb25zZRIfCgVzcGFucxgBIAMoCzIQLmJsaXhhcmQudjEuU3BhbhIVCg1kcm9wcGVkX3NwYW5zGAIgASgNEhAKCGV4cG9ydGVkGAMgASgIEiUKC2d1ZXN0X3NwYW5zGAQgAygLMhAuYmxpeGFyZC52MS5TcGFuIqMBChFGaW5kVHJhY2VzUmVxdWVzdBIwCghwcm9qZWN0cxgBIAEoCzIeLmJsaXhhcmQubm9kZS52MS5Qcm9qZWN0Q2hvaWNlEg0KBXZtX2lkGAIgASgJEgwKBHRleHQYAyABKAkSEwoLb25seV9mYWlsZWQYBCABKAgSGwoTbWluaW11bV9kdXJhdGlvbl9tcxgFIAEoARINCgVsaW1pdBgGIAEoDSI+ChJGaW5kVHJhY2VzUmVzcG9uc2USKAoGdHJhY2VzGAEgAygLMhguYmxpeGFyZC52MS5UcmFjZVN1bW1hcnkiNwoRUmVhZFZvbHVtZVJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEg8KB3ZlcnNpb24YAiABKAQiIgoSUmVhZFZvbHVtZVJlc3BvbnNlEgwKBGRhdGEYASABKAwyqQwKDk1hY2hpbmVTZXJ2aWNlEk0KBFBpbmcSHC5ibGl4YXJkLm5vZGUudjEuUGluZ1JlcXVlc3QaHS5ibGl4YXJkLm5vZGUudjEuUGluZ1Jlc3BvbnNlIgj6yhgECAUYARJWCgdSZWFkTG9nEh8uYmxpeGFyZC5ub2RlLnYxLlJlYWRMb2dSZXF1ZXN0GiAuYmxpeGFyZC5ub2RlLnYxLlJlYWRMb2dSZXNwb25zZSIG+soYAggFMAESXAoJQXBwZW5kTG9nEiEuYmxpeGFyZC5ub2RlLnYxLkFwcGVuZExvZ1JlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuQXBwZW5kTG9nUmVzcG9uc2UiCPrKGAQIBRgBEmQKC09wZW5Db25zb2xlEiMuYmxpeGFyZC5ub2RlLnYxLk9wZW5Db25zb2xlUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5PcGVuQ29uc29sZVJlc3BvbnNlIgb6yhgCCAUoATABElgKB09wZW5Tc2gSHy5ibGl4YXJkLm5vZGUudjEuT3BlblNzaFJlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuT3BlblNzaFJlc3BvbnNlIgb6yhgCCAUoATABElwKCVNhdmVHdWVzdBIhLmJsaXhhcmQubm9kZS52MS5TYXZlR3Vlc3RSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlNhdmVHdWVzdFJlc3BvbnNlIgb6yhgCCAUwARJmCg1MaXN0U25hcHNob3RzEiUuYmxpeGFyZC5ub2RlLnYxLkxpc3RTbmFwc2hvdHNSZXF1ZXN0GiYuYmxpeGFyZC5ub2RlLnYxLkxpc3RTbmFwc2hvdHNSZXNwb25zZSIG+soYAggFEm4KD0NoYW5nZVNuYXBzaG90cxInLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VTbmFwc2hvdHNSZXF1ZXN0GiguYmxpeGFyZC5ub2RlLnYxLkNoYW5nZVNuYXBzaG90c1Jlc3BvbnNlIgj6yhgECAUgARJjCgxSZWNlaXZlR3Vlc3QSJC5ibGl4YXJkLm5vZGUudjEuUmVjZWl2ZUd1ZXN0UmVxdWVzdBolLmJsaXhhcmQubm9kZS52MS5SZWNlaXZlR3Vlc3RSZXNwb25zZSIG+soYAggFElwKCVJlYWRUcmFjZRIhLmJsaXhhcmQubm9kZS52MS5SZWFkVHJhY2VSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlJlYWRUcmFjZVJlc3BvbnNlIgj6yhgECAUYARJfCgpGaW5kVHJhY2VzEiIuYmxpeGFyZC5ub2RlLnYxLkZpbmRUcmFjZXNSZXF1ZXN0GiMuYmxpeGFyZC5ub2RlLnYxLkZpbmRUcmFjZXNSZXNwb25zZSII+soYBAgFGAESXAoJUmVhZENodW5rEiEuYmxpeGFyZC5ub2RlLnYxLlJlYWRDaHVua1JlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUmVhZENodW5rUmVzcG9uc2UiCPrKGAQIBRgBEl8KClJlYWRWb2x1bWUSIi5ibGl4YXJkLm5vZGUudjEuUmVhZFZvbHVtZVJlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuUmVhZFZvbHVtZVJlc3BvbnNlIgb6yhgCCAUwARJrCg5MaXN0S2VwdEltYWdlcxImLmJsaXhhcmQubm9kZS52MS5MaXN0S2VwdEltYWdlc1JlcXVlc3QaJy5ibGl4YXJkLm5vZGUudjEuTGlzdEtlcHRJbWFnZXNSZXNwb25zZSII+soYBAgFGAESWQoIRGlhZ25vc2USIC5ibGl4YXJkLm5vZGUudjEuRGlhZ25vc2VSZXF1ZXN0GiEuYmxpeGFyZC5ub2RlLnYxLkRpYWdub3NlUmVzcG9uc2UiCPrKGAQIBSABEnEKEExpc3RDb250cm9sTG9vcHMSKC5ibGl4YXJkLm5vZGUudjEuTGlzdENvbnRyb2xMb29wc1JlcXVlc3QaKS5ibGl4YXJkLm5vZGUudjEuTGlzdENvbnRyb2xMb29wc1Jlc3BvbnNlIgj6yhgECAUYAWIGcHJvdG8z", [file_blixard_v1_cluster, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_telemetry, file_blixard_v1_template, file_blixard_v1_vm]);
 
 /**
  * @generated from message blixard.node.v1.DiagnoseRequest
@@ -590,6 +590,13 @@ export type SaveGuestHeader = Message<"blixard.node.v1.SaveGuestHeader"> & {
    * @generated from field: repeated blixard.node.v1.SavedFile files = 3;
    */
   files: SavedFile[];
+
+  /**
+   * A program in the guest has sent telemetry.
+   *
+   * @generated from field: bool has_sent_telemetry = 120;
+   */
+  hasSentTelemetry: boolean;
 };
 
 /**
@@ -763,6 +770,13 @@ export type ReadTraceRequest = Message<"blixard.node.v1.ReadTraceRequest"> & {
    * @generated from field: string trace_id = 1;
    */
   traceId: string;
+
+  /**
+   * Whose guests count.
+   *
+   * @generated from field: blixard.node.v1.ProjectChoice guests = 2;
+   */
+  guests?: ProjectChoice | undefined;
 };
 
 /**
@@ -771,6 +785,30 @@ export type ReadTraceRequest = Message<"blixard.node.v1.ReadTraceRequest"> & {
  */
 export const ReadTraceRequestSchema: GenMessage<ReadTraceRequest> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_machine, 32);
+
+/**
+ * Absent: none.
+ *
+ * @generated from message blixard.node.v1.ProjectChoice
+ */
+export type ProjectChoice = Message<"blixard.node.v1.ProjectChoice"> & {
+  /**
+   * @generated from field: bool all = 1;
+   */
+  all: boolean;
+
+  /**
+   * @generated from field: repeated string names = 2;
+   */
+  names: string[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ProjectChoice.
+ * Use `create(ProjectChoiceSchema)` to create a new message.
+ */
+export const ProjectChoiceSchema: GenMessage<ProjectChoice> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_machine, 33);
 
 /**
  * @generated from message blixard.node.v1.ReadTraceResponse
@@ -792,6 +830,13 @@ export type ReadTraceResponse = Message<"blixard.node.v1.ReadTraceResponse"> & {
    * @generated from field: bool exported = 3;
    */
   exported: boolean;
+
+  /**
+   * Those that guests sent, and their children from the host.
+   *
+   * @generated from field: repeated blixard.v1.Span guest_spans = 4;
+   */
+  guestSpans: Span[];
 };
 
 /**
@@ -799,7 +844,68 @@ export type ReadTraceResponse = Message<"blixard.node.v1.ReadTraceResponse"> & {
  * Use `create(ReadTraceResponseSchema)` to create a new message.
  */
 export const ReadTraceResponseSchema: GenMessage<ReadTraceResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 33);
+  messageDesc(file_blixard_node_v1_machine, 34);
+
+/**
+ * As in SearchTracesRequest.
+ *
+ * @generated from message blixard.node.v1.FindTracesRequest
+ */
+export type FindTracesRequest = Message<"blixard.node.v1.FindTracesRequest"> & {
+  /**
+   * @generated from field: blixard.node.v1.ProjectChoice projects = 1;
+   */
+  projects?: ProjectChoice | undefined;
+
+  /**
+   * @generated from field: string vm_id = 2;
+   */
+  vmId: string;
+
+  /**
+   * @generated from field: string text = 3;
+   */
+  text: string;
+
+  /**
+   * @generated from field: bool only_failed = 4;
+   */
+  onlyFailed: boolean;
+
+  /**
+   * @generated from field: double minimum_duration_ms = 5;
+   */
+  minimumDurationMs: number;
+
+  /**
+   * @generated from field: uint32 limit = 6;
+   */
+  limit: number;
+};
+
+/**
+ * Describes the message blixard.node.v1.FindTracesRequest.
+ * Use `create(FindTracesRequestSchema)` to create a new message.
+ */
+export const FindTracesRequestSchema: GenMessage<FindTracesRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_machine, 35);
+
+/**
+ * @generated from message blixard.node.v1.FindTracesResponse
+ */
+export type FindTracesResponse = Message<"blixard.node.v1.FindTracesResponse"> & {
+  /**
+   * @generated from field: repeated blixard.v1.TraceSummary traces = 1;
+   */
+  traces: TraceSummary[];
+};
+
+/**
+ * Describes the message blixard.node.v1.FindTracesResponse.
+ * Use `create(FindTracesResponseSchema)` to create a new message.
+ */
+export const FindTracesResponseSchema: GenMessage<FindTracesResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_machine, 36);
 
 /**
  * @generated from message blixard.node.v1.ReadVolumeRequest
@@ -821,7 +927,7 @@ export type ReadVolumeRequest = Message<"blixard.node.v1.ReadVolumeRequest"> & {
  * Use `create(ReadVolumeRequestSchema)` to create a new message.
  */
 export const ReadVolumeRequestSchema: GenMessage<ReadVolumeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 34);
+  messageDesc(file_blixard_node_v1_machine, 37);
 
 /**
  * @generated from message blixard.node.v1.ReadVolumeResponse
@@ -838,7 +944,7 @@ export type ReadVolumeResponse = Message<"blixard.node.v1.ReadVolumeResponse"> &
  * Use `create(ReadVolumeResponseSchema)` to create a new message.
  */
 export const ReadVolumeResponseSchema: GenMessage<ReadVolumeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 35);
+  messageDesc(file_blixard_node_v1_machine, 38);
 
 /**
  * Guests of the node that is called, what it has recorded, its pieces of images, and its control loops.
@@ -944,6 +1050,16 @@ export const MachineService: GenService<{
     methodKind: "unary";
     input: typeof ReadTraceRequestSchema;
     output: typeof ReadTraceResponseSchema;
+  },
+  /**
+   * The traces that this node has spans of.
+   *
+   * @generated from rpc blixard.node.v1.MachineService.FindTraces
+   */
+  findTraces: {
+    methodKind: "unary";
+    input: typeof FindTracesRequestSchema;
+    output: typeof FindTracesResponseSchema;
   },
   /**
    * A piece of an image. IMAGE_CORRUPT when the node does not have it whole.

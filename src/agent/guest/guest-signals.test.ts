@@ -1,0 +1,103 @@
+import assert from "node:assert/strict";
+import { test, type TestContext } from "node:test";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import { createMachineEvents } from "#runtime/machine-events.ts";
+import type { GuestInlet, GuestSource } from "#telemetry/guest-port.ts";
+import { type AgentBenchOptions, createAgentBench } from "#test/support/agent-bench.ts";
+import { aMachine, anAssignment } from "#test/support/agent-fixtures.ts";
+
+const trace = (digit: string) => ({ traceId: digit.repeat(32), spanId: digit.repeat(16), sampled: true });
+
+function prepare(t: TestContext, options: AgentBenchOptions = {}) {
+  const sources: GuestSource[] = [];
+  const bench = createAgentBench(t, {
+    ...options,
+    openGuestEndpoint(source) {
+      sources.push(source);
+      const inlet = { reportSystem() {} } as unknown as GuestInlet;
+      return { inlet, accept() {}, [Symbol.dispose]() {} };
+    },
+  });
+  const interruptions = () =>
+    (sources.at(-1)?.interruptions() ?? []).map(({ kind, reason, cause, startTimeMs, endTimeMs, share = 1 }) => ({
+      text: `${kind}: ${reason}`,
+      cause: cause?.traceId[0],
+      lostSeconds: Math.round(((endTimeMs - startTimeMs) * share) / 1000),
+    }));
+  return { ...bench, sources, interruptions };
+}
+
+const request = (
+  generation: number,
+  operationKind: VmAssignment["operationKind"],
+  desiredState: VmAssignment["desiredState"],
+) => anAssignment({ generation, operationKind, desiredState, cause: trace(`${generation}`) });
+
+test("a pause, a full disk and a suspension halt the guest, each with its cause", async (t) => {
+  const bench = prepare(t);
+  await bench.start(anAssignment());
+  await bench.assign(request(2, "pause", "paused"));
+  await bench.clock.advance(4000);
+  await bench.assign(request(3, "resume", "running"));
+  bench.runtime.failDisk("vm-1", { reason: "disk_full", disk: "root", message: "No space left" });
+  await bench.clock.advance(3000);
+  bench.runtime.repairDisk("vm-1");
+  await bench.assign(request(4, "suspend", "stopped"));
+  await bench.clock.advance(9000);
+  await bench.assign(request(5, "resume", "running"));
+  assert.deepEqual(bench.interruptions(), [
+    { text: "halted: the VM was paused", cause: "2", lostSeconds: 5 },
+    { text: "halted: the disk of node-1 was full", cause: "a", lostSeconds: 3 },
+    { text: "halted: the VM was suspended", cause: "4", lostSeconds: 10 },
+  ]);
+});
+
+test("after a move, the new node knows when the old one halted the guest, by the guest's clock", async (t) => {
+  const machine = aMachine({ vmId: "vm-1" });
+  const guest = { ...machine.guest, clockOffsetMs: 60_000 };
+  const bench = prepare(t, { launch: async () => ({ ...machine, guest }) });
+  const nodes = { fromNodeId: "node-2", toNodeId: "node-1", toAddress: "" };
+  const migration = { ...nodes, epoch: 2, reason: "drained", timeMs: 0, trace: trace("d"), failure: "" } as const;
+  await bench.start(anAssignment({ epoch: 2, desiredState: "stopped", migration }));
+  const received = bench.agent.receiveGuest("vm-1", 2, { machine: undefined as never, bootMs: 0 });
+  await bench.clock.advance(1000);
+  await received;
+  const haltTimeMs = bench.clock.now() - 2000;
+  await bench.assign(anAssignment({ epoch: 2, migration: { ...migration, haltTimeMs } }));
+  assert.deepEqual(bench.interruptions(), [{ text: "halted: node-2 was drained", cause: "d", lostSeconds: 2 }]);
+  assert.equal(bench.sources[0]?.interruptions()[0]?.startTimeMs, haltTimeMs + 60_000);
+});
+
+test("waits for a disk copy and throttling that goes on are recorded", async (t) => {
+  const { events, push } = createMachineEvents();
+  let fromMs = Infinity;
+  const throttledSeconds = async () => Math.max(0, bench.clock.now() - fromMs) / 2000;
+  const bench = prepare(t, { launch: async () => ({ ...aMachine({ vmId: "vm-1" }), events, throttledSeconds }) });
+  await bench.start(anAssignment({}, { cpuLimit: 0.5 }));
+  fromMs = bench.clock.now();
+  push({ kind: "copy_waited", startTimeMs: fromMs - 1000, timeMs: fromMs, nodeId: "node-3" });
+  await bench.clock.advance(8000);
+  assert.deepEqual(bench.interruptions(), [
+    { text: "waited: the copy of the disks on node-3 was slow", cause: "a", lostSeconds: 1 },
+    { text: "throttled: the VM reached its CPU limit of 0.5", cause: "a", lostSeconds: 4 },
+  ]);
+});
+
+test("traces are linked to the boot until the guest is ready, and to a command while it runs", async (t) => {
+  const bench = prepare(t);
+  await bench.start(anAssignment());
+  const beganMs = bench.clock.now();
+  await bench.agent.runCommand("vm-1", { argv: ["sleep", "2"] }, t.signal);
+  await bench.clock.advance(5000);
+  const [boot, command] = bench.sources[0]?.causes() ?? [];
+  const spanIdOf = (name: string) => bench.telemetry.spansNamed(name)[0]?.spanId;
+  assert.deepEqual([boot?.context.spanId, command?.context.spanId], [spanIdOf("vm.start"), spanIdOf("vm.exec")]);
+  assert.ok(boot !== undefined && boot.endTimeMs < beganMs);
+  assert.deepEqual([command?.startTimeMs, command?.endTimeMs], [beganMs, beganMs + 2000]);
+});
+
+test("nothing is received from a VM whose telemetry is off", async (t) => {
+  const bench = prepare(t);
+  await bench.start(anAssignment({}, { guestTelemetry: "off" }));
+  assert.deepEqual([bench.agent.vms[0]?.status.state, bench.sources], ["running", []]);
+});

@@ -1,0 +1,165 @@
+/**
+ * Connects the guest of one VM to telemetry: what its programs send, its figures and its journal. It also records what
+ * the host does to the guest, so that the application's traces can show it. It decides nothing about the VM.
+ */
+import type { Duplex } from "node:stream";
+import type { Clock } from "#base/clock.ts";
+import type { TraceContext } from "#base/trace-context.ts";
+import { pause } from "#base/waiting.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
+import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
+import type { GuestFigures } from "#runtime/guest-channel.ts";
+import type { Machine, MachineEvent } from "#runtime/runtime.ts";
+import type { GuestInlet, GuestSource } from "#telemetry/guest-port.ts";
+import type { Logger } from "#telemetry/port.ts";
+import { followJournal } from "./follow-journal.ts";
+import { createGuestHistory, type GuestHistory, reasonOfFault } from "./guest-history.ts";
+
+/** The node's end of a guest's OTLP ports. */
+export interface GuestEndpoint extends Disposable {
+  readonly inlet: GuestInlet;
+  accept(connection: Duplex): void;
+}
+
+export interface GuestSignalsEnvironment {
+  readonly identity: { readonly nodeId: string };
+  /** Absent: the telemetry of guests is not received. */
+  readonly openGuestEndpoint?: ((source: GuestSource) => GuestEndpoint) | undefined;
+  readonly clock: Clock;
+}
+
+export interface GuestSignals extends Pick<GuestHistory, "begin" | "halted" | "continued"> {
+  /** Until the machine has exited, or until `detach`. */
+  attach(machine: Machine): void;
+  detach(): void;
+  follow(event: MachineEvent): void;
+  /** Records that the guest is halted while `work` is done. */
+  whileHalted<T>(reason: string, cause: TraceContext | undefined, work: () => Promise<T>): Promise<T>;
+  /** Returns what to call when the command has ended. */
+  readonly beginCommand: (context: TraceContext) => () => void;
+  reportSystem(figures: GuestFigures): void;
+  /** A program in the current guest has sent telemetry to this daemon. */
+  readonly hasSentTelemetry: boolean;
+}
+
+interface Attached {
+  readonly machine: Machine;
+  readonly endpoint: GuestEndpoint;
+  readonly ended: AbortController;
+  wantsJournal: boolean;
+  reportedAtMs: number;
+}
+
+/** A little less than three readings of the node. */
+const SYSTEM_INTERVAL_MS = 25_000;
+const THROTTLING_INTERVAL_MS = 1_000;
+const LEAST_THROTTLED_SHARE = 0.02;
+
+/** @param assignment the current one; undefined for an orphan, of which the node cannot say whose it is */
+export function createGuestSignals(
+  environment: GuestSignalsEnvironment,
+  assignment: () => VmAssignment | undefined,
+  logger: Logger,
+): GuestSignals {
+  const { clock } = environment;
+  let attached: Attached | undefined;
+  const history = createGuestHistory(() => attached?.machine.guest.clockOffsetMs ?? 0);
+
+  function attach(machine: Machine): void {
+    if (attached?.machine === machine) return;
+    detach();
+    const current = assignment();
+    const { openGuestEndpoint } = environment;
+    if (current === undefined || openGuestEndpoint === undefined || current.spec.guestTelemetry === "off") return;
+    const { vmId, vmName, project, spec } = current;
+    const endpoint = openGuestEndpoint({
+      ...{ vmId, vmName, project },
+      bootId: () => (machine.guest.bootId ?? machine.instanceId).replaceAll(/\W/g, "").slice(0, 8),
+      causes: () => history.causes(clock.now()),
+      interruptions: () => history.interruptions(clock.now()),
+    });
+    const wantsJournal = spec.guestTelemetry === "journal";
+    attached = { machine, endpoint, ended: new AbortController(), wantsJournal, reportedAtMs: -Infinity };
+    machine.guest.acceptTelemetry((connection) => endpoint.accept(connection));
+    void watchThrottling(attached);
+  }
+
+  function detach(): void {
+    attached?.ended.abort();
+    attached?.endpoint[Symbol.dispose]();
+    attached = undefined;
+  }
+
+  async function watchThrottling({ machine, ended }: Attached): Promise<void> {
+    if (machine.throttledSeconds === undefined) return;
+    let last: { readonly seconds: number; readonly timeMs: number } | undefined;
+    do {
+      const { spec, origin } = assignment() ?? {};
+      const limit = spec?.cpuLimit;
+      const seconds = limit === undefined ? undefined : await machine.throttledSeconds().catch(() => undefined);
+      const [before, timeMs] = [last, clock.now()];
+      last = seconds === undefined ? undefined : { seconds, timeMs };
+      if (before === undefined || seconds === undefined || timeMs <= before.timeMs) continue;
+      // The kernel adds up the time of all CPUs.
+      const share = Math.min(1, ((seconds - before.seconds) * 1000) / (timeMs - before.timeMs) / (spec?.vcpus ?? 1));
+      if (share < LEAST_THROTTLED_SHARE) continue;
+      const reason = `the VM reached its CPU limit of ${limit}`;
+      history.add({ kind: "throttled", startTimeMs: before.timeMs, endTimeMs: timeMs, share, reason, cause: origin });
+    } while (await pause(clock, THROTTLING_INTERVAL_MS, ended.signal));
+  }
+
+  async function startJournal(guest: Attached): Promise<void> {
+    guest.wantsJournal = false;
+    if (await followJournal(guest.machine.guest, guest.endpoint.inlet, clock, guest.ended.signal)) return;
+    logger.warn("the guest has no journalctl, so its journal is not forwarded", {
+      "blixard.vm.id": guest.machine.vmId,
+    });
+  }
+
+  function halted({ fault, timeMs }: Extract<MachineEvent, { kind: "paused" }>, current: VmAssignment): void {
+    const { migration, origin, cause } = current;
+    if (fault !== undefined) history.halted(reasonOfFault(fault, environment.identity.nodeId), origin, timeMs);
+    else if (!isSender(current)) history.halted("the VM was paused", cause, timeMs);
+    // If the move succeeds, the other node gets the spans.
+    else history.halted(`a move to ${migration?.toNodeId} was called off`, migration?.trace, timeMs);
+  }
+
+  function follow(event: MachineEvent): void {
+    const current = assignment();
+    if (event.kind === "paused" && current !== undefined && !isReceiver(current)) halted(event, current);
+    // A suspended guest continues in a new machine.
+    if (event.kind === "resumed" || event.kind === "ready") history.continued(event.timeMs);
+    if (event.kind === "ready" && attached?.wantsJournal === true) void startJournal(attached);
+    if (event.kind !== "copy_waited") return;
+    const { startTimeMs, timeMs: endTimeMs, nodeId } = event;
+    const reason = `the copy of the disks on ${nodeId} was slow`;
+    history.add({ kind: "waited", startTimeMs, endTimeMs, reason, cause: current?.origin });
+  }
+
+  return {
+    ...history,
+    attach,
+    detach,
+    follow,
+    async whileHalted(reason, cause, work) {
+      history.halted(reason, cause, clock.now());
+      try {
+        return await work();
+      } finally {
+        history.continued(clock.now());
+      }
+    },
+    beginCommand(context) {
+      const end = history.begin("command", context, clock.now());
+      return () => end(clock.now());
+    },
+    reportSystem(figures) {
+      if (attached === undefined || clock.monotonicMs() - attached.reportedAtMs < SYSTEM_INTERVAL_MS) return;
+      attached.reportedAtMs = clock.monotonicMs();
+      attached.endpoint.inlet.reportSystem(figures);
+    },
+    get hasSentTelemetry() {
+      return attached?.endpoint.inlet.hasReceived === true;
+    },
+  };
+}

@@ -1,0 +1,240 @@
+/**
+ * Answers the OTLP exports of one guest: gRPC, and HTTP with protobuf or JSON, on every connection, because a program's
+ * exporter often does not fit the port that its environment names. It reads no credentials: the connection says who the
+ * guest is.
+ *
+ * Source: OTLP 1.x, "OTLP/gRPC" and "OTLP/HTTP"; gRPC over HTTP/2.
+ */
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
+import { Code } from "@connectrpc/connect";
+import type { Clock } from "#base/clock.ts";
+import { createTokenBucket } from "#base/token-bucket.ts";
+import {
+  type GuestAnswer,
+  type GuestInlet,
+  type GuestRefusal,
+  type GuestRequest,
+  type GuestSignal,
+  MAXIMUM_GUEST_REQUEST_BYTES,
+} from "#telemetry/guest-port.ts";
+import { createHttpFront, type HttpRequest, type HttpResponse } from "../transport/http-front.ts";
+import { throttleReading } from "./throttle-reading.ts";
+
+export interface OtlpReceiver extends Disposable {
+  accept(connection: Duplex): void;
+}
+
+export interface OtlpReceiverOptions {
+  readonly inlet: Pick<GuestInlet, "receive" | "countRefusal">;
+  /** The VM's limit. */
+  readonly bytesPerSecond: number;
+  readonly clock: Clock;
+}
+
+type Format = "grpc" | GuestRequest["encoding"];
+
+const routes: Readonly<Record<string, GuestSignal>> = {
+  "/v1/traces": "traces",
+  "/v1/metrics": "metrics",
+  "/v1/logs": "logs",
+  "/opentelemetry.proto.collector.trace.v1.TraceService/Export": "traces",
+  "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export": "metrics",
+  "/opentelemetry.proto.collector.logs.v1.LogsService/Export": "logs",
+};
+const rejectedFields = { traces: "rejectedSpans", metrics: "rejectedDataPoints", logs: "rejectedLogRecords" } as const;
+const contentTypes = {
+  grpc: "application/grpc",
+  protobuf: "application/x-protobuf",
+  json: "application/json",
+} as const;
+
+/** SDKs retry UNAVAILABLE, but most of them give up on RESOURCE_EXHAUSTED. */
+const refusals: Readonly<Record<GuestRefusal, { readonly status: number; readonly code: Code }>> = {
+  rate_limited: { status: 429, code: Code.Unavailable },
+  unavailable: { status: 503, code: Code.Unavailable },
+  too_large: { status: 413, code: Code.ResourceExhausted },
+  malformed: { status: 400, code: Code.InvalidArgument },
+  unsupported: { status: 415, code: Code.Unimplemented },
+};
+
+/** An export has 10 s with all its retries. */
+const RETRY_AFTER_SECONDS = 1;
+const GRPC_PREFIX_BYTES = 5;
+/** Of all requests that are being read or wait for their turn. */
+const MAXIMUM_HELD_BYTES = 3 * MAXIMUM_GUEST_REQUEST_BYTES;
+const MAXIMUM_OPEN_REQUESTS = 128;
+/** Refusing costs time, too. So reading slows down above this multiple of the VM's limit. */
+const READ_FACTOR = 4;
+const READ_BURST_SECONDS = 8;
+const REQUEST_COST_BYTES = 16_384;
+const IDLE_TIMEOUT_MS = 15 * 60_000;
+
+export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceiverOptions): OtlpReceiver {
+  const readRate = READ_FACTOR * bytesPerSecond;
+  const reading = createTokenBucket(READ_BURST_SECONDS * readRate, readRate, () => clock.monotonicMs());
+  let [heldBytes, openRequests] = [0, 0];
+  const front = createHttpFront({
+    limits: {
+      maximumConnections: 16,
+      maximumNodeConnections: 0,
+      maximumStreamsPerConnection: 16,
+      maximumHeaderBytes: 16_384,
+      headerTimeoutMs: IDLE_TIMEOUT_MS,
+      idleTimeoutMs: IDLE_TIMEOUT_MS,
+    },
+    host: "localhost",
+    onRequest: (request, response) => void serve(request, response),
+    onOverload: () => inlet.countRefusal("rate_limited"),
+  });
+
+  async function serve(request: HttpRequest, response: HttpResponse): Promise<void> {
+    reading.charge(REQUEST_COST_BYTES);
+    const format = formatOf(request);
+    const path = (request.url ?? "").replace(/\?.*/, "");
+    const signal = request.method === "POST" && Object.hasOwn(routes, path) ? routes[path] : undefined;
+    const held = { bytes: 0 };
+    openRequests++;
+    try {
+      const body = await readBody(request, held);
+      if (signal !== undefined) return respond(response, format, signal, await answer(request, format, signal, body));
+      const unknown = refuse("unsupported", "send POST to /v1/traces, /v1/metrics or /v1/logs");
+      respond(response, format, "traces", unknown, 404);
+    } catch {
+      // The program has closed its connection.
+      response.destroy();
+    } finally {
+      openRequests--;
+      heldBytes -= held.bytes;
+    }
+  }
+
+  /** Also reads what it refuses: many clients look for the response only after they have sent everything. */
+  async function readBody(request: HttpRequest, held: { bytes: number }): Promise<Buffer | GuestAnswer> {
+    const chunks: Buffer[] = [];
+    let refusal =
+      openRequests > MAXIMUM_OPEN_REQUESTS ? refuse("rate_limited", "too many requests are open") : undefined;
+    for await (const chunk of request as AsyncIterable<Buffer>) {
+      if (refusal !== undefined) continue;
+      // A small chunk would keep the large buffer alive that it is part of.
+      chunks.push(Buffer.from(chunk));
+      const bytes = Math.max(chunk.length, 256);
+      held.bytes += bytes;
+      heldBytes += bytes;
+      if (held.bytes > MAXIMUM_GUEST_REQUEST_BYTES + 1024) refusal = refuse("too_large", "the request has over 4 MiB");
+      else if (heldBytes > MAXIMUM_HELD_BYTES) refusal = refuse("rate_limited", "too many requests are open");
+    }
+    return refusal ?? Buffer.concat(chunks);
+  }
+
+  async function answer(
+    { headers }: HttpRequest,
+    format: Format | undefined,
+    signal: GuestSignal,
+    body: Buffer | GuestAnswer,
+  ): Promise<GuestAnswer> {
+    if (!Buffer.isBuffer(body)) return body;
+    if (format === undefined) return refuse("unsupported", "use application/x-protobuf or application/json");
+    const compression = String(headers[format === "grpc" ? "grpc-encoding" : "content-encoding"] ?? "identity");
+    if (!/^(gzip|identity|none|)$/i.test(compression)) return refuse("unsupported", "use gzip, or no compression");
+    const isGzip = compression.toLowerCase() === "gzip";
+    if (format !== "grpc") return inlet.receive({ signal, encoding: format, isGzip, body });
+    if (body.length < GRPC_PREFIX_BYTES || body.readUInt32BE(1) !== body.length - GRPC_PREFIX_BYTES) {
+      return refuse("malformed", "the call must have exactly one message");
+    }
+    return inlet.receive({
+      signal,
+      encoding: "protobuf",
+      isGzip: body[0] === 1,
+      body: body.subarray(GRPC_PREFIX_BYTES),
+    });
+  }
+
+  function refuse(reason: GuestRefusal, message: string): GuestAnswer {
+    inlet.countRefusal(reason);
+    return { kind: "refused", reason, message };
+  }
+
+  return {
+    accept(connection) {
+      reading.charge(REQUEST_COST_BYTES);
+      // Node's HTTP servers accept any duplex stream.
+      front.accept(throttleReading(connection, reading, clock) as Socket);
+    },
+    [Symbol.dispose]: () => front.destroy(),
+  };
+}
+
+function formatOf({ headers, httpVersionMajor }: HttpRequest): Format | undefined {
+  const type = (headers["content-type"] ?? "").replace(/\s*;.*/, "").toLowerCase();
+  if (/^application\/grpc(\+proto)?$/.test(type)) return httpVersionMajor === 2 ? "grpc" : undefined;
+  if (type === contentTypes.json) return "json";
+  return /^application\/(x-)?protobuf$/.test(type) ? "protobuf" : undefined;
+}
+
+function respond(
+  response: HttpResponse,
+  format: Format | undefined = "json",
+  signal: GuestSignal,
+  answer: GuestAnswer,
+  status = answer.kind === "accepted" ? 200 : refusals[answer.reason].status,
+): void {
+  response.setHeader("content-type", contentTypes[format]);
+  if (format === "grpc") return respondWithGrpc(response, answer);
+  response.statusCode = status;
+  if (isRetryable(answer)) response.setHeader("retry-after", RETRY_AFTER_SECONDS);
+  response.end(format === "json" ? JSON.stringify(jsonOf(signal, answer)) : protobufOf(answer));
+}
+
+function respondWithGrpc(response: HttpResponse, answer: GuestAnswer): void {
+  response.setHeader("grpc-accept-encoding", "gzip");
+  const message = protobufOf(answer);
+  if (answer.kind === "accepted") {
+    const prefix = Buffer.alloc(GRPC_PREFIX_BYTES);
+    prefix.writeUInt32BE(message.length, 1);
+    response.addTrailers({ "grpc-status": "0" });
+    response.end(Buffer.concat([prefix, message]));
+    return;
+  }
+  response.addTrailers({
+    "grpc-status": String(refusals[answer.reason].code),
+    "grpc-message": answer.message,
+    "grpc-status-details-bin": Buffer.from(message).toString("base64"),
+    // Python looks for it here.
+    ...(isRetryable(answer) ? { "google.rpc.retryinfo-bin": Buffer.from(retryInfo()).toString("base64") } : {}),
+  });
+  response.end(Buffer.alloc(0));
+}
+
+function isRetryable(answer: GuestAnswer): boolean {
+  return answer.kind === "refused" && refusals[answer.reason].code === Code.Unavailable;
+}
+
+function jsonOf(signal: GuestSignal, answer: GuestAnswer): object {
+  if (answer.kind === "refused") return { code: refusals[answer.reason].code, message: answer.message };
+  if (answer.droppedItems === 0) return {};
+  return { partialSuccess: { [rejectedFields[signal]]: String(answer.droppedItems), errorMessage: answer.message } };
+}
+
+/** The export response, which is the same for all signals, or a `google.rpc.Status`. */
+function protobufOf(answer: GuestAnswer): Uint8Array {
+  const writer = new BinaryWriter();
+  const delimited = (field: number): BinaryWriter => writer.tag(field, WireType.LengthDelimited);
+  if (answer.kind === "accepted") {
+    if (answer.droppedItems === 0) return writer.finish();
+    delimited(1).fork().tag(1, WireType.Varint).int64(answer.droppedItems);
+    return delimited(2).string(answer.message).join().finish();
+  }
+  writer.tag(1, WireType.Varint).int32(refusals[answer.reason].code);
+  delimited(2).string(answer.message);
+  if (!isRetryable(answer)) return writer.finish();
+  delimited(3).fork();
+  delimited(1).string("type.googleapis.com/google.rpc.RetryInfo");
+  return delimited(2).bytes(retryInfo()).join().finish();
+}
+
+function retryInfo(): Uint8Array {
+  const delay = new BinaryWriter().tag(1, WireType.LengthDelimited).fork();
+  return delay.tag(1, WireType.Varint).int64(RETRY_AFTER_SECONDS).join().finish();
+}

@@ -1,0 +1,73 @@
+/** Puts the receiver for the telemetry of guests together, and follows the destinations of projects. */
+import type { GuestEndpoint } from "#agent/guest/guest-signals.ts";
+import { changesOf, type NodeObjects } from "#agent/node/node-objects.ts";
+import { createOtlpReceiver } from "#api/guest/otlp-receiver.ts";
+import { Secret } from "#base/secret.ts";
+import type { Project } from "#gen/api/blixard/v1/project_pb.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
+import { projectKind } from "#kinds/project.ts";
+import type { GuestSource } from "#telemetry/guest-port.ts";
+import type { ProjectDestination } from "#telemetry/guest/guest-routes.ts";
+import type { OtlpProtocol } from "#telemetry/telemetry-options.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+
+/** Returns what the agent calls for each machine. */
+export function receiveGuestTelemetry(
+  { telemetry, clock }: StartEnvironment,
+  objects: NodeObjects,
+  lifecycle: Lifecycle,
+): (source: GuestSource) => GuestEndpoint {
+  const { guests, tracing } = telemetry;
+  const stopping = new AbortController();
+
+  async function followProjects(): Promise<void> {
+    for await (const changes of objects.subscribe(stopping.signal)) {
+      if (guests.routes.isReady && changesOf(projectKind, changes).length === 0) continue;
+      await guests.routes.setProjects([...objects.list(projectKind).values().map(destinationOf)]);
+    }
+  }
+
+  const following = tracing.run(undefined, followProjects);
+  const stop = (): Promise<void> => {
+    stopping.abort();
+    return following;
+  };
+  lifecycle.started({ name: "destinations of projects", stop, stopTimeoutMs: 2_000 });
+
+  return (source) => {
+    const inlet = guests.open(source);
+    // Most guests never connect.
+    let receiver: ReturnType<typeof createOtlpReceiver> | undefined;
+    let isOpen = true;
+    return {
+      inlet,
+      accept(connection) {
+        if (!isOpen) return void connection.on("error", () => undefined).destroy();
+        receiver ??= createOtlpReceiver({ inlet, bytesPerSecond: guests.bytesPerSecond, clock });
+        receiver.accept(connection);
+      },
+      [Symbol.dispose]() {
+        isOpen = false;
+        receiver?.[Symbol.dispose]();
+        inlet[Symbol.dispose]();
+      },
+    };
+  };
+}
+
+/** Nodes get only the projects that have one. */
+function destinationOf({ metadata: { id, name, generation }, spec }: ObjectOf<Project>): ProjectDestination {
+  const headers = spec.otlpHeaders.map((header) => {
+    const equals = header.indexOf("=");
+    return [header.slice(0, equals), new Secret(header.slice(equals + 1))] as const;
+  });
+  const protocol = spec.otlpProtocol === "" ? {} : { protocol: spec.otlpProtocol as OtlpProtocol };
+  const otlp = {
+    endpoint: spec.otlpEndpoint,
+    ...protocol,
+    headers: Object.fromEntries(headers),
+    environment: process.env,
+  };
+  return { id, name, generation, otlp };
+}

@@ -1,0 +1,99 @@
+/**
+ * The port for the telemetry of guests. The agent says who a guest is and what the host did to it, the API's receiver
+ * hands in what its programs send, and telemetry stamps, limits, keeps and forwards that.
+ *
+ * Times here are Unix times in ms by the guest's clock, because the node never changes the times that a guest sends.
+ */
+import type { TraceContext } from "#base/trace-context.ts";
+import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
+
+export type GuestSignal = "traces" | "metrics" | "logs";
+
+/** Of one request, before and after it is unpacked. gRPC's usual limit. */
+export const MAXIMUM_GUEST_REQUEST_BYTES = 4 * 1024 * 1024;
+
+export interface GuestTelemetry {
+  /** What each VM may send in the long run. */
+  readonly bytesPerSecond: number;
+  /** Call it once for each machine. */
+  open(source: GuestSource): GuestInlet;
+}
+
+export interface GuestSource extends VmIdentity {
+  /** Changes when the guest boots or continues from a template. It stays when the guest moves. */
+  bootId(): string;
+  causes(): readonly GuestCause[];
+  interruptions(): readonly Interruption[];
+}
+
+/** A boot or a command. Traces that begin during it are linked to it. */
+export interface GuestCause {
+  readonly relation: "boot" | "command";
+  readonly context: TraceContext;
+  readonly startTimeMs: number;
+  /** Infinity while it lasts. */
+  readonly endTimeMs: number;
+}
+
+/** A time in which the host kept the guest from working. */
+export interface Interruption {
+  /** `halted`: nothing ran in the guest. `waited`: its writes did not complete. `throttled`: it ran part of the time. */
+  readonly kind: "halted" | "waited" | "throttled";
+  readonly startTimeMs: number;
+  readonly endTimeMs: number;
+  /** How much of this time was lost, from 0 to 1. Default 1. */
+  readonly share?: number;
+  /** For humans: "node-2 was drained". */
+  readonly reason: string;
+  readonly cause: TraceContext | undefined;
+}
+
+export interface GuestInlet extends Disposable {
+  /** Never rejects. */
+  receive(request: GuestRequest): Promise<GuestAnswer>;
+  /** Counts a request or a connection that did not get as far as `receive`. */
+  countRefusal(reason: GuestRefusal): void;
+  /** A program in the guest has sent telemetry. */
+  readonly hasReceived: boolean;
+  reportSystem(figures: SystemFigures): void;
+  /**
+   * Forwards the output of `journalctl -o export`, and reads it no faster than the VM's limit allows.
+   * @param onCursor everything up to this entry was forwarded
+   * @throws errors of `output`; the reason of `signal`
+   */
+  forwardJournal(
+    output: AsyncIterable<Uint8Array>,
+    onCursor: (cursor: string) => void,
+    signal: AbortSignal,
+  ): Promise<void>;
+}
+
+/** An OTLP export request. */
+export interface GuestRequest {
+  readonly signal: GuestSignal;
+  readonly encoding: "protobuf" | "json";
+  readonly isGzip: boolean;
+  readonly body: Buffer;
+}
+
+/** Only the first two are worth a retry. */
+export type GuestRefusal = "rate_limited" | "unavailable" | "too_large" | "malformed" | "unsupported";
+
+export type GuestAnswer =
+  /** `message` says why items were dropped. */
+  | { readonly kind: "accepted"; readonly droppedItems: number; readonly message: string }
+  | { readonly kind: "refused"; readonly reason: GuestRefusal; readonly message: string };
+
+export interface SystemFigures {
+  /** Averages over 1, 5 and 15 minutes. */
+  readonly load: readonly [number, number, number];
+  readonly memory: { readonly totalBytes: number; readonly availableBytes: number };
+  readonly fileSystems: readonly {
+    readonly mountPoint: string;
+    readonly device: string;
+    readonly type: string;
+    readonly totalBytes: number;
+    readonly usedBytes: number;
+    readonly availableBytes: number;
+  }[];
+}

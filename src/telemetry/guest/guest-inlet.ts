@@ -1,0 +1,249 @@
+/**
+ * The telemetry of one machine, from its requests to the destinations. Every limit here is the VM's own.
+ *
+ *   rate ─► gunzip ─► JSON to protobuf ─► stamp ─► the host's spans ─┬─► kept for `vm trace`
+ *                                                                    └─► forwarded
+ */
+import { promisify } from "node:util";
+import { gunzip as gunzipCallback } from "node:zlib";
+import {
+  vmTelemetryAccepted,
+  vmTelemetryAttributesRemoved,
+  vmTelemetryDropped,
+  vmTelemetryRefused,
+} from "#gen/telemetry/metrics.ts";
+import type { Clock } from "#base/clock.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import { createTokenBucket } from "#base/token-bucket.ts";
+import type { TurnQueue } from "#base/turns.ts";
+import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
+import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
+import {
+  type GuestAnswer,
+  type GuestInlet,
+  type GuestRefusal,
+  type GuestRequest,
+  type GuestSignal,
+  type GuestSource,
+  MAXIMUM_GUEST_REQUEST_BYTES,
+} from "../guest-port.ts";
+import { spanEncoding } from "../otlp/encode/encode-spans.ts";
+import type { EncodedRequest } from "../otlp/encode/encoded-request.ts";
+import { MalformedError } from "../otlp/encode/wire-reader.ts";
+import { RequestQueue } from "../otlp/request-queue.ts";
+import type { CounterCell, Logger, Metrics } from "../port.ts";
+import { createGuestResource } from "../resource/guest-resource.ts";
+import type { GuestRoutes } from "./guest-routes.ts";
+import type { GuestTraces } from "./guest-traces.ts";
+import { planInterruptionSpans } from "./interruption-spans.ts";
+import { createJournalParser, encodeJournal } from "./journal.ts";
+import { jsonToProtobuf } from "./json-request.ts";
+import { looseName } from "./reserved-names.ts";
+import { createSeriesLimit } from "./series-limit.ts";
+import { type DropReason, type StampedRequest, stampRequest, TooLargeError } from "./stamp-request.ts";
+import { encodeSystemMetrics } from "./system-metrics.ts";
+
+export interface InletEnvironment {
+  readonly nodeId: string;
+  /** Of the node. */
+  readonly resource: SpanResource;
+  readonly scope: SpanScope;
+  readonly bytesPerSecond: number;
+  readonly maximumSeries: number;
+  readonly routes: Pick<GuestRoutes, "forward" | "isReady">;
+  readonly traces: Pick<GuestTraces, "open">;
+  /** Shared by all VMs, so that many at once do not block the node. */
+  readonly turns: TurnQueue;
+  readonly newSpanId: () => string;
+  readonly clock: Clock;
+  readonly metrics: Metrics;
+  readonly logger: Logger;
+}
+
+const gunzip = promisify(gunzipCallback);
+const BURST_SECONDS = 8;
+/** Requests and items cost the node and the backends more than their bytes show. */
+const LEAST_REQUEST_BYTES = 8_192;
+const LEAST_ITEM_BYTES = 64;
+const MAXIMUM_HOST_SPANS = 1_024;
+const HOST_ATTRIBUTES = ["service.namespace", "service.instance.id", "host.id", "host.name"];
+
+const dropTexts: Readonly<Record<DropReason, string>> = {
+  future: "their time is in the future",
+  past: "they are older than 50 minutes",
+  series_limit: "the VM has too many series",
+  reserved_name: "their metric has a reserved name",
+  invalid_id: "a trace ID or a span ID is not valid",
+};
+
+export function openGuestInlet(environment: InletEnvironment, source: GuestSource): GuestInlet {
+  const { bytesPerSecond, routes, scope, clock } = environment;
+  const identity = { ...vmAttributes(source), "blixard.node.id": environment.nodeId };
+  const counters = createCounters(environment.metrics, source);
+  const keeper = environment.traces.open(source);
+  const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
+  const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
+  const startTimeMs = clock.now();
+  let hasReceived = false;
+  /** One request after the other: many that unpack at once would pass the limit together. */
+  let last: Promise<unknown> = Promise.resolve();
+
+  async function receive({ signal, encoding, isGzip, body }: GuestRequest): Promise<GuestAnswer> {
+    if (!routes.isReady) return refuse("unavailable", "the node is starting");
+    if (rate.waitMs() > 0) return refuse("rate_limited", "the VM sends more than its limit allows");
+    let costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
+    try {
+      const plain = isGzip ? await unpack(body) : body;
+      costBytes = plain.length;
+      await environment.turns.enter();
+      const stamped = pass(signal, encoding === "json" ? jsonToProtobuf(signal, plain) : plain);
+      const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
+      costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
+      hasReceived = true;
+      const reasons = [...stamped.dropped].map(([reason, count]) => `${count} were dropped: ${dropTexts[reason]}`);
+      return { kind: "accepted", droppedItems, message: reasons.join("; ") };
+    } catch (error) {
+      if (error instanceof TooLargeError) costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
+      return refuseFor(error);
+    } finally {
+      rate.charge(Math.max(costBytes, LEAST_REQUEST_BYTES));
+    }
+  }
+
+  /** @throws MalformedError, TooLargeError */
+  function pass(signal: GuestSignal, bytes: Buffer): StampedRequest {
+    const stamped = stampRequest(signal, bytes, {
+      attributes: { ...identity, "host.id": source.vmId, "host.name": source.vmName },
+      instance: `${source.vmId}/${source.bootId()}`,
+      serviceName: (claimed) => serviceNameOf(claimed || source.vmName, environment.resource),
+      nowMs: clock.now(),
+      causes: source.causes(),
+      admitSeries,
+    });
+    counters.stamped(signal, stamped);
+    if (stamped.items === 0) return stamped;
+    const request = signal === "traces" ? withHostSpans(stamped) : stamped;
+    if (signal === "traces") keeper.keep(request);
+    routes.forward(source, signal, request);
+    return stamped;
+  }
+
+  /** They travel with their parents, so they reach the same destination at any sampling ratio of the node. */
+  function withHostSpans(stamped: StampedRequest): EncodedRequest {
+    const origin = { ...environment, resource: hostResourceOf(environment.resource), attributes: identity };
+    const spans = [...planInterruptionSpans(stamped, source.interruptions(), origin).take(MAXIMUM_HOST_SPANS)];
+    if (spans.length === 0) return stamped;
+    const queue = new RequestQueue(spanEncoding);
+    for (const span of spans) queue.add(span);
+    const { bytes, items } = queue.take() ?? { bytes: Buffer.alloc(0), items: 0 };
+    rate.charge(bytes.length);
+    return { bytes: Buffer.concat([stamped.bytes, bytes]), items: stamped.items + items };
+  }
+
+  function refuseFor(error: unknown): GuestAnswer {
+    if (error instanceof TooLargeError) return refuse("too_large", `the request is too large: ${error.message}`);
+    if (error instanceof MalformedError) return refuse("malformed", `the request is not valid OTLP: ${error.message}`);
+    environment.logger.error("could not read the telemetry of a guest", { "blixard.vm.id": source.vmId }, error);
+    return refuse("malformed", "the node could not read the request");
+  }
+
+  function refuse(reason: GuestRefusal, message: string): GuestAnswer {
+    counters.refused(reason);
+    return { kind: "refused", reason, message };
+  }
+
+  return {
+    receive(request) {
+      const answer = last.then(() => receive(request));
+      last = answer;
+      return answer;
+    },
+    countRefusal: counters.refused,
+    get hasReceived() {
+      return hasReceived;
+    },
+    reportSystem(figures) {
+      // The guest names its file systems, so it could invent new ones each time.
+      const fileSystems = figures.fileSystems.filter(({ device, type, mountPoint }) => {
+        return admitSeries(JSON.stringify([device, type, mountPoint]), 4);
+      });
+      const guest = createGuestResource(environment.resource, source);
+      const resource = { ...guest, attributes: { ...guest.attributes, ...identity } };
+      const options = { resource, scope, startTimeMs, timeMs: clock.now() };
+      routes.forward(source, "metrics", encodeSystemMetrics({ ...figures, fileSystems }, options));
+    },
+    async forwardJournal(output, onCursor, signal) {
+      const parse = createJournalParser();
+      for await (const data of output) {
+        while (!routes.isReady) await clock.delay(1_000, signal);
+        await environment.turns.enter();
+        const entries = parse(data);
+        rate.charge(Math.max(data.length, LEAST_REQUEST_BYTES));
+        for (const { bytes } of encodeJournal(entries, scope, clock.now())) {
+          rate.charge(pass("logs", Buffer.from(bytes)).bytes.length);
+        }
+        const cursor = entries.at(-1)?.get("__CURSOR");
+        if (cursor !== undefined) onCursor(cursor);
+        // The guest keeps its journal, so it waits instead of being dropped. The pause collects entries for one request.
+        await clock.delay(Math.max(2 * rate.waitMs(), data.length < LEAST_REQUEST_BYTES ? 500 : 0), signal);
+      }
+    },
+    [Symbol.dispose]() {
+      keeper[Symbol.dispose]();
+      counters.remove();
+    },
+  };
+}
+
+/** @throws TooLargeError, MalformedError */
+async function unpack(body: Buffer): Promise<Buffer> {
+  try {
+    return await gunzip(body, { maxOutputLength: MAXIMUM_GUEST_REQUEST_BYTES });
+  } catch (cause) {
+    if (systemCodeOf(cause) === "ERR_BUFFER_TOO_LARGE") throw new TooLargeError("it unpacks to over 4 MiB", { cause });
+    throw new MalformedError("it is not gzip", { cause });
+  }
+}
+
+/** Nobody may pose as Blixard. Prometheus calls a service `namespace/name`. */
+function serviceNameOf(claimed: string, node: SpanResource): string {
+  const name = looseName(claimed.slice(claimed.lastIndexOf("/") + 1));
+  const isOurs = /^blixard(_cli|_guest)?$/.test(name) || name === looseName(node.attributes["service.name"]);
+  return isOurs ? `${claimed}-in-vm` : claimed;
+}
+
+/** A project's own destination does not learn the node's paths and users. */
+function hostResourceOf({ attributes }: SpanResource): SpanResource {
+  const shown = Object.entries(attributes).filter(([key]) => HOST_ATTRIBUTES.includes(key));
+  return { attributes: { ...Object.fromEntries(shown), "service.name": attributes["service.name"] } };
+}
+
+/** A VM has only the series that it has caused. */
+function createCounters(metrics: Metrics, source: GuestSource) {
+  const vm = vmAttributes(source);
+  const cells = new Set<CounterCell>();
+  let isRemoved = false;
+
+  function add(count: number, bind: () => CounterCell): void {
+    if (count === 0 || isRemoved) return;
+    const cell = bind();
+    cells.add(cell);
+    cell.add(count);
+  }
+
+  return {
+    stamped(signal: GuestSignal, { items, dropped, removedAttributes }: StampedRequest): void {
+      const attributes = { ...vm, "blixard.telemetry.signal": signal };
+      add(items, () => metrics.bind(vmTelemetryAccepted, attributes));
+      add(removedAttributes, () => metrics.bind(vmTelemetryAttributesRemoved, vm));
+      for (const [reason, count] of dropped) {
+        add(count, () => metrics.bind(vmTelemetryDropped, { ...attributes, "error.type": reason }));
+      }
+    },
+    refused: (reason: GuestRefusal) => add(1, () => metrics.bind(vmTelemetryRefused, { ...vm, "error.type": reason })),
+    remove(): void {
+      isRemoved = true;
+      for (const cell of cells) cell.remove();
+    },
+  };
+}

@@ -1,0 +1,167 @@
+/**
+ * Decides where the telemetry of guests goes: to the destination of their project if it has one, and otherwise to those
+ * of the site. Each destination has a forwarder for each signal, apart from the node's own routes.
+ */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { telemetryForwarded } from "#gen/telemetry/metrics.ts";
+import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
+import type { GuestSignal } from "../guest-port.ts";
+import { createInertMetrics } from "../metrics/inert-metrics.ts";
+import { otlpSignals } from "../otlp/destination.ts";
+import type { EncodedRequest } from "../otlp/encode/encoded-request.ts";
+import { createForwarder } from "../otlp/forwarder.ts";
+import { createRoutes, type RoutesOptions } from "../otlp/otlp-client.ts";
+import { systemDisk } from "../otlp/spool/spool-disk.ts";
+import type { CounterCell } from "../port.ts";
+import type { OtlpOptions, SpoolOptions } from "../telemetry-options.ts";
+
+export interface GuestRoutes {
+  /** False until the projects are known: their data must not go to the site by mistake. */
+  readonly isReady: boolean;
+  forward(vm: VmIdentity, signal: GuestSignal, request: EncodedRequest): void;
+  /** Replaces the destinations of all projects. Call it again only after it has resolved. Never rejects. */
+  setProjects(projects: readonly ProjectDestination[]): Promise<void>;
+  /** As in `OtlpClient`. */
+  flush(): Promise<void>;
+  abort(): void;
+  close(): Promise<void>;
+}
+
+export interface ProjectDestination {
+  readonly id: string;
+  readonly name: string;
+  /** Changes with `otlp`. */
+  readonly generation: number;
+  readonly otlp: OtlpOptions;
+}
+
+export interface GuestRoutesOptions extends RoutesOptions {
+  readonly site: Destinations;
+}
+
+type Destinations = Readonly<Record<GuestSignal, readonly OtlpOptions[]>>;
+type Outlet = ReturnType<typeof openOutlet>;
+
+/** Per signal. There may be many projects. */
+const PROJECT_SPOOL_BYTES = 32 * 1024 * 1024;
+
+export function createGuestRoutes(options: GuestRoutesOptions): GuestRoutes {
+  const { spool, stderrLogger } = options;
+  const site = openOutlet(
+    "guests",
+    options.site,
+    options,
+    spool && { ...spool, directory: join(spool.directory, "guests") },
+  );
+  const projects = new Map<string, { readonly project: ProjectDestination; readonly outlet: Outlet }>();
+  const outlets = (): Outlet[] => [site, ...projects.values().map(({ outlet }) => outlet)];
+  let isReady = false;
+
+  function openProject({ id, name, otlp }: ProjectDestination): Outlet {
+    const own = spool && {
+      ...spool,
+      directory: join(spool.directory, "projects", id),
+      maximumBytes: Math.min(spool.maximumBytes, PROJECT_SPOOL_BYTES),
+    };
+    try {
+      return openOutlet(`project ${name}`, { traces: [otlp], metrics: [otlp], logs: [otlp] }, options, own);
+    } catch (error) {
+      stderrLogger.error("the destination of a project cannot be used", { "blixard.project.name": name }, error);
+      return openOutlet(`project ${name}`, { traces: [], metrics: [], logs: [] }, options, undefined);
+    }
+  }
+
+  async function removeOtherSpools(ids: ReadonlySet<string>): Promise<void> {
+    if (spool === undefined) return;
+    const directory = join(spool.directory, "projects");
+    try {
+      for (const id of await systemDisk.list(directory)) {
+        if (!ids.has(id)) await rm(join(directory, id), { recursive: true, force: true });
+      }
+    } catch (error) {
+      stderrLogger.warn("cannot remove the spool of a project that has no destination any more", {}, error);
+    }
+  }
+
+  return {
+    get isReady() {
+      return isReady;
+    },
+    forward({ project, vmId }, signal, { bytes, items }) {
+      if (isReady) (projects.get(project)?.outlet ?? site).forward(signal, { bytes, items, owner: vmId });
+    },
+    async setProjects(wanted) {
+      const byName = new Map(wanted.map((project) => [project.name, project]));
+      const outdated = [...projects.values()].filter(({ project: { id, name, generation } }) => {
+        return byName.get(name)?.id !== id || byName.get(name)?.generation !== generation;
+      });
+      const addNew = (): void => {
+        for (const project of wanted) {
+          projects.getOrInsertComputed(project.name, () => ({ project, outlet: openProject(project) }));
+        }
+      };
+      addNew();
+      isReady = true;
+      // The old outlet may have the same spool, so it ends first. Until then, it puts everything there.
+      for (const { outlet } of outdated) outlet.abort();
+      await Promise.all(outdated.map(({ outlet }) => outlet.flush().then(outlet.close)));
+      for (const { project } of outdated) projects.delete(project.name);
+      addNew();
+      await removeOtherSpools(new Set(wanted.map(({ id }) => id)));
+    },
+    flush: async () => void (await Promise.all(outlets().map((outlet) => outlet.flush()))),
+    abort() {
+      for (const outlet of outlets()) outlet.abort();
+    },
+    close: async () => void (await Promise.all(outlets().map((outlet) => outlet.close()))),
+  };
+}
+
+/** @param owner names its routes in logs and metrics @throws BlixardError CONFIG_INVALID */
+function openOutlet(
+  owner: string,
+  destinations: Destinations,
+  options: RoutesOptions,
+  spool: SpoolOptions | undefined,
+) {
+  const cells = new Set<CounterCell>();
+  const routes = otlpSignals.flatMap((signal) => {
+    const created = createRoutes(signal, destinations[signal], {
+      ...options,
+      spool,
+      // The state of a destination pages the site's operators, and one bad request of a guest would change it.
+      selfMetrics: createInertMetrics(),
+      logger: () => options.stderrLogger,
+      owner,
+      onExported(destination, items, errorType) {
+        const where = { "blixard.telemetry.destination": destination.display, "blixard.telemetry.signal": signal };
+        const failure = errorType === undefined ? {} : { "error.type": errorType };
+        const cell = options.selfMetrics.bind(telemetryForwarded, { ...where, ...failure });
+        cells.add(cell);
+        cell.add(items);
+      },
+    });
+    void created.spool?.tidy();
+    return created.routes.map(({ route, destination: { requestLimits } }) => {
+      route.start();
+      return { signal, route, forwarder: createForwarder({ signal, sender: route.sender, requestLimits }) };
+    });
+  });
+  return {
+    forward(signal: GuestSignal, request: EncodedRequest & { readonly owner: string }): void {
+      for (const each of routes) if (each.signal === signal) each.forwarder.enqueue(request);
+    },
+    async flush(): Promise<void> {
+      for (const { route } of routes) route.sender.hurry();
+      await Promise.all(routes.flatMap(({ route, forwarder }) => [forwarder.flush(), route.stopReplay()]));
+    },
+    abort(): void {
+      for (const { route } of routes) route.sender.abort();
+    },
+    close: async (): Promise<void> => {
+      await Promise.all(routes.map(({ route }) => route.close()));
+      for (const cell of cells) cell.remove();
+    },
+  };
+}

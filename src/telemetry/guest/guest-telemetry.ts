@@ -1,0 +1,52 @@
+/**
+ * The telemetry that comes out of guests: what their programs send, their system's figures, and their journals.
+ *
+ * `guest-port.ts` is its interface for the agent and the API. Each machine has an inlet (`guest-inlet.ts`), which hands
+ * stamped requests to the store of traces and to the routes. Everything that a guest sends is untrusted, and must never
+ * cost another VM or the node's own telemetry anything.
+ */
+import { createTurnQueue, createTurns } from "#base/turns.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
+import type { GuestTelemetry } from "../guest-port.ts";
+import type { GuestOptions } from "../telemetry-options.ts";
+import { createRandomIds } from "../tracing/random-ids.ts";
+import { type InletEnvironment, openGuestInlet } from "./guest-inlet.ts";
+import { createGuestRoutes, type GuestRoutes, type GuestRoutesOptions } from "./guest-routes.ts";
+import { createGuestTraces, type GuestTraces } from "./guest-traces.ts";
+
+export interface GuestTelemetryRuntime extends GuestTelemetry {
+  readonly routes: GuestRoutes;
+  readonly traces: GuestTraces;
+}
+
+export interface GuestTelemetryOptions extends GuestRoutesOptions, Pick<InletEnvironment, "nodeId" | "resource"> {
+  readonly limits?: GuestOptions | undefined;
+}
+
+/** @throws BlixardError CONFIG_INVALID */
+export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelemetryRuntime {
+  const { clock, nodeId, resource, scope } = options;
+  const limits = options.limits ?? telemetryDefaults.guests;
+  const routes = createGuestRoutes(options);
+  const traces = createGuestTraces(createTurns(clock));
+  const ids = createRandomIds();
+  const environment: InletEnvironment = {
+    ...limits,
+    nodeId,
+    resource,
+    scope,
+    routes,
+    traces,
+    turns: createTurnQueue(clock),
+    newSpanId: () => ids.generateSpanId(),
+    clock,
+    metrics: options.selfMetrics,
+    logger: options.stderrLogger,
+  };
+  return {
+    bytesPerSecond: limits.bytesPerSecond,
+    routes,
+    traces,
+    open: (source) => openGuestInlet(environment, source),
+  };
+}

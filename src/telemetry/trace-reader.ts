@@ -1,0 +1,45 @@
+/** The spans that this node has in memory: those in the recorder, and those of its guests. */
+import { CLIENT_SERVICE_NAME, type RecordedSpan } from "#model/telemetry/recorded-span.ts";
+import { createTraceSearch, type TraceQuery, type TraceSummary } from "#model/telemetry/trace-search.ts";
+import type { GuestTraces } from "./guest/guest-traces.ts";
+import type { SpanRecorder } from "./recorder/recorder.ts";
+
+export interface TraceReader extends Pick<SpanRecorder, "trace" | "ingest"> {
+  readonly guestTrace: GuestTraces["read"];
+  search(query: TraceQuery): Promise<readonly TraceSummary[]>;
+}
+
+export function createTraceReader(recorder: SpanRecorder, guests: GuestTraces): TraceReader {
+  return {
+    trace: (traceId) => recorder.trace(traceId),
+    ingest: (spans, source) => recorder.ingest(spans, source),
+    guestTrace: (traceId, projects) => guests.read(traceId, projects),
+    async search(query) {
+      const search = createTraceSearch(query);
+      for (const span of recorder.spans()) {
+        const summary = summaryOf(span);
+        // Clients can name any project in their spans.
+        if (summary.project !== "" && summary.service !== CLIENT_SERVICE_NAME) search.add(summary);
+      }
+      await guests.search(query, search);
+      return search.results();
+    },
+  };
+}
+
+function summaryOf({ traceId, name, resource, attributes, status, ...span }: RecordedSpan): TraceSummary {
+  const textOf = (key: string): string => String(attributes[key] ?? "");
+  return {
+    traceId,
+    name,
+    service: resource.attributes["service.name"],
+    project: textOf("blixard.project.name"),
+    vmId: textOf("blixard.vm.id"),
+    vmName: textOf("blixard.vm.name"),
+    startTimeMs: Number(span.startUnixNano) / 1e6,
+    endTimeMs: Number(span.endUnixNano) / 1e6,
+    spans: 1,
+    isFailed: status.code === "error",
+    isOfApplication: false,
+  };
+}
