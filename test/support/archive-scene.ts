@@ -5,10 +5,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import type { Archive, ArchiveCall, WriteRequest } from "#backup/archive.ts";
+import { createDirectArchive, openTargetStore } from "#backup/direct-archive.ts";
 import { CHUNK_BYTES } from "#backup/format/manifest.ts";
+import type { ObjectStore } from "#backup/stores/object-store.ts";
+import type { Clock } from "#base/clock.ts";
 import { Secret } from "#base/secret.ts";
-import type { BackupDescription, BackupSummary, TargetAccess } from "#model/backup/archive.ts";
+import type { BackupDescription, BackupSummary, TargetAccess, TargetLocation } from "#model/backup/archive.ts";
 import type { DiskReading } from "#runtime/disk-backups.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 
 export const call: ArchiveCall = { signal: new AbortController().signal };
 
@@ -100,4 +104,49 @@ export async function filesIn(folder: string): Promise<readonly string[]> {
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name))
     .toSorted();
+}
+
+export interface StoreRequest {
+  readonly method: "get" | "sizeOf" | "put" | "delete" | "list";
+  readonly key: string;
+}
+
+/** Stands between a job and its target. `proceed` passes the request on. */
+export type Intercept = (request: StoreRequest, proceed: () => Promise<unknown>) => Promise<unknown>;
+
+/** An archive in this process, whose requests a test can delay, drop or answer. */
+export function interceptedArchive(
+  intercept: Intercept,
+  { clock = createSystemClock({ keepsAlive: true }), isRemote }: { clock?: Clock; isRemote?: boolean } = {},
+): Archive {
+  async function openStore(location: TargetLocation): Promise<ObjectStore> {
+    const store = await openTargetStore(location);
+    const pass = <T>(method: StoreRequest["method"], key: string, proceed: () => Promise<T>): Promise<T> =>
+      intercept({ method, key }, proceed) as Promise<T>;
+    return {
+      ...store,
+      isRemote: isRemote ?? store.isRemote,
+      get: (key, signal) => pass("get", key, () => store.get(key, signal)),
+      sizeOf: (key, signal) => pass("sizeOf", key, () => store.sizeOf(key, signal)),
+      put: (key, data, signal) => pass("put", key, () => store.put(key, data, signal)),
+      delete: (key, signal) => pass("delete", key, () => store.delete(key, signal)),
+      list: (key, cursor, signal) => pass("list", key, () => store.list(key, cursor, signal)),
+    };
+  }
+  return createDirectArchive({ clock, openStore });
+}
+
+/** Holds the first request with this method and beginning of its key, until `release`. */
+export function holdAt(method: StoreRequest["method"], prefix: string) {
+  const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  let hasHeld = false;
+  const intercept: Intercept = async (request, proceed) => {
+    if (!hasHeld && request.method === method && request.key.startsWith(prefix)) {
+      hasHeld = true;
+      reached.resolve();
+      await released.promise;
+    }
+    return proceed();
+  };
+  return { intercept, reached: reached.promise, release: released.resolve };
 }

@@ -1,0 +1,65 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { planRetention, type RetainedBackup, type Retention } from "./plan-retention.ts";
+
+const NONE: Retention = { last: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 };
+const at = (id: string, verified?: RetainedBackup["verified"]): RetainedBackup => ({
+  id,
+  timeMs: Date.parse(`2026-${id}Z`),
+  verified,
+});
+
+function kept(backups: readonly RetainedBackup[], rules: Partial<Retention>, timeZone?: string): readonly string[] {
+  const { keep, remove } = planRetention(backups, { ...NONE, ...rules }, timeZone);
+  assert.deepEqual([...keep.map(({ id }) => id), ...remove].toSorted(), backups.map(({ id }) => id).toSorted());
+  return keep.map(({ id }) => id);
+}
+
+describe("retention", () => {
+  // 1 March 2026 is a Sunday.
+  const times = [
+    "01-10T03:00",
+    "02-27T03:00",
+    "03-01T03:00",
+    "03-01T23:30",
+    "03-02T03:00",
+    "03-02T03:30",
+    "03-03T03:00",
+  ];
+  const backups = times.map((time) => at(time));
+
+  it("keeps everything without a rule", () => assert.deepEqual(kept(backups, {}), times.toReversed()));
+
+  it("keeps the newest backup of each period that has one", () => {
+    assert.deepEqual(kept(backups, { last: 3 }), ["03-03T03:00", "03-02T03:30", "03-02T03:00"]);
+    assert.deepEqual(kept(backups, { hourly: 3 }), ["03-03T03:00", "03-02T03:30", "03-01T23:30"]);
+    assert.deepEqual(kept(backups, { daily: 4 }), ["03-03T03:00", "03-02T03:30", "03-01T23:30", "02-27T03:00"]);
+    assert.deepEqual(kept(backups, { weekly: 3 }), ["03-03T03:00", "03-01T23:30", "01-10T03:00"]);
+    assert.deepEqual(kept(backups, { monthly: 2 }), ["03-03T03:00", "02-27T03:00"]);
+  });
+
+  it("keeps what any rule keeps, and says why", () => {
+    assert.deepEqual(planRetention(backups, { ...NONE, last: 1, monthly: 2 }).keep, [
+      { id: "03-03T03:00", reasons: ["last", "monthly", "last good"] },
+      { id: "02-27T03:00", reasons: ["monthly"] },
+    ]);
+  });
+
+  it("counts days in the time zone of the policy", () => {
+    assert.deepEqual(kept(backups, { daily: 3 }, "Europe/Berlin"), ["03-03T03:00", "03-02T03:30", "03-01T03:00"]);
+  });
+
+  it("never lets backups that failed their test push out a good one", () => {
+    const tested = [
+      at("03-01T03:00", "passed"),
+      at("03-02T03:00"),
+      at("03-03T03:00", "failed"),
+      at("03-04T03:00", "failed"),
+    ];
+    assert.deepEqual(kept(tested, { last: 1 }), ["03-04T03:00", "03-02T03:00", "03-01T03:00"]);
+  });
+
+  it("removes nothing if all have failed their test", () => {
+    assert.equal(kept([at("03-03T03:00", "failed"), at("03-04T03:00", "failed")], { last: 1 }).length, 2);
+  });
+});
