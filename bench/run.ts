@@ -4,6 +4,7 @@
  */
 import { benchApiThroughput } from "./api-throughput.ts";
 import { benchApply } from "./apply.ts";
+import { benchBackups } from "./backups.ts";
 import { benchCollectorOutage } from "./collector-outage.ts";
 import { benchConsoleFlood } from "./console-flood.ts";
 import { benchCreateVms } from "./create-vms.ts";
@@ -35,6 +36,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   templates: benchTemplates,
   "template-network": benchTemplateNetwork,
   "freed-memory": benchFreedMemory,
+  backups: benchBackups,
   failover: benchFailover,
   "create-vms": benchCreateVms,
   "large-cluster": benchLargeCluster,

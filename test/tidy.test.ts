@@ -31,7 +31,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   kinds: ["model", "gen/api"],
   trace: ["model"],
   process: ["model"],
-  nbd: [],
+  nbd: ["model"],
   config: ["model"],
   telemetry: ["model", "trace", "config/proxy.ts", "gen/telemetry", "gen/otlp"],
   wire: ["model", "gen/api", "gen/store"],

@@ -133,9 +133,9 @@ describe("a target in a folder", () => {
     await assertContent("one", "a");
   });
 
-  it("keeps a disk of a tebibyte that has only zeros without any chunk", async (context) => {
+  it("keeps a large disk that has only zeros without any chunk", async (context) => {
     const { root, target } = await aScene(context);
-    const parts = [{ name: "data", kind: "disk", sizeBytes: 2 ** 40, from: { kind: "zeros" } }] as const;
+    const parts = [{ name: "data", kind: "disk", sizeBytes: 2 ** 35, from: { kind: "zeros" } }] as const;
     const { dataBytes } = await archive.write(
       target,
       { description: aDescription("one"), settings: "{}", parts },

@@ -71,7 +71,7 @@ describe("a backup", () => {
       const before = await written();
       await using reading = await read(runtime, request, id);
       const after = await written();
-      await waitFor("the guest to write more", async () => (await written()) > after + 5);
+      await waitFor("the guest to write more", async () => (await written()) > after + 3);
       assert.deepEqual(
         (await machine.usage()).disks.map(({ name }) => name),
         ["root", "data"],
@@ -80,7 +80,7 @@ describe("a backup", () => {
       const [root, data] = [await partOf(id, "root"), await partOf(id, "data")];
       assert.ok([0, 1].includes(numberOn(root) - numberOn(data)), "both disks are of one moment");
       assert.ok(
-        numberOn(data) >= before && numberOn(data) <= after + 3,
+        numberOn(data) >= before && numberOn(data) <= after + 2,
         `${numberOn(data)} is near ${before} and ${after}`,
       );
       assert.ok(

@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
 import type { BackupSummary, PartDestination } from "#model/backup/archive.ts";
-import { ALLOCATION, hasData } from "#nbd/nbd-client.ts";
+import { ALLOCATION } from "#nbd/nbd-client.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { BackupList, RestoreRequest } from "../archive.ts";
@@ -81,9 +81,9 @@ async function restorePart(job: Job, part: ManifestPart, to: PartDestination["to
       return restoreFile(job, part, to.path);
     case "nbd": {
       using disk = await openDisk(to, { sizeBytes: part.sizeBytes, contexts: [ALLOCATION] }, job);
-      const hadData = to.hasContent ? await disk.findChunks(ALLOCATION, hasData) : () => false;
+      const hadData = to.hasContent ? await disk.findData() : undefined;
       await readChunks(job, part, async ({ index, offset, length }, content, isZeros) => {
-        const isEqual = hadData(index) ? content.equals(await disk.read(offset, length)) : isZeros;
+        const isEqual = hadData?.[index] === 1 ? content.equals(await disk.read(offset, length)) : isZeros;
         if (!isEqual) await (isZeros ? disk.writeZeros(offset, length) : disk.write(offset, content));
       });
       await disk.flush();

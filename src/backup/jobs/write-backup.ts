@@ -8,7 +8,7 @@ import { open } from "node:fs/promises";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { BackupSummary, ChangeHint, PartSource } from "#model/backup/archive.ts";
-import { ALLOCATION, bitmapContext, hasData, isDirty } from "#nbd/nbd-client.ts";
+import { ALLOCATION, bitmapContext } from "#nbd/nbd-client.ts";
 import type { WriteRequest } from "../archive.ts";
 import {
   type ChunkPlace,
@@ -193,9 +193,13 @@ async function openPart(
       const contexts = changes === undefined ? [ALLOCATION] : [ALLOCATION, changes];
       const disk = opening.use(await openDisk(from, { sizeBytes, contexts }, job));
       // A trim marks all free space as changed, so ranges without data are not read.
-      const mayHaveData = await disk.findChunks(ALLOCATION, hasData);
-      const isChanged = changes === undefined ? () => true : await disk.findChunks(changes, isDirty);
-      return opened({ mayHaveData, isUnchanged: (index) => !isChanged(index), read: disk.read });
+      const data = await disk.findData();
+      const changed = changes === undefined ? undefined : await disk.findChanges(changes);
+      return opened({
+        mayHaveData: (index) => data[index] === 1,
+        isUnchanged: (index) => changed?.[index] === 0,
+        read: disk.read,
+      });
     }
   }
 }

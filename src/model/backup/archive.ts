@@ -71,12 +71,19 @@ export interface NbdAddress {
   readonly exportName: string;
 }
 
+export interface NbdSource extends NbdAddress {
+  /** Marks what has changed since `ChangeHint.since`. */
+  readonly bitmap?: string | undefined;
+  /**
+   * Another export, with what the guest has overwritten or freed since the moment. Its ranges with data count as those of
+   * the disk, because QEMU 7.2 reports the ranges that the disk has now (`findings/qemu-snapshot-access-live-holes.sh`).
+   */
+  readonly overwrittenExportName?: string | undefined;
+}
+
 export interface PartSource extends BackupPart {
   readonly from:
-    | ({
-        readonly kind: "nbd";
-        /** Marks what has changed since `ChangeHint.since`. */ readonly bitmap?: string | undefined;
-      } & NbdAddress)
+    | ({ readonly kind: "nbd" } & NbdSource)
     | {
         readonly kind: "file";
         readonly path: string;

@@ -5,7 +5,7 @@ import { BlixardError } from "#base/errors.ts";
 import { repeatUntilStopped, succeeds } from "#base/waiting.ts";
 import type { DiskBackups, DiskReading } from "../disk-backups.ts";
 import type { VmQueues } from "../vm-queues.ts";
-import { convertToQcow2 } from "./backup/export-disk.ts";
+import { copyToQcow2 } from "./backup/export-disk.ts";
 import { gaveWayTo, type HeldDisks } from "./backup/held-disks.ts";
 import type { MachineBackups } from "./backup/machine-backups.ts";
 import { beginRestore, discardRestore } from "./backup/restore-disks.ts";
@@ -133,7 +133,7 @@ function toReading(held: HeldDisks, use: Use, files: VmFiles, clock: Clock): Dis
 
   /** QEMU reports a scratch file that got no space only as an invalid read. */
   async function explain(error: unknown): Promise<unknown> {
-    const isOfDisks = error instanceof BlixardError && ["BACKUP_INTERRUPTED", "TOOL_FAILED"].includes(error.code);
+    const isOfDisks = error instanceof BlixardError && ["BACKUP_INTERRUPTED", "HYPERVISOR_FAILED"].includes(error.code);
     if (error instanceof BlixardError && !isOfDisks) return error;
     return use.reason ?? held.lost() ?? (await lackOfSpace()) ?? error;
   }
@@ -146,13 +146,14 @@ function toReading(held: HeldDisks, use: Use, files: VmFiles, clock: Clock): Dis
     commit,
     explain,
     async exportDisk(name, signal) {
-      const from = parts.find((part) => part.name === name)?.from;
-      if (from?.kind !== "nbd") {
+      const disk = parts.find((part) => part.name === name);
+      if (disk?.from.kind !== "nbd") {
         const names = parts.filter(({ kind }) => kind === "disk").map((part) => part.name);
         const hint = names.length === 0 ? "It has no disks." : `Its disks are: ${names.join(", ")}.`;
         throw new BlixardError("INVALID_ARGUMENT", `the VM has no disk ${JSON.stringify(name)}`, { hint });
       }
-      return convertToQcow2(files, { ...from, name }, signal).catch(async (error: unknown) => {
+      return copyToQcow2(files, disk, disk.from, signal).catch(async (error: unknown) => {
+        signal.throwIfAborted();
         throw await explain(error);
       });
     },

@@ -1,51 +1,73 @@
-/** Converts one disk of a reading to a qcow2 file that needs no other file. */
-import { once } from "node:events";
+/**
+ * Copies one disk of a reading to a qcow2 file that needs no other file. `qemu-img convert` cannot do it, because it would
+ * rely on the ranges of the reading alone (see `NbdSource`).
+ */
 import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
-import { Socket } from "node:net";
+import { connect } from "node:net";
 import { join } from "node:path";
-import type { NbdAddress } from "#model/backup/archive.ts";
-import { findTool, toolEnvironment } from "#process/find-tool.ts";
-import { runCommandOrThrow } from "#process/tool-failure.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import type { BackupPart, NbdSource } from "#model/backup/archive.ts";
+import { findDataBlocks } from "#nbd/find-blocks.ts";
+import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
+import { findTool } from "#process/find-tool.ts";
 import type { ExportedDisk } from "../../disk-backups.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
-import { createScratchFile, SCRATCH_FOLDER } from "./scratch-space.ts";
+import { diskFileName, ensureDisks } from "../disks/vm-disks.ts";
+import { serveDisks } from "./disk-server.ts";
+import { SCRATCH_FOLDER } from "./scratch-space.ts";
 
-const TIMEOUT_MS = 24 * 3_600_000;
-const PIECE_BYTES = 2 ** 20;
+const BLOCK_BYTES = 2 ** 20;
+const CONCURRENT_BLOCKS = 4;
+const EMPTY_CLUSTER = Buffer.alloc(2 ** 16);
 
-export async function convertToQcow2(
-  { vmId, directory, host: { confinement, tools } }: VmFiles,
-  { name, socketPath, exportName }: NbdAddress & { readonly name: string },
+export async function copyToQcow2(
+  files: VmFiles,
+  { name, sizeBytes }: BackupPart,
+  from: NbdSource,
   signal: AbortSignal,
 ): Promise<ExportedDisk> {
-  const fileName = `export-${name}.qcow2`;
-  await createScratchFile({ directory: directory.guest, user: confinement.userOf(vmId) }, fileName, 0);
-  using cleanUp = new DisposableStack();
-  // Paused, because the server's greeting is for qemu-img.
-  const connection = cleanUp.adopt(new Socket().pause(), (socket) => void socket.destroy());
-  await once(connection.connect(socketPath), "connect");
-  const program = findTool("qemu-img", tools);
-  const source = { driver: "raw", file: { driver: "nbd", server: { type: "fd", str: "3" }, export: exportName } };
-  const [command = "", ...args] = [
-    ...confinement.wrapperFor(vmId, { needsHostNetwork: false }),
-    ...[program, "convert", "-O", "qcow2", `json:${JSON.stringify(source)}`, join(SCRATCH_FOLDER, fileName)],
-  ];
-  const environment = toolEnvironment(program, tools);
-  await runCommandOrThrow({
-    command,
-    args,
-    environment,
-    cwd: directory.guest,
-    extra: [connection],
-    timeoutMs: TIMEOUT_MS,
+  const { vmId, directory, host } = files;
+  const folder = join(directory.guest, SCRATCH_FOLDER);
+  await ensureDisks({
+    dir: folder,
+    image: { disk: undefined },
+    rootSizeBytes: 0,
+    isRootPersistent: false,
+    disks: [{ name, sizeBytes, kind: "persistent" }],
+    areMade: false,
+    user: host.confinement.userOf(vmId),
+    findQemuImg: () => findTool("qemu-img", host.tools),
     signal,
   });
-  const path = join(directory.guest, SCRATCH_FOLDER, fileName);
-  const { size } = await stat(path);
+  {
+    await using server = await serveDisks(files, { folder, names: [name], base: undefined, isWritable: true });
+    const to = server.addressOf(name);
+    using source = await connectNbd(connect({ path: from.socketPath, signal }), from.exportName, [ALLOCATION]);
+    using copy = await connectNbd(connect({ path: to.socketPath, signal }), to.exportName);
+    const hasData = await findDataBlocks(source, from, BLOCK_BYTES);
+    const blocks = hasData.keys().filter((block) => hasData[block] === 1);
+    await forEachConcurrently(blocks, CONCURRENT_BLOCKS, async (block) => {
+      const offset = block * BLOCK_BYTES;
+      await writeWithoutZeros(copy, offset, await source.read(offset, Math.min(BLOCK_BYTES, sizeBytes - offset)));
+    });
+    await copy.flush();
+  }
+  const path = join(folder, diskFileName(name));
   // The file is opened when it is first read, so that a caller who never reads leaves nothing open.
   async function* read(): AsyncGenerator<Uint8Array> {
-    yield* createReadStream(path, { highWaterMark: PIECE_BYTES, end: size - 1, signal });
+    yield* createReadStream(path, { highWaterMark: BLOCK_BYTES, signal });
   }
-  return { sizeBytes: size, data: read() };
+  return { sizeBytes: (await stat(path)).size, data: read() };
+}
+
+async function writeWithoutZeros(copy: NbdClient, offset: number, data: Buffer): Promise<void> {
+  let start = 0;
+  for (let at = 0; start < data.length; at += EMPTY_CLUSTER.length) {
+    // After the end, it is empty.
+    const cluster = data.subarray(at, at + EMPTY_CLUSTER.length);
+    if (!cluster.equals(EMPTY_CLUSTER.subarray(0, cluster.length))) continue;
+    if (at > start) await copy.write(offset + start, data.subarray(start, at));
+    start = at + EMPTY_CLUSTER.length;
+  }
 }

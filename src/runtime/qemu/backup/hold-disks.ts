@@ -2,8 +2,8 @@
  * Holds the disks of a running guest at one moment. Before the guest overwrites something, QEMU copies it to a scratch
  * file. If that fails, the view breaks and the guest's write succeeds.
  *
- *   device ─► filter (copy-before-write) ─► what the device had: the disk, or a mirror above it
- *               ▲  └─► scratch file
+ *   device ─► filter (copy-before-write) ─► source ─► what the device had: the disk, or a mirror above it
+ *               ▲  └─► scratch file ◄─ export
  *   export ─► view (snapshot-access)
  *
  * All state is in QEMU, and is found by its names. So `releaseDisks` also removes what an earlier daemon left.
@@ -12,6 +12,7 @@ import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
+import type { NbdSource } from "#model/backup/archive.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { type BlockTree, query } from "../monitor/qmp-query.ts";
 import { backupFilterNode } from "../plan/qemu-arguments.ts";
@@ -31,10 +32,11 @@ export interface HeldDisk extends RunningDisk {
 }
 
 const scratchNode = (node: string): string => `${node}-scratch`;
+/** Passes everything on. QEMU needs the node directly below the filter to stay, and a mirror may end at any time. */
+const sourceNode = (node: string): string => `${node}-source`;
 const viewNode = (node: string): string => `${node}-view`;
-const exportId = (node: string): string => `backup-${node}`;
 /** After this, the view breaks, and the guest's write goes on. */
-const COPY_TIMEOUT_SECONDS = 10;
+const COPY_TIMEOUT_SECONDS = 20;
 const EXPORT_POLL_MS = 5;
 const EXPORT_POLLS = 2_000;
 
@@ -58,9 +60,15 @@ export async function prepareDisks(
     const file = { driver: "file", filename: join(SCRATCH_FOLDER, node), cache: { "no-flush": true } };
     await execute("blockdev-add", { ...file, "node-name": scratchNode(node), discard: "unmap" });
     await execute("blockdev-add", {
+      driver: "raw",
+      "node-name": sourceNode(node),
+      file: top["node-name"],
+      discard: "unmap",
+    });
+    await execute("blockdev-add", {
       driver: "copy-before-write",
       "node-name": backupFilterNode(node),
-      file: top["node-name"],
+      file: sourceNode(node),
       target: scratchNode(node),
       discard: "unmap",
       "on-cbw-error": "break-snapshot",
@@ -88,7 +96,7 @@ export async function exportDisk(
   node: string,
   name: string,
   bitmap: string | undefined,
-): Promise<void> {
+): Promise<Omit<NbdSource, "socketPath">> {
   await execute("blockdev-add", {
     driver: "snapshot-access",
     "node-name": viewNode(node),
@@ -96,11 +104,19 @@ export async function exportDisk(
   });
   await execute("block-export-add", {
     type: "nbd",
-    id: exportId(node),
+    id: viewNode(node),
     "node-name": viewNode(node),
     name,
     ...(bitmap === undefined ? {} : { bitmaps: [{ node, name: bitmap }] }),
   });
+  const overwrittenExportName = `${name}/overwritten`;
+  await execute("block-export-add", {
+    type: "nbd",
+    id: scratchNode(node),
+    "node-name": scratchNode(node),
+    name: overwrittenExportName,
+  });
+  return { exportName: name, bitmap, overwrittenExportName };
 }
 
 /** Undoes as much as was done. Readers lose their connections. */
@@ -110,13 +126,14 @@ export async function releaseDisks(execute: Execute, disks: readonly RunningDisk
     if (names.includes(node)) await execute("blockdev-del", { "node-name": node });
   };
   for (const { node } of disks.filter((disk) => names.includes(scratchNode(disk.node)))) {
-    await removeExport(execute, exportId(node), clock);
+    for (const id of [viewNode(node), scratchNode(node)]) await removeExport(execute, id, clock);
     await remove(viewNode(node));
     // A mirror below the filter may have ended meanwhile.
     const top = (await query(execute, "query-blockstats")).find((each) => each["node-name"] === backupFilterNode(node));
     if (top !== undefined)
-      await execute("qom-set", { path: top.qdev, property: "drive", value: top.parent?.["node-name"] });
+      await execute("qom-set", { path: top.qdev, property: "drive", value: top.parent?.parent?.["node-name"] });
     await remove(backupFilterNode(node));
+    await remove(sourceNode(node));
     await remove(scratchNode(node));
   }
 }

@@ -150,10 +150,8 @@ async function begin(
   const parts: PartSource[] = [];
   for (const { name, node, sizeBytes } of disks) {
     // A reader of an earlier moment must not find this one.
-    const exportName = `${mark}-${name}`;
-    const bitmap = await changes?.settle(node);
-    await exportDisk(execute, node, exportName, bitmap);
-    parts.push({ name, kind: "disk", sizeBytes, from: { kind: "nbd", socketPath, exportName, bitmap } });
+    const exported = await exportDisk(execute, node, `${mark}-${name}`, await changes?.settle(node));
+    parts.push({ name, kind: "disk", sizeBytes, from: { kind: "nbd", socketPath, ...exported } });
   }
   parts.push(...(await copyFirmwareVariables(place.directory)));
   const opened = opening.move();

@@ -19,7 +19,7 @@ import { type QemuDisk, UEFI_VARIABLES } from "../plan/qemu-arguments.ts";
 export interface EnsureDisksOptions {
   /** Working directory of the hypervisor. */
   readonly dir: string;
-  readonly image: MaterializedImage;
+  readonly image: Pick<MaterializedImage, "disk">;
   /** Size of the copy of the image's disk. 0 or a smaller value: the size in the image. */
   readonly rootSizeBytes: number;
   readonly isRootPersistent: boolean;

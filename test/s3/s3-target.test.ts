@@ -1,0 +1,155 @@
+/**
+ * Backups to two real servers: SeaweedFS, and rclone, which accepts conditional writes but ignores their conditions. Both
+ * must be on the PATH: `micromamba create -n s3 -c conda-forge seaweedfs rclone`.
+ */
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
+import { openTargetStore } from "#backup/direct-archive.ts";
+import { useObjects } from "#backup/stores/target-objects.ts";
+import { createArchive } from "#backup/worker-archive.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { Secret } from "#base/secret.ts";
+import { succeeds } from "#base/waiting.ts";
+import type { TargetAccess, TargetLocation } from "#model/backup/archive.ts";
+import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { archive, prepareScene, testArchiveContract } from "#test/support/archive-contract.ts";
+import { runFaults } from "#test/support/archive-faults.ts";
+import { call, holdAt, interceptedArchive, KEY_TEXT, keyOf } from "#test/support/archive-scene.ts";
+import { freePort } from "#test/support/free-port.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+const BUCKET = "backups";
+const CREDENTIALS = { accessKeyId: "test-key", secretAccessKey: "test-secret" };
+const clock = createSystemClock({ keepsAlive: true });
+
+const servers: Record<string, (directory: string, port: number) => Promise<readonly string[]>> = {
+  async SeaweedFS(directory, port) {
+    const credentials = [{ accessKey: CREDENTIALS.accessKeyId, secretKey: CREDENTIALS.secretAccessKey }];
+    await writeFile(
+      join(directory, "s3.json"),
+      JSON.stringify({ identities: [{ name: "test", credentials, actions: ["Admin"] }] }),
+    );
+    const ports = [`-s3.port=${port}`, "-s3.port.iceberg=0"];
+    for (const name of ["master.port", "volume.port", "filer.port"]) ports.push(`-${name}=${await freePort()}`);
+    for (const name of ["master", "volume", "filer", "s3"]) ports.push(`-${name}.port.grpc=${await freePort()}`);
+    const local = ["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false"];
+    return [
+      "weed",
+      "server",
+      "-dir=data",
+      "-s3",
+      "-s3.config=s3.json",
+      "-master.volumeSizeLimitMB=64",
+      "-volume.max=32",
+      ...local,
+      ...ports,
+    ];
+  },
+  rclone: async (_, port) => [
+    "rclone",
+    "serve",
+    "s3",
+    "data",
+    `--addr=127.0.0.1:${port}`,
+    `--auth-key=${CREDENTIALS.accessKeyId},${CREDENTIALS.secretAccessKey}`,
+  ],
+};
+
+for (const [name, commandOf] of Object.entries(servers)) {
+  describe(`a target on ${name}`, () => {
+    let directory: string;
+    let endpoint: string;
+    let server: ChildHandle;
+
+    function targetWith(more: Partial<Extract<TargetLocation, { kind: "s3" }>> = {}): TargetAccess {
+      const access = { ...CREDENTIALS, secretAccessKey: new Secret(CREDENTIALS.secretAccessKey) };
+      return {
+        location: { kind: "s3", endpoint, bucket: BUCKET, prefix: `team/${randomUUID()}`, ...access, ...more },
+        key: keyOf(KEY_TEXT),
+      };
+    }
+    const newTarget = async (): Promise<TargetAccess> => targetWith();
+
+    before(async () => {
+      directory = await mkdtemp(join(tmpdir(), "blixard-s3-"));
+      await mkdir(join(directory, "data"));
+      const port = await freePort();
+      endpoint = `http://127.0.0.1:${port}`;
+      const environment = { PATH: process.env["PATH"], HOME: directory };
+      server = await spawnProcess({
+        command: "/usr/bin/env",
+        args: await commandOf(directory, port),
+        cwd: directory,
+        environment,
+        parentDeathSignal: "KILL",
+      });
+      const client = new S3Client({
+        endpoint,
+        region: "us-east-1",
+        forcePathStyle: true,
+        credentials: CREDENTIALS,
+        maxAttempts: 1,
+      });
+      const ended = server.exited.then(() => assert.fail(`${name} has ended: ${server.stderrTail()}`));
+      await Promise.race([
+        ended,
+        waitFor(name, () => succeeds(client.send(new CreateBucketCommand({ Bucket: BUCKET })))),
+      ]);
+      client.destroy();
+    });
+    after(async () => {
+      server.kill("SIGKILL");
+      await server.exited;
+      await rm(directory, { recursive: true });
+    });
+
+    testArchiveContract(newTarget);
+
+    it("loses no listed backup through faults", (context) => runFaults(context, newTarget));
+
+    it("is used by the worker, also without a prefix", async (context) => {
+      const { write, assertContent } = await prepareScene(context, async () => targetWith({ prefix: "" }));
+      await write("one", "a 0 b", createArchive({ clock }));
+      await assertContent("one", "a 0 b");
+    });
+
+    it("lists more objects than one reply has", async () => {
+      using store = await openTargetStore(targetWith().location);
+      const objects = useObjects(store, clock, call.signal);
+      const names = Array.from({ length: 1_100 }, (_, index) => `object-${1_000 + index}`);
+      await forEachConcurrently(names, 8, (each) => objects.put(`many/${each}`, Buffer.alloc(0)));
+      assert.deepEqual((await objects.list("many")).map((object) => object.name).toSorted(), names);
+    });
+
+    it("says what is wrong with a secret, a bucket or an address", async () => {
+      const refused = { code: "BACKUP_TARGET_REFUSED" };
+      await assert.rejects(archive.prepare(targetWith({ secretAccessKey: new Secret("wrong") }), call), refused);
+      await assert.rejects(archive.list(targetWith({ bucket: "missing" }), call), {
+        ...refused,
+        hint: /^Create the bucket/,
+      });
+      await assert.rejects(
+        archive.prepare(targetWith({ endpoint: `http://127.0.0.1:${await freePort()}` }), call),
+        /cannot reach/,
+      );
+    });
+
+    // The last test, because it ends the server.
+    it("fails a backup if the server goes away halfway", async (context) => {
+      const { write } = await prepareScene(context, newTarget);
+      const hold = holdAt("put", "chunks/");
+      const writing = write("one", "a b", interceptedArchive(hold.intercept, { clock }));
+      await hold.reached;
+      server.kill("SIGKILL");
+      await server.ended;
+      hold.release();
+      await assert.rejects(writing, { code: "BACKUP_TARGET_UNAVAILABLE" });
+    });
+  });
+}
