@@ -9,8 +9,10 @@ import { promisify } from "node:util";
 import { createCodec } from "#backup/format/codec.ts";
 import { chunkKey } from "#backup/format/repository.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
+import { findTool } from "#process/find-tool.ts";
 import { createMachineBackups } from "#runtime/qemu/backup/machine-backups.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
+import { parseQemuVersion } from "#runtime/qemu/host/qemu-version.ts";
 import { FIRST_VERSION_WITH_DISK_THREAD } from "#runtime/qemu/monitor/nbd-server.ts";
 import { query } from "#runtime/qemu/monitor/qmp-query.ts";
 import { createQemuBackups } from "#runtime/qemu/qemu-backups.ts";
@@ -36,9 +38,13 @@ const run = promisify(execFile);
 const MEBIBYTE = 2 ** 20;
 const clock = createSystemClock();
 const image = {} as MaterializedImage;
+/** As a node starts it. */
+const version = parseQemuVersion((await run(findTool("qemu-system-x86_64", testTools), ["--version"])).stdout);
+const hasThread = Number.parseInt(version, 10) >= FIRST_VERSION_WITH_DISK_THREAD;
+const [threadArgs, thread] = hasThread ? [["-object", "iothread,id=disks"], ",iothread=disks"] : [[], ""];
 const DEVICES = {
-  block: { path: "data/virtio-backend", args: ["-device", "virtio-blk-pci,drive=disk0,id=data"] },
-  volume: { path: "data", args: ["-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=disk0,id=data"] },
+  block: { path: "data/virtio-backend", args: ["-device", `virtio-blk-pci,drive=disk0,id=data${thread}`] },
+  volume: { path: "data", args: ["-device", `virtio-scsi-pci${thread}`, "-device", "scsi-hd,drive=disk0,id=data"] },
 };
 
 interface SceneOptions {
@@ -60,7 +66,10 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
   await mkdir(directory, { recursive: true });
   await run("qemu-img", ["create", "-f", "qcow2", join(directory, "data"), "16M"]);
   const disk = ["-blockdev", "driver=qcow2,node-name=disk0,discard=unmap,file.driver=file,file.filename=data"];
-  const { execute } = await startBareQemu(context, { directory, args: [...disk, ...DEVICES[device].args, ...args] });
+  const { execute } = await startBareQemu(context, {
+    directory,
+    args: [...threadArgs, ...disk, ...DEVICES[device].args, ...args],
+  });
   const root = await temporaryFolder(context);
   const { target, folder } = await prepareScene(context, async () => folderTarget(root));
   const content = Buffer.alloc(16 * MEBIBYTE);
@@ -279,8 +288,9 @@ it("exports the disk of a running guest as it was, whatever the guest writes or 
 });
 
 it("leaves a guest alone that an older QEMU runs with an I/O thread", async (context) => {
-  const { execute, backUp, assertReleased } = await aScene(context, { args: ["-object", "iothread,id=unused"] });
-  const isOld = (await query(execute, "query-version")).qemu.major < FIRST_VERSION_WITH_DISK_THREAD;
-  await (isOld ? assert.rejects(backUp("one"), { code: "VM_STATE_CONFLICT", hint: /^Restart the VM/ }) : backUp("one"));
+  const { backUp, assertReleased } = await aScene(context, { args: ["-object", "iothread,id=unused"] });
+  await (!hasThread
+    ? assert.rejects(backUp("one"), { code: "VM_STATE_CONFLICT", hint: /^Restart the VM/ })
+    : backUp("one"));
   await assertReleased();
 });

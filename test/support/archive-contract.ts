@@ -108,7 +108,9 @@ export function testArchiveContract(newTarget: NewTarget): void {
     const released = Promise.withResolvers<void>();
     const reached = Promise.withResolvers<void>();
     const pruning = interceptedArchive(async ({ method }, proceed) => {
-      if (method === "delete") await Promise.all([reached.resolve(), released.promise]);
+      if (method !== "delete") return proceed();
+      reached.resolve();
+      await released.promise;
       return proceed();
     }).prune(target, call);
     await reached.promise;

@@ -11,7 +11,7 @@ import { UEFI_VARIABLES } from "../plan/qemu-arguments.ts";
 export const SCRATCH_FOLDER = "backup";
 export const UEFI_PART = "firmware/uefi-variables";
 
-const MAXIMUM_RESERVE_BYTES = 2 ** 31;
+const MAXIMUM_RESERVE_BYTES = 2 ** 30;
 const RESERVE_SHARE = 0.05;
 
 export async function makeScratchFolder(directory: string): Promise<void> {
