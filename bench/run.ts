@@ -9,6 +9,7 @@ import { benchCollectorOutage } from "./collector-outage.ts";
 import { benchConsoleFlood } from "./console-flood.ts";
 import { benchCreateVms } from "./create-vms.ts";
 import { benchDaemonMemory } from "./daemon-memory.ts";
+import { benchDiskCopies } from "./disk-copies.ts";
 import { benchFailover } from "./failover.ts";
 import { benchForwardSpans } from "./forward-spans.ts";
 import { benchFreedMemory } from "./freed-memory.ts";
@@ -38,6 +39,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   "freed-memory": benchFreedMemory,
   backups: benchBackups,
   failover: benchFailover,
+  "disk-copies": benchDiskCopies,
   "create-vms": benchCreateVms,
   "large-cluster": benchLargeCluster,
   "private-networks": benchPrivateNetworks,

@@ -15,7 +15,13 @@ import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
 import { backoffMs, pause, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
-import type { GuestState, Machine, Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
+import {
+  COPY_CHANNEL,
+  type GuestState,
+  type Machine,
+  type Runtime,
+  type RuntimeCapabilities,
+} from "#runtime/runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { createAssignedVms } from "./assigned-vms.ts";
@@ -32,6 +38,7 @@ import { createStatusReporter } from "./node/status-reporter.ts";
 import { readHostTotals } from "./usage/host-totals.ts";
 import { createUsageRecorder, type UsageRecorder } from "./usage/usage-recorder.ts";
 import { runGuestCommand } from "./vm/guest-command.ts";
+import { keepsCopy } from "./state/plan-vm-step.ts";
 import type { VmEnvironment } from "./vm/vm-environment.ts";
 import { changeVmSnapshots } from "./vm/vm-snapshots.ts";
 import type { VmSupervisor } from "./vm/vm-supervisor.ts";
@@ -264,30 +271,36 @@ export function createAgent(options: AgentOptions): Agent {
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),
     async openChannel(vmId, fromNodeId, channel) {
       const { assignment, machine } = requireVm(vmId);
-      const copy = assignment === undefined ? undefined : diskCopyOfKeeper(assignment);
-      if (copy?.fromNodeId === fromNodeId) return runtime.openCopy(vmId, channel);
-      if (machine !== undefined && assignment?.migration?.fromNodeId === fromNodeId && isReceiver(assignment)) {
+      const sender =
+        assignment && keepsCopy(assignment) ? (diskCopyOfKeeper(assignment) ?? assignment.migration) : undefined;
+      if (channel === COPY_CHANNEL && sender?.fromNodeId === fromNodeId) return runtime.openCopy(vmId);
+      if (
+        channel !== COPY_CHANNEL &&
+        machine !== undefined &&
+        assignment?.migration?.fromNodeId === fromNodeId &&
+        isReceiver(assignment)
+      ) {
         return machine.migration.openArrival(channel);
       }
       throw new BlixardError("VM_NOT_ON_NODE", `node ${registration.id} does not expect VM ${vmId} from ${fromNodeId}`);
     },
     listSnapshots: async (vmId) => requireVm(vmId).readSnapshots(),
     async changeSnapshots(vmId, change) {
-      const { assignment, readSnapshots } = requireVm(vmId);
-      if (assignment === undefined) throw notHere(vmId);
+      const { assignment, readSnapshots, copier } = requireVm(vmId);
+      if (assignment === undefined || diskCopyOfKeeper(assignment) !== undefined) throw notHere(vmId);
       try {
-        return await changeVmSnapshots(environment, assignment, change);
+        return await changeVmSnapshots(environment, copier, assignment, change);
       } finally {
         await succeeds(readSnapshots());
       }
     },
     async saveGuest(vmId, signal) {
       requireMachine(vmId);
-      const { withoutDiskCopy, guestSignals } = requireVm(vmId);
+      const { copier, guestSignals } = requireVm(vmId);
       const reason = "a template was made from the VM";
       const save = () => guestSignals.whileHalted(reason, telemetry.tracing.active(), () => runtime.save(vmId, signal));
       const { hasSentTelemetry } = guestSignals;
-      return Object.assign(await withoutDiskCopy(reason, save), { hasSentTelemetry });
+      return Object.assign(await copier.without(reason, save), { hasSentTelemetry });
     },
   };
 }

@@ -6,9 +6,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Moment } from "#base/clock.ts";
 import type { VmAssignment, VmMigration, VmPlacement } from "#model/vm/vm.ts";
-import { endAssignments, endMigration, type MigrationEnd } from "#model/vm/vm-migration.ts";
+import { changeDiskCopy, completeDiskCopy, diskCopyOfSender } from "#model/vm/disk-copy.ts";
+import { endAssignments, endMigration, isReceiver, type MigrationEnd } from "#model/vm/vm-migration.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
+import { copyKept } from "./state/copy-observation.ts";
 import {
   arrivalFailed,
   guestArrived,
@@ -65,12 +67,38 @@ interface World {
   readonly requests: readonly Request[];
   readonly answer: { readonly stays: boolean } | undefined;
   readonly faultsLeft: number;
+  /** With a copy: the node whose disks lack a write of the guest. */
+  readonly stale?: "a" | "b";
+  readonly isALost?: boolean;
 }
 
 const migration: VmMigration = {
   ...{ fromNodeId: "a", toNodeId: "b", toAddress: "", reason: "requested", timeMs: 0, trace: undefined, failure: "" },
   epoch: 2,
 };
+
+/** B has the complete copy of the disks. */
+function beginSwap(): World {
+  const { placement, assignments, a, b, ...rest } = begin();
+  const diskCopy = {
+    fromNodeId: "a",
+    toNodeId: "b",
+    toAddress: "",
+    epoch: 2,
+    state: "complete",
+    timeMs: 0,
+    reason: "",
+  } as const;
+  const both = { diskCopy, migration: { ...migration, epoch: 3, swap: { copyEpoch: 2, fromAddress: "" } } };
+  const receiver = { ...assignments.receiver, ...both };
+  return {
+    ...rest,
+    placement: { ...placement, ...both },
+    assignments: { sender: { ...assignments.sender, ...both }, receiver },
+    a: { ...a, assignment: { ...a.assignment, diskCopy } },
+    b: { ...b, assignment: receiver },
+  };
+}
 
 function begin(): World {
   const running = anAssignment({ cause: undefined, origin: undefined });
@@ -111,7 +139,15 @@ function act(world: World, name: "a" | "b"): World | undefined {
       return next({ guest: "incomplete", observed: machineArriving(observed, assignment, machine, 1000, 0) });
     case "continue":
       assert.equal(guest, "complete", "only a complete guest may continue");
-      return next({ guest: "runs", observed: guestArrived(observed, assignment, 0, NOW) });
+      assert.notEqual(world.stale, name, "a guest continues only with all its data");
+      return {
+        ...next({ guest: "runs", observed: guestArrived(observed, assignment, 0, NOW) }),
+        ...(diskCopyOfSender(assignment) === undefined && { stale: "a" }),
+      };
+    case "drop_arrival":
+      return next({ guest: "none", observed: arrivalFailed(observed) });
+    case "keep_copy":
+      return next({ observed: { ...copyKept(observed, assignment, NOW), copyCheckAtMs: 1 } });
     case "resume":
       return next({ guest: "runs", observed: machineResumed(observed, NOW) });
     case "stop":
@@ -123,8 +159,10 @@ function act(world: World, name: "a" | "b"): World | undefined {
     case "settle":
       return next({ observed: settle(observed, assignment) });
     case "launch": {
+      assert.notEqual(world.stale, name, "a VM starts only with all its data");
       const began = machineLaunched(launchBegan(observed, assignment, false, 0), machine, 1000, NOW);
-      return next({ guest: "runs", observed: settle(guestBecameReady(began, "guest", NOW), assignment) });
+      const booted = next({ guest: "runs", observed: settle(guestBecameReady(began, "guest", NOW), assignment) });
+      return { ...endCopy(booted), stale: "a" };
     }
     case "none":
     case "wait":
@@ -132,6 +170,11 @@ function act(world: World, name: "a" | "b"): World | undefined {
     default:
       return assert.fail(`${name} wants to ${step.kind}`);
   }
+}
+
+function endCopy(world: World): World {
+  const ended = { kind: "ended", epoch: world.placement.epoch, reason: "it ended" } as const;
+  return { ...world, placement: changeDiskCopy(world.placement, ended, 0) };
 }
 
 function ask(world: World, end: MigrationEnd): World {
@@ -152,12 +195,13 @@ function forget(world: World): World {
 
 /** The transaction of the store. */
 function decide(world: World, { end, isAwaited }: Request): World {
-  const placement = endMigration(world.placement, migration.epoch, end, { timeMs: 0 }) ?? world.placement;
+  const { migration: current = migration } = world.placement;
+  const placement = endMigration(world.placement, current.epoch, end, { timeMs: 0 }) ?? world.placement;
   const isNew = placement !== world.placement;
   return {
     ...world,
     placement,
-    assignments: isNew ? endAssignments(world.assignments, migration, end) : world.assignments,
+    assignments: isNew ? endAssignments(world.assignments, current, end, placement) : world.assignments,
     answer: isAwaited ? { stays: placement.nodeId === "a" && placement.epoch < migration.epoch } : world.answer,
   };
 }
@@ -168,9 +212,11 @@ function* followers(world: World): Generator<World> {
   if (a.isUp && a.step === "none") yield* defined(act(world, "a"));
   if (b.isUp) yield* defined(act(world, "b"));
   // Assignments arrive at some time. They may interrupt a step.
-  if (a.isUp && a.assignment !== assignments.sender) {
-    const told = { ...world, a: { ...a, assignment: assignments.sender } };
-    const isOver = supersedes({ kind: "assigned", assignment: assignments.sender }, { kind: "migrate" });
+  const known = assignmentOf(a, assignments.sender);
+  if (a.isUp && JSON.stringify(a.assignment) !== JSON.stringify(known)) {
+    const observed = known.epoch > a.assignment.epoch ? newObservation(0) : a.observed;
+    const told = { ...world, a: { ...a, assignment: known, observed } };
+    const isOver = supersedes({ kind: "assigned", assignment: known }, { kind: "migrate" });
     if (a.step === "sending" && isOver) yield ask(told, CALLED_OFF);
     else yield a.step === "leaving" && isOver ? { ...told, a: { ...told.a, step: "none" } } : told;
   }
@@ -179,7 +225,7 @@ function* followers(world: World): Generator<World> {
   }
   if (a.isUp && a.step === "sending") {
     yield ask(world, CALLED_OFF);
-    if (b.isUp && !b.wasOffered && b.guest === "none" && b.assignment.migration?.haltTimeMs === undefined) {
+    if (b.isUp && !b.wasOffered && b.guest === "none" && isReceiver(b.assignment)) {
       yield { ...world, b: { ...b, wasOffered: true, observed: guestOffered(b.observed) } };
     }
     if (b.isUp && b.guest === "incomplete") {
@@ -196,17 +242,41 @@ function* followers(world: World): Generator<World> {
     if (answer.stays) {
       const observed = migrationCalledOff(
         machineResumed(a.observed, NOW),
-        { ...a.assignment, migration },
+        { ...a.assignment, migration: world.placement.migration },
         "it failed",
         0,
       );
       yield { ...rest, a: { ...a, step: "none", guest: a.guest === "none" ? "none" : "runs", observed } };
     } else yield { ...rest, a: { ...a, step: "leaving" } };
   }
+  // The store has ended the copy, so the guest may write without it.
+  if (
+    a.guest === "runs" &&
+    completeDiskCopy(world.placement) === undefined &&
+    world.placement.diskCopy &&
+    !world.stale
+  ) {
+    yield { ...world, stale: "b" };
+  }
   if (faultsLeft > 0) yield* faults({ ...world, faultsLeft: faultsLeft - 1 });
   // A daemon starts again, and reads its assignment before it acts.
-  if (!a.isUp) yield { ...world, a: { ...a, isUp: true, assignment: assignments.sender, observed: recover(a) } };
+  if (!a.isUp && world.isALost !== true)
+    yield {
+      ...world,
+      a: {
+        ...a,
+        isUp: true,
+        assignment: known.epoch > a.assignment.epoch ? a.assignment : known,
+        observed: recover(a),
+      },
+    };
   if (!b.isUp) yield { ...world, b: { ...b, isUp: true, assignment: assignments.receiver } };
+}
+
+/** A node removes what it has of one life before it follows the assignment of the next one. */
+function assignmentOf({ assignment, observed }: Agent, newest: VmAssignment): VmAssignment {
+  const mustLeave = newest.epoch > assignment.epoch && !observed.removed;
+  return mustLeave ? { ...assignment, desiredState: "deleted", force: true } : newest;
 }
 
 function* faults(world: World): Generator<World> {
@@ -217,6 +287,19 @@ function* faults(world: World): Generator<World> {
     const guest = b.guest === "runs" ? "runs" : "none";
     const observed = guest === "runs" ? b.observed : arrivalFailed(b.observed);
     yield { ...world, b: { ...b, isUp: false, guest, observed } };
+  }
+  const copy = completeDiskCopy(world.placement);
+  if (copy !== undefined) yield endCopy(world);
+  // A is lost, and the VM is placed on its copy, whatever the migration has reached.
+  if (copy?.toNodeId === "b") {
+    const gone = { migration: undefined, diskCopy: undefined };
+    yield {
+      ...forget(world),
+      isALost: true,
+      placement: { ...world.placement, ...gone, nodeId: "b", epoch: copy.epoch },
+      assignments: { ...world.assignments, receiver: { ...world.assignments.sender, ...gone, epoch: copy.epoch } },
+      a: { ...a, isUp: false, step: "none", guest: "none" },
+    };
   }
   // The answer is lost, so the agent asks again.
   if (answer !== undefined) yield ask(world, a.guest === "halted" && a.hasSent ? ARRIVED : CALLED_OFF);
@@ -232,8 +315,8 @@ function* defined(world: World | undefined): Generator<World> {
   if (world !== undefined) yield world;
 }
 
-test("in every order of steps, crashes and lost answers, a guest that moves runs once and is never lost", () => {
-  const start = begin();
+/** @param check is called for every state */
+function search(start: World, check: (world: World) => void): void {
   const seen = new Map([[JSON.stringify(start), start]]);
   const ends = new Map<string, number>();
   const queue = [{ world: start, path: [] as readonly string[] }];
@@ -241,6 +324,7 @@ test("in every order of steps, crashes and lost answers, a guest that moves runs
     const { a, b, placement } = world.world;
     const story = [...world.path, `a ${a.guest}/${a.step}, b ${b.guest}, ${placement.nodeId} ${placement.epoch}`];
     assert.ok(!(a.guest === "runs" && b.guest === "runs"), `it runs twice:\n${story.join("\n")}`);
+    check(world.world);
     const next = [...followers(world.world)];
     const calm = next.filter((other) => other.faultsLeft === world?.world.faultsLeft);
     if (calm.length === 0) {
@@ -257,5 +341,18 @@ test("in every order of steps, crashes and lost answers, a guest that moves runs
   }
   assert.ok(seen.size > 100, `only ${seen.size} states`);
   assert.deepEqual([...ends.keys()].toSorted(), ["a", "b"], "it arrives, or it stays");
-  assert.equal(nextEpoch(start.placement), migration.epoch + 1);
+}
+
+test("in every order of steps, crashes and lost answers, a guest that moves runs once and is never lost", () => {
+  search(begin(), () => {});
+  assert.equal(nextEpoch(begin().placement), migration.epoch + 1);
+});
+
+test("a guest that moves to its copy always has a complete one, unless something fails, and never runs on stale disks", () => {
+  const start = beginSwap();
+  search(start, ({ placement, stale, faultsLeft }) => {
+    const copy = completeDiskCopy(placement);
+    assert.ok(copy !== undefined || faultsLeft < start.faultsLeft, "it is unprotected");
+    assert.ok(copy === undefined || copy.toNodeId !== stale, "a copy that counts as complete lacks a write");
+  });
 });

@@ -128,6 +128,10 @@ export const commandTable: Readonly<Record<string, NounEntry>> = {
         summary: "Deletes a snapshot.",
         load: async () => (await import("./commands/vm/disks/snapshot-delete.ts")).vmSnapshotDelete,
       },
+      scrub: {
+        summary: "Compares both copies of a VM's disks, or repairs them.",
+        load: async () => (await import("./commands/vm/disks/scrub.ts")).vmScrub,
+      },
       "older-disks restore": {
         summary: "Lets a VM continue from its older disks.",
         load: async () => (await import("./commands/vm/disks/older-disks.ts")).vmOlderDisksRestore,

@@ -35,6 +35,7 @@ import {
 } from "./value-kinds.ts";
 
 const MEBIBYTE = 1024 ** 2;
+const COPY_PORT_COUNT = 1_000;
 const DEFAULT_PORT = 7001;
 
 const nodeId = text({
@@ -144,6 +145,11 @@ export const configSchema = {
       false,
       "Allow guests with egress to connect to this machine: all its addresses, its loopback interface (as 10.0.2.2) and its cloud's metadata service. When this is false, nftables blocks these connections, and guests with egress only start if the node runs as root.",
     ),
+    first_copy_port: withDefault(
+      integer({ minimum: 1_024, maximum: 65_536 - COPY_PORT_COUNT }),
+      17_000,
+      `First of ${COPY_PORT_COUNT} TCP ports on the address of \`node.bind\`. Each disk of which this node keeps a copy uses one, and other nodes must be able to reach it.`,
+    ),
     warm_start: withDefault(
       boolean,
       false,
@@ -241,6 +247,11 @@ export function flattenKeys(keys: SectionKeys, prefix = ""): readonly ConfigKey[
       ? flattenKeys(item.keys, `${itemPath}.`)
       : [{ path: itemPath, variable: variableOf(itemPath), key: item }];
   });
+}
+
+/** TCP ports on which other nodes write to copies of disks. */
+export function copyPortsOf({ node, runtime }: Config): { host: string; first: number; count: number } {
+  return { host: node.bind.host, first: runtime.firstCopyPort, count: COPY_PORT_COUNT };
 }
 
 /** UDP ports of the tunnels of private networks. */

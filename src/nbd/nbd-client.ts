@@ -59,18 +59,22 @@ interface Request {
 /**
  * @param connection nothing must have been read from it. It is destroyed if this fails
  * @param contexts for `ranges`. The server must have all of them
+ * @param isGreeted the handshake has begun, for example to start TLS
  * @throws BlixardError HYPERVISOR_FAILED
  */
 export async function connectNbd(
   connection: Duplex,
   exportName: string,
   contexts: readonly string[] = [],
+  { isGreeted = false } = {},
 ): Promise<NbdClient> {
   const reader = createByteReader(connection);
-  const { sizeBytes, contextIds } = await negotiate(connection, reader, exportName, contexts).catch((error) => {
-    connection.destroy();
-    throw failed(error);
-  });
+  const { sizeBytes, contextIds } = await (isGreeted ? Promise.resolve() : greet(connection, reader))
+    .then(() => negotiate(connection, reader, exportName, contexts))
+    .catch((error) => {
+      connection.destroy();
+      throw failed(error);
+    });
   const send = createSender(connection, reader);
 
   async function extentsAt(offset: number, context: string): Promise<Buffer> {
@@ -118,10 +122,12 @@ export async function connectNbd(
   };
 }
 
-async function negotiate(connection: Duplex, reader: ByteReader, exportName: string, contexts: readonly string[]) {
+async function greet(connection: Duplex, reader: ByteReader): Promise<void> {
   if ((await reader.read(18)).toString("latin1", 0, 16) !== GREETING) throw new Error("it is not an NBD server");
   connection.write(uint32(FIXED_NEWSTYLE));
+}
 
+async function negotiate(connection: Duplex, reader: ByteReader, exportName: string, contexts: readonly string[]) {
   async function ask(option: number, fields: readonly Buffer[], onReply?: (type: number, data: Buffer) => void) {
     connection.write(Buffer.concat([Buffer.from(GREETING.slice(8)), uint32(option), counted(Buffer.concat(fields))]));
     for (;;) {

@@ -10,6 +10,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import { projectOrDefault } from "#model/project.ts";
 import type { Tracing } from "#telemetry/port.ts";
 import { assignmentFromMessage } from "#wire/assignment-codec.ts";
+import { scrubToMessage } from "#wire/disk-copy-codec.ts";
 import { imageRecordFromMessage } from "#wire/image-codec.ts";
 import { timeToMessage, traceContextToMessage } from "#wire/common-codec.ts";
 import { leaseGrantFromMessage } from "#wire/lease-grant-message.ts";
@@ -69,7 +70,9 @@ export function createRemoteControlPlane({ client, instanceId, tracing }: Remote
       translateRpcErrors(async () => {
         const endReason = change.kind === "ended" ? change.reason : "";
         const failed = change.kind === "ended" && change.hasFailed === true;
-        return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), endReason, failed })).accepted;
+        const scrub =
+          change.kind === "scrubbed" ? scrubToMessage({ ...change, timeMs: change.requestTimeMs }) : undefined;
+        return (await client.changeDiskCopy({ vmId, epoch: BigInt(change.epoch), endReason, failed, scrub })).accepted;
       }),
     changeVolume: (change) =>
       translateRpcErrors(async () => {

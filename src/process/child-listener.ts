@@ -78,3 +78,14 @@ function toListener(reference: number): ChildListener {
     close: () => closeSync(reference),
   };
 }
+
+/**
+ * Connections that a child accepts from this TCP server send without delay, and notice a lost peer. They inherit that from
+ * the socket. Node.js only sets it on those that it accepts itself.
+ */
+export function tuneListener(server: Server, keepAliveMs: number): void {
+  type Handle = { setNoDelay(isOn: boolean): void; setKeepAlive(isOn: boolean, seconds: number): void };
+  const { _handle: handle } = server as unknown as { _handle: Handle };
+  handle.setNoDelay(true);
+  handle.setKeepAlive(true, keepAliveMs / 1000);
+}

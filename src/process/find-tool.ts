@@ -27,6 +27,7 @@ const packages: Readonly<Record<string, string>> = {
   nsenter: "util-linux",
   prlimit: "util-linux",
   "qemu-img": "qemu-utils",
+  "qemu-nbd": "qemu-utils",
   "qemu-storage-daemon": "qemu-system-common",
   "qemu-system-x86_64": "qemu-system-x86",
   setpriv: "util-linux",

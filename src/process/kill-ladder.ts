@@ -1,6 +1,7 @@
 /**
  * Ends a process with SIGTERM and, after a timeout, with SIGKILL. Uses its identity, so it never hits another process.
  */
+import { readdirSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { systemCodeOf } from "#base/system-error.ts";
 import { isAlive, type ProcessIdentity } from "./identity.ts";
@@ -8,6 +9,8 @@ import { isAlive, type ProcessIdentity } from "./identity.ts";
 export interface EndProcessOptions {
   /** Time between SIGTERM and SIGKILL. 0: SIGKILL at once. */
   readonly graceMs: number;
+  /** Also waits for threads that outlast the first one in a slow write. Until they end, its files stay locked. */
+  readonly waitsForThreads?: boolean;
   /** Resolves when a child process has ended. Other processes are polled every 20 ms. */
   readonly exited?: Promise<unknown>;
 }
@@ -21,10 +24,10 @@ const KILL_WAIT_MS = 5_000;
 export async function endProcess(identity: ProcessIdentity, options: EndProcessOptions): Promise<EndOutcome> {
   if (!signalProcess(identity, options.graceMs > 0 ? "SIGTERM" : "SIGKILL")) return "gone_before";
   if (options.graceMs > 0) {
-    if (await isGoneWithin(identity, options.graceMs, options.exited)) return "obeyed";
+    if (await isGoneWithin(identity, options.graceMs, options)) return "obeyed";
     signalProcess(identity, "SIGKILL");
   }
-  const gone = await isGoneWithin(identity, KILL_WAIT_MS, options.exited);
+  const gone = await isGoneWithin(identity, KILL_WAIT_MS, options);
   return gone ? "forced" : "still_there";
 }
 
@@ -44,16 +47,24 @@ export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals)
 async function isGoneWithin(
   identity: ProcessIdentity,
   timeoutMs: number,
-  exited: Promise<unknown> | undefined,
+  { exited, waitsForThreads = false }: EndProcessOptions,
 ): Promise<boolean> {
   const end = performance.now() + timeoutMs;
   let gone = false;
   const exit = exited?.then(() => (gone = true));
-  while (!gone && isAlive(identity)) {
+  while (!gone && (isAlive(identity) || (waitsForThreads && hasThreads(identity)))) {
     const leftMs = end - performance.now();
     if (leftMs <= 0) return false;
     const wait = delay(Math.min(POLL_MS, leftMs));
     await (exit === undefined ? wait : Promise.race([wait, exit]));
   }
   return true;
+}
+
+function hasThreads({ pid }: ProcessIdentity): boolean {
+  try {
+    return readdirSync(`/proc/${pid}/task`).length > 1;
+  } catch {
+    return false;
+  }
 }

@@ -17,6 +17,7 @@ import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import type {
   Accelerator,
+  DiskDifference,
   KeptVm,
   ReadinessSource,
   RuntimeDriver,
@@ -69,7 +70,7 @@ export interface LaunchRequest {
   readonly rootResetTimeMs?: number | undefined;
   /** The guest only boots to be saved as a template. */
   readonly isForTemplate?: boolean | undefined;
-  /** The machine waits for this guest, which another host sends. It runs only after `arrive`. */
+  /** The machine waits for this guest, which another host sends. It runs only after `arrive`. With `hasDisks`, it uses the copy here. */
   readonly arriving?: GuestState | undefined;
 }
 
@@ -88,6 +89,18 @@ export type GuestState = Pick<SavedGuest, "machine" | "bootMs">;
 /** Opens a connection to another host: 0 for the memory of a guest that moves, then one for each disk. */
 export type ConnectChannel = (channel: number) => Promise<Duplex>;
 
+/** The channel of requests about a copy of disks. */
+export const COPY_CHANNEL = 1000;
+
+/** How to reach a copy of a VM's disks. */
+export interface CopyRoute {
+  readonly epoch: number;
+  readonly nodeId: string;
+  /** Name or address of that node. The guest's writes go there directly. */
+  readonly host: string;
+  readonly connect: ConnectChannel;
+}
+
 export interface Runtime {
   readonly driver: RuntimeDriver;
   /**
@@ -103,16 +116,15 @@ export interface Runtime {
    */
   launch(request: LaunchRequest, signal: AbortSignal): Promise<Machine>;
   /**
-   * Keeps a copy of the disks of a VM whose guest runs on another host. Creates them if no copy was kept before.
-   * Repeating it has no further effect. The copy ends with `launch`, which uses its disks, or with `remove`.
+   * Keeps a copy of the disks of a VM whose guest runs on another host. Creates them if no copy was kept before,
+   * from disks that were set aside if there are any.   * Repeating it has no further effect. The copy ends with `launch`, which uses its disks, or with `remove`.
    * @throws BlixardError DISK_FULL, DISK_MISSING, TOOL_MISSING
    */
   keepCopy(request: CopyRequest, signal: AbortSignal): Promise<void>;
-  /**
-   * Connects to a disk of this copy, as `MachineCopy` does from the other host. A new connection ends the previous one.
-   * @throws BlixardError VM_NOT_ON_NODE
-   */
-  openCopy(vmId: string, channel: number): Promise<Duplex>;
+  /** The other end of `COPY_CHANNEL`. @throws BlixardError VM_NOT_ON_NODE */
+  openCopy(vmId: string): Promise<Duplex>;
+  /** The copy becomes the disks of a guest that has arrived. The other host can no longer write to it. */
+  closeCopy(vmId: string): Promise<void>;
   /**
    * What is wrong with the files of a copy. Undefined: nothing. A damaged copy accepts no more writes.
    * @param when `start`: a guest is about to start from it, so the check may take longer, and ends all writes
@@ -147,9 +159,10 @@ export interface Runtime {
    * Creates or deletes a snapshot of all disks of a VM, or brings them back to one. Happens completely or not at all:
    * the VM does not start before that.
    * @throws BlixardError SNAPSHOT_*, OPERATION_ID_REUSED, DISK_FULL, HYPERVISOR_FAILED; VM_STATE_CONFLICT if the VM is
-   * suspended, or has a machine and should be restored
+   * suspended, or has a machine and should be restored; NODE_UNREACHABLE if the copy cannot follow
+   * @param copy a complete one, which gets the same change. Without it, no copy may be under way
    */
-  changeSnapshots(vmId: string, change: SnapshotChange): Promise<VmSnapshot>;
+  changeSnapshots(vmId: string, change: SnapshotChange, copy?: CopyRoute): Promise<VmSnapshot>;
   readonly logFiles: LogFiles;
   /**
    * At the deadline, ends all machines whose VMs may start on another node, and starts none of them until there is a
@@ -243,8 +256,9 @@ export interface MachineMigration {
    * Sends the guest to a machine on another host that waits for it. Then it is complete there, and is halted here
    * until `resume`. If this fails, it runs on. Resolves with the time since when it is halted.
    * @throws BlixardError HYPERVISOR_FAILED, HYPERVISOR_UNRESPONSIVE; the signal's reason
+   * @param hasCopy the other host has a complete copy of the disks, so only the memory is sent
    */
-  send(connect: ConnectChannel, signal: AbortSignal): Promise<number>;
+  send(connect: ConnectChannel, signal: AbortSignal, options?: { readonly hasCopy?: boolean }): Promise<number>;
   /** The other end of these connections. @throws if the machine waits for no guest */
   openArrival(channel: number): Promise<Duplex>;
   /** Runs the guest that has arrived. */
@@ -256,11 +270,30 @@ export interface MachineMigration {
 /** Copies the disks of a machine to another host while its guest runs. */
 export interface MachineDiskCopy {
   /**
-   * Resolves when the other host has all data. From the beginning, each write of the guest completes only when the other
-   * host has it. An earlier daemon may have begun this copy.
+   * Sends what the other host lacks, including snapshots. From then on, each write of the guest completes only when the
+   * other host has it. An earlier daemon may have begun this copy.
+   * @param isComplete others rely on it, so it must only be continued
+   * @param isRepair the snapshots that the other host has may be damaged
+   * @returns the bytes that were exchanged to compare and to send
    * @throws BlixardError HYPERVISOR_FAILED, NODE_UNREACHABLE; the signal's reason. Writes may wait until `end`
    */
-  begin(epoch: number, connect: ConnectChannel, signal: AbortSignal): Promise<void>;
+  begin(
+    route: CopyRoute,
+    options: { readonly isComplete?: boolean; readonly isRepair?: boolean },
+    signal: AbortSignal,
+  ): Promise<number>;
+  /** Makes `takeOver` faster. */
+  prepare(): Promise<void>;
+  /** The guest has arrived, and the disks that it has left are its complete copy. Its writes wait until `begin`. */
+  takeOver(epoch: number): Promise<void>;
+  /**
+   * Compares the complete copy with the disks, and changes nothing.
+   * @param isUrgent otherwise, it rests most of the time
+   * @returns the disks that differ
+   */
+  scrub(options: { readonly isUrgent: boolean }, signal: AbortSignal): Promise<readonly DiskDifference[]>;
+  /** Whether `end` may have something to do. */
+  wasBegun(): Promise<boolean>;
   /** Rejects when the other host has not confirmed a write for too long, or when the signal is aborted. */
   keep(signal: AbortSignal): Promise<never>;
   /** The guest continues without the copy, which is incomplete from then on. */

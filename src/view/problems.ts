@@ -2,6 +2,7 @@
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { scrubText } from "./vm-texts.ts";
 import { CANCELLED } from "#model/vm/vm-migration.ts";
 import { joiningServer, toleranceText } from "./cluster-texts.ts";
 import { clockText, hasWrongClock, healthOf } from "./node-texts.ts";
@@ -123,7 +124,7 @@ interface Trouble {
 }
 
 /** Undefined if nobody needs to look at the VM. */
-function troubleOf({ status, migration, olderDisks }: Vm): Trouble | undefined {
+function troubleOf({ status, migration, olderDisks, diskCopy }: Vm): Trouble | undefined {
   const reason = status?.message || status?.reason || status?.errorCode || "no reason is known";
   const trouble = (severity: Problem["severity"], one: string, many: string, why = reason): Trouble => ({
     severity,
@@ -135,6 +136,8 @@ function troubleOf({ status, migration, olderDisks }: Vm): Trouble | undefined {
   if (status?.nextRestartTime !== undefined) return trouble("warning", "waits for a restart", "wait for a restart");
   if (status?.state === VmState.PENDING && status.refusals.length > 0)
     return trouble("warning", "waits for a node", "wait for a node");
+  if (diskCopy?.state === "complete" && (diskCopy.scrub?.differences.length ?? 0) > 0)
+    return trouble("warning", "has copies that differ", "have copies that differ", scrubText(diskCopy));
   if (migration !== undefined && migration.failure !== "" && migration.failure !== CANCELLED)
     return trouble("warning", `has not moved to ${migration.toNodeId}`, "have not moved", migration.failure);
   const [warning] = status?.warnings ?? [];

@@ -1,6 +1,13 @@
 /** What people read about a VM, in the terminal and in the browser. */
 import { durationMs } from "@bufbuild/protobuf/wkt";
-import { type PublishedPort, ReadinessSource, type Vm, type VmOlderDisks, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import {
+  type PublishedPort,
+  ReadinessSource,
+  type Vm,
+  type VmDiskCopy,
+  type VmOlderDisks,
+  VmState,
+} from "#gen/api/blixard/v1/vm_pb.ts";
 import { bootTimeoutOf, stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { answersOnEveryNode } from "#model/vm/port-route.ts";
 import { approximateSize, formatDuration } from "#base/quantity.ts";
@@ -90,12 +97,22 @@ export function diskCopyText({ diskCopy, spec }: Vm): string {
   const pause =
     retryTime === undefined ? "" : `. Copies keep failing, so the next one waits until ${timestampText(retryTime)}`;
   if (state === "ended") return `none since ${timestampText(time)}: ${reason}${pause}`;
-  return `${state === "complete" ? "complete" : "incomplete"} on ${nodeId} since ${timestampText(time)}`;
+  const scrub = scrubText(diskCopy);
+  return `${state === "complete" ? "complete" : "incomplete"} on ${nodeId} since ${timestampText(time)}${scrub && `; ${scrub}`}`;
+}
+
+/** `compared 2026-01-01T12:00:00.000Z: 8 KiB of disk data differ`. Empty: there was no scrub. */
+export function scrubText({ scrub, scrubRequestTime }: VmDiskCopy): string {
+  if (scrubRequestTime !== undefined) return "both copies are being compared";
+  if (scrub === undefined) return "";
+  const found = scrub.differences.map(({ disk, bytes }) => `${approximateSize(Number(bytes))} of disk ${disk} differ`);
+  return `compared ${timestampText(scrub.time)}: ${found.join(", ") || "both copies are equal"}`;
 }
 
 /** `number 3 on node-1, with the data until 2026-01-01T12:00:00.000Z (node-1 was lost)` */
-export function olderDisksText({ epoch, nodeId, time, reason, unknown }: VmOlderDisks): string {
-  return `number ${epoch} on ${nodeId}, ${unknown ? "found" : "with the data until"} ${timestampText(time)} (${reason})`;
+export function olderDisksText({ epoch, nodeId, time, reason, unknown, differs }: VmOlderDisks): string {
+  const kept = differs ? "; they differed from the other copy, so only a user deletes them" : "";
+  return `number ${epoch} on ${nodeId}, ${unknown ? "found" : "with the data until"} ${timestampText(time)} (${reason}${kept})`;
 }
 
 /** What a user gives up when the VM continues from these disks. */

@@ -7,18 +7,22 @@ import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 
 export function olderDisksFromMessage(message: VmOlderDisks): OlderDisks {
-  const { nodeId, epoch, time, reason, unknown: isUnknown } = message;
-  return keepUnknown({ nodeId, epoch: Number(epoch), timeMs: timeFromMessage(time), reason, isUnknown }, message);
+  const { nodeId, epoch, time, reason, unknown: isUnknown, differs } = message;
+  return keepUnknown(
+    { nodeId, epoch: Number(epoch), timeMs: timeFromMessage(time), reason, isUnknown, ...(differs && { differs }) },
+    message,
+  );
 }
 
 export function olderDisksToMessage(older: OlderDisks): VmOlderDisks {
-  const { nodeId, epoch, timeMs, reason, isUnknown: unknown } = older;
+  const { nodeId, epoch, timeMs, reason, isUnknown: unknown, differs = false } = older;
   const message = create(VmOlderDisksSchema, {
     nodeId,
     epoch: BigInt(epoch),
     time: timeToMessage(timeMs),
     reason,
     unknown,
+    differs,
   });
   return restoreUnknown(older, message);
 }

@@ -22,6 +22,7 @@ import { vmOperationToMessage } from "./vm-operation-codec.ts";
 import { vmSpecToReply } from "./vm-spec-codec.ts";
 import { vmStatusToMessage } from "./vm-status-codec.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { scrubToMessage } from "./disk-copy-codec.ts";
 import { olderDisksToMessage } from "./older-disks-codec.ts";
 import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 
@@ -91,9 +92,26 @@ function migrationToMessage({ toNodeId, timeMs, trace, failure }: VmMigration): 
   return create(VmMigrationSchema, { toNodeId, time: timeToMessage(timeMs), failure, trace: context });
 }
 
-function diskCopyToMessage({ toNodeId: nodeId, state, timeMs, reason, retryTimeMs }: VmDiskCopy): VmDiskCopyMessage {
+function diskCopyToMessage({
+  toNodeId: nodeId,
+  state,
+  timeMs,
+  reason,
+  retryTimeMs,
+  ...copy
+}: VmDiskCopy): VmDiskCopyMessage {
   const retryTime = retryTimeMs === undefined ? undefined : timeToMessage(retryTimeMs);
-  return create(VmDiskCopySchema, { nodeId, state, time: timeToMessage(timeMs), reason, retryTime });
+  const scrub = copy.scrub && scrubToMessage(copy.scrub);
+  const scrubRequestTime = copy.scrubRequestTimeMs === undefined ? undefined : timeToMessage(copy.scrubRequestTimeMs);
+  return create(VmDiskCopySchema, {
+    nodeId,
+    state,
+    time: timeToMessage(timeMs),
+    reason,
+    retryTime,
+    scrub,
+    scrubRequestTime,
+  });
 }
 
 /** Baggage belongs to its caller and is not shown to others. */

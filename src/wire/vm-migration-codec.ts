@@ -14,7 +14,7 @@ import { moveReasonFrom } from "./vm-move-codec.ts";
 
 export function migrationFromRecord(message: MigrationRecord): VmMigration {
   const { fromNodeId, toNodeId, toAddress, epoch, reason, time, trace, failure, haltTime } = message;
-  const { failureTime, earlierFailures, caller } = message;
+  const { failureTime, earlierFailures, caller, copyEpoch, fromAddress, sendsSnapshots } = message;
   const migration: VmMigration = {
     fromNodeId,
     toNodeId,
@@ -24,6 +24,8 @@ export function migrationFromRecord(message: MigrationRecord): VmMigration {
     timeMs: timeFromMessage(time),
     trace: traceContextFromMessage(trace),
     failure,
+    ...(copyEpoch > 0n && { swap: { copyEpoch: Number(copyEpoch), fromAddress } }),
+    ...(sendsSnapshots && { sendsSnapshots }),
     ...(caller === "" ? {} : { caller }),
     ...(failureTime === undefined ? {} : { failureTimeMs: timeFromMessage(failureTime) }),
     ...(earlierFailures === 0 ? {} : { earlierFailures }),
@@ -33,10 +35,23 @@ export function migrationFromRecord(message: MigrationRecord): VmMigration {
 }
 
 export function migrationToRecord(value: VmMigration): MigrationRecord {
-  const { epoch, timeMs, trace, haltTimeMs, failureTimeMs, caller = "", ...migration } = value;
+  const {
+    epoch,
+    timeMs,
+    trace,
+    haltTimeMs,
+    failureTimeMs,
+    caller = "",
+    swap,
+    sendsSnapshots = false,
+    ...migration
+  } = value;
   const message = create(MigrationRecordSchema, {
     ...migration,
     caller,
+    sendsSnapshots,
+    copyEpoch: BigInt(swap?.copyEpoch ?? 0),
+    fromAddress: swap?.fromAddress ?? "",
     epoch: BigInt(epoch),
     time: timeToMessage(timeMs),
     trace: traceContextToMessage(trace),

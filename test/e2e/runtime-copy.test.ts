@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFile, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { Duplex } from "node:stream";
 import { after, before, describe, it } from "node:test";
+import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
+import type { CopyRoute, LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import {
   createQemuScene,
   exitOf,
@@ -56,70 +56,74 @@ async function boot(host: Runtime, hasDisks: boolean): Promise<Machine> {
 }
 
 /** From the beginning of a disk whose process was killed. */
-async function readNumber(path: string): Promise<number> {
+async function readStart(path: string): Promise<string> {
   const target = join(scenes[0].root, "number");
   const args = ["dd", "-U", "-O", "raw", "bs=512", "count=1", `if=${path}`, `of=${target}`];
   await runCommandOrThrow({ command: findTool("qemu-img", testTools), args, timeoutMs: 60_000 });
-  return Number((await readFile(target, "utf8")).slice(0, 8));
+  return readFile(target, "utf8");
 }
 
-/** The connections to the host that keeps the copy. */
-class Network {
-  readonly #host: Runtime;
-  readonly #connections = new Set<Duplex>();
-  #isDown = false;
-  /** Attempts since it is down. */
-  refusals = 0;
+const readNumber = async (path: string): Promise<number> => Number((await readStart(path)).slice(0, 8));
+const readRoot = async (host: 0 | 1): Promise<string | undefined> =>
+  (await readStart(join(scenes[host].vmsDir, request.vmId, "guest", "root.qcow2"))).split("\n")[0];
 
-  constructor(host: Runtime) {
-    this.#host = host;
+function routeTo(host: Runtime, epoch: number): CopyRoute {
+  return { epoch, nodeId: "other", host: "127.0.0.1", connect: () => host.openCopy(request.vmId) };
+}
+
+/** Moves the guest to a host that has a complete copy, and whose disks are the copy from then on. */
+async function swap(from: Runtime, machine: Machine, to: Runtime, epoch: number): Promise<Machine> {
+  const { vmId } = request;
+  const arriving = { ...request, instanceId: randomUUID(), hasDisks: true, arriving: machine.migration.state };
+  const channels = new Set<number>();
+  async function send(target: Machine): Promise<void> {
+    const connect = (channel: number) => (channels.add(channel), target.migration.openArrival(channel));
+    await machine.migration.send(connect, never, { hasCopy: true });
   }
+  const calledOff = await to.launch({ ...arriving, instanceId: randomUUID() }, never);
+  await send(calledOff);
+  await calledOff.shutdown({ timeoutMs: 0, force: true });
+  await machine.resume();
+  await runInGuest(from, machine, "echo stayed >/dev/vdb; sync");
 
-  readonly connect = async (channel: number): Promise<Duplex> => {
-    if (this.#isDown) throw new Error(`the host cannot be reached, ${++this.refusals}`);
-    const connection = await this.#host.openCopy(request.vmId, channel);
-    this.#connections.add(connection);
-    return connection;
-  };
-
-  set isDown(isDown: boolean) {
-    this.#isDown = isDown;
-    if (isDown) for (const connection of this.#connections) connection.destroy();
-  }
+  const moved = await to.launch(arriving, never);
+  await moved.diskCopy.prepare();
+  await send(moved);
+  assert.deepEqual([...channels], [0], "only the memory is sent");
+  await to.closeCopy(vmId);
+  await moved.diskCopy.takeOver(epoch);
+  await moved.migration.arrive();
+  await machine.shutdown({ timeoutMs: 0, force: true });
+  await from.keepCopy({ ...request, hasDisks: true, epoch }, never);
+  assert.equal(await moved.diskCopy.begin(routeTo(from, epoch), { isComplete: true }, never), 0);
+  return moved;
 }
 
 describe("a copy of a VM's disks", () => {
-  it("has every write that the guest saw completed, whatever ended, and the guest can continue without it", async () => {
+  it("has every write that the guest saw completed, whatever ended, and keeps snapshots through a move and a failover", async () => {
     const [here, there] = hosts;
     const { vmId } = request;
     const machine = await boot(here, false);
     await runInGuest(here, machine, "echo before >/dev/vda; sync");
     const disksBefore = (await machine.usage()).disks;
     await there.keepCopy({ ...request, hasDisks: false, epoch: 7 }, never);
-    const network = new Network(there);
-    await machine.diskCopy.begin(7, network.connect, never);
+    await machine.diskCopy.begin(routeTo(there, 7), {}, never);
 
     await using console = await machine.console(never);
     await console.write(Buffer.from(`${COUNT}\n`));
     const written = async (): Promise<number> =>
       Math.max(0, ...[...(await logTextOf(hosts[0], vmId)).matchAll(/at=(\d+)\./g)].map(([, count]) => Number(count)));
     await waitFor("the guest to write", async () => (await written()) > 3);
-    network.isDown = true;
-    // The console may still show a write that was completed before.
-    await waitFor("the guest to need the other host", () => network.refusals > 10);
-    const reached = await written();
-    await waitFor("more attempts to reach it", () => network.refusals > 20);
-    assert.equal(await written(), reached, "writes wait for the other host");
-    network.isDown = false;
-    await waitFor("the guest to write again", async () => (await written()) > reached + 3);
-
     await here.stop();
+    const readCopy = (): Promise<number> => readNumber(join(scenes[1].vmsDir, vmId, "guest", "disk-data.qcow2"));
+    const reached = await readCopy();
+    await waitFor("the guest to write without a daemon", async () => (await readCopy()) > reached + 3);
     hosts = [(await scenes[0].startRuntime()).runtime, there];
     const [recovered] = await hosts[0].recover();
     assert.ok(recovered?.kind === "running");
     const { machine: adopted } = recovered;
     const begun = await written();
-    await adopted.diskCopy.begin(7, network.connect, never);
+    await adopted.diskCopy.begin(routeTo(there, 7), { isComplete: true }, never);
     await waitFor("the guest to write for the next daemon", async () => (await written()) > begun + 3);
     const { disks } = await adopted.usage();
     assert.deepEqual([disks.length, disksBefore.length], [2, 2], "the disks are still known");
@@ -127,24 +131,39 @@ describe("a copy of a VM's disks", () => {
     process.kill(adopted.pid ?? 0, "SIGKILL");
     await exitOf(adopted);
     const acknowledged = await written();
-    const copied = await readNumber(join(scenes[1].vmsDir, vmId, "guest", "disk-data.qcow2"));
+    const copied = await readCopy();
     assert.ok(copied === acknowledged || copied === acknowledged + 1, `${acknowledged} written, ${copied} copied`);
 
-    // The VM got another disk before it starts from the copy. Then the first host gets the next one, and cannot be
-    // reached any more.
+    // The VM got another disk before it starts from the copy. Then the first host gets the next one.
     await hosts[0].remove(vmId);
     const added = { name: "more", sizeBytes: MEBIBYTE, kind: "persistent" } as const;
     request = { ...request, spec: { ...request.spec, disks: [...request.spec.disks, added] } };
     const second = await boot(there, true);
     assert.match(await runInGuest(there, second, "echo; head -n 1 /dev/vda; ls /dev/vd?"), /^before\r\n.*\/dev\/vdc/ms);
-    await hosts[0].keepCopy({ ...request, hasDisks: false, epoch: 8 }, never);
-    const back = new Network(hosts[0]);
-    await second.diskCopy.begin(8, back.connect, never);
-    back.isDown = true;
-    const writing = runInGuest(there, second, "echo alone >/dev/vda; sync");
-    await waitFor("the guest to need the other host", () => back.refusals > 0);
-    await second.diskCopy.end();
-    await writing;
-    await second.shutdown({ timeoutMs: 0, force: true });
+    const snapshots = (host: Runtime, kind: SnapshotChange["kind"], name: string, copy?: CopyRoute) =>
+      host.changeSnapshots(vmId, { kind, name, operationId: randomUUID() }, copy);
+    await runInGuest(there, second, "echo early >/dev/vda; sync");
+    await snapshots(there, "create", "early");
+    await runInGuest(there, second, "echo late >/dev/vda; sync");
+    const [back] = hosts;
+    await back.keepCopy({ ...request, hasDisks: false, epoch: 8 }, never);
+    await second.diskCopy.begin(routeTo(back, 8), {}, never);
+    for (const name of ["late", "unwanted"]) await snapshots(there, "create", name, routeTo(back, 8));
+    await snapshots(there, "delete", "unwanted", routeTo(back, 8));
+
+    const moved = await swap(there, second, back, 9);
+    assert.equal((await nextEvent(moved.events[Symbol.asyncIterator]())).kind, "ready");
+    assert.match(await runInGuest(back, moved, "echo; head -n 1 /dev/vdb; echo moved >/dev/vda; sync"), /^stayed/m);
+    assert.deepEqual(await moved.diskCopy.scrub({ isUrgent: true }, never), []);
+    await moved.shutdown({ timeoutMs: 0, force: true });
+    assert.equal(await readRoot(1), "moved");
+    await snapshots(back, "restore", "early", routeTo(there, 9));
+    assert.deepEqual([await readRoot(0), await readRoot(1)], ["early", "early"]);
+    assert.deepEqual(
+      (await there.listSnapshots(vmId)).map(({ name }) => name),
+      ["early", "late"],
+    );
+    await snapshots(there, "restore", "late");
+    assert.equal(await readRoot(1), "late");
   });
 });

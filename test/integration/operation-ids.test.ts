@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { Readable } from "node:stream";
 import { test, type TestContext } from "node:test";
-import { type DescMethod, type DescService, getOption } from "@bufbuild/protobuf";
+import { type DescMethod, getOption } from "@bufbuild/protobuf";
 import { Code, ConnectError, createClient, type Client } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { AccessService, file_blixard_v1_access } from "#gen/api/blixard/v1/access_pb.ts";
@@ -21,22 +21,19 @@ import { file_blixard_v1_orphan, OrphanService } from "#gen/api/blixard/v1/orpha
 import { file_blixard_v1_telemetry, LogLevel, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { file_blixard_v1_template, TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { file_blixard_v1_vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { planAssignment } from "#control/scheduler/plan-assignment.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import type { KeyValue } from "#store/kv/key-value-store.ts";
-import { assignmentKey, placementKey, STORE_PREFIX } from "#store/kv/keys.ts";
-import { createNodeRepository } from "#store/repositories/node-repository.ts";
+import { assignmentKey, STORE_PREFIX } from "#store/kv/keys.ts";
 import { OPERATION_RETENTION_MS } from "#store/writes/operations.ts";
-import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import type { Machines } from "#agent/machines.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { type ApiFixture, noMachines, startApi } from "#test/support/api-server.ts";
+import { noMachines, startApi } from "#test/support/api-server.ts";
 import { aKernel } from "#test/support/image-files.ts";
 import { theBackup } from "#test/support/no-backups.ts";
 import { anImage, aRegistration, aReportOrder, aSpec, aStatus } from "#test/support/store-fixtures.ts";
-import type { OlderDisks, VmState, VmStatus } from "#model/vm/vm.ts";
+import { type Caller, copiedWeb, movableWeb, runningWeb, webWithOlderDisks } from "#test/support/placed-web.ts";
 
 const services = [
   ...[file_blixard_v1_access, file_blixard_v1_cluster, file_blixard_v1_explain, file_blixard_v1_image],
@@ -59,11 +56,6 @@ const exceptions: Readonly<Record<string, string>> = {
   AttachVmConsole: "a conversation cannot be had twice",
   ConnectVmSsh: "a conversation cannot be had twice",
 };
-
-interface Caller {
-  readonly api: ApiFixture;
-  client<S extends DescService>(service: S): Client<S>;
-}
 
 interface Change {
   /** Creates what the method needs. */
@@ -173,6 +165,11 @@ const changes: Readonly<Record<string, Change>> = {
     call: ({ client }, operationId) => client(VmService).migrateVm({ vm: "web", operationId }),
     meanwhile: ({ client }) => client(VmService).stopVm({ vm: "web" }),
     other: ({ client }, operationId) => client(VmService).migrateVm({ vm: "web", node: "node-2", operationId }),
+  },
+  ScrubVm: {
+    before: copiedWeb,
+    call: ({ client }, operationId) => client(VmService).scrubVm({ vm: "web", operationId }),
+    other: ({ client }, operationId) => client(VmService).scrubVm({ vm: "web", repair: true, operationId }),
   },
   CancelVmMigration: {
     async before(caller) {
@@ -362,45 +359,6 @@ const changes: Readonly<Record<string, Change>> = {
 async function snapshotOfWeb(caller: Caller): Promise<void> {
   await createWeb(caller);
   await caller.client(VmService).createVmSnapshot({ vm: "web", name: "a" });
-}
-
-function webWithOlderDisks(caller: Caller, state: VmState): Promise<void> {
-  const older = { nodeId: "node-1", epoch: 7, timeMs: 0, reason: "", isUnknown: true };
-  return placeWeb(caller, { state, observedGeneration: 1 }, [older]);
-}
-
-function runningWeb(caller: Caller): Promise<void> {
-  return placeWeb(caller, { state: "running" }, []);
-}
-
-async function placeWeb(
-  { api, client }: Caller,
-  reported: Partial<Pick<VmStatus, "state" | "observedGeneration">>,
-  older: readonly OlderDisks[],
-): Promise<void> {
-  const { vm } = await client(VmService).createVm({ name: "web", spec });
-  const vmId = vm?.id ?? "";
-  const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
-  const value = placementCodec.encode({ ...placed, epoch: 1, move: undefined, olderDisks: older });
-  await api.store.transact({ compare: [], success: [{ kind: "put", key: placementKey(vmId), value }] });
-  const status = aStatus({ vmId, ...reported });
-  const revision = await createStatusRepository(api.store).report(status, aReportOrder());
-  await api.cache.waitForRevision(revision ?? 0n);
-}
-
-/** There is another node. */
-async function movableWeb(caller: Caller): Promise<void> {
-  await runningWeb(caller);
-  const { cache, store } = caller.api;
-  for (const id of ["node-1", "node-2"]) {
-    const registration = { ...aRegistration({ id, apiAddress: `${id}:7100` }), fenced: true };
-    await createNodeRepository(store).register({ registration, instanceId: id, leaseTtlMs: 600_000 });
-  }
-  const { intent } = cache.snapshot().findVm("web") ?? assert.fail("the VM exists");
-  const value = assignmentCodec.encode(planAssignment(intent, undefined, 1));
-  const put = { kind: "put", key: assignmentKey("node-1", intent.id), value } as const;
-  const { revision } = await store.transact({ compare: [], success: [put] });
-  await cache.waitForRevision(revision);
 }
 
 async function start(context: TestContext): Promise<Caller> {

@@ -93,7 +93,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["VmService/ListVms", () => [{}, { pageSize: 1 }, { filter: { labels: { tier: "secret" } } }]],
   ["VmService/WatchVms", ({ vm }) => [{}, { vm }]],
   ...withNames("VmService", "GetVm StartVm StopVm RestartVm PauseVm ResumeVm SuspendVm MigrateVm", aboutVm()),
-  ...withNames("VmService", "CancelVmMigration ListVmSnapshots ReadVmLog DeleteVm", aboutVm()),
+  ...withNames("VmService", "CancelVmMigration ScrubVm ListVmSnapshots ReadVmLog DeleteVm", aboutVm()),
   ...withNames("VmService", "RestoreVmOlderDisks DeleteVmOlderDisks", aboutVm({ node: "node-1", epoch: 1n })),
   ...withNames("VmService", "CreateVmSnapshot RestoreVmSnapshot DeleteVmSnapshot", aboutVm({ name: "before" })),
   ...withNames("VmService", "AttachVmConsole ConnectVmSsh", intoVm),

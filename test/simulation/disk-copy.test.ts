@@ -1,11 +1,13 @@
 /** Simulates VMs with a copy of their disks on a second node. The hosts check that no VM starts without its last data. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
+import { vmDiskCopyDiffering, vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
+import { succeeds } from "#base/waiting.ts";
+import { completeDiskCopy, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
 import { ask } from "./support/cluster.ts";
 import { change, createVm, memberOf, startCluster, vmOf } from "./support/copied-vms.ts";
 
-const SEEDS = 2;
+const SEEDS = Number(process.env["BLIXARD_SIMULATION_SEEDS"] ?? 2);
 const chosenSeed = process.env["BLIXARD_SIMULATION_SEED"];
 
 describe("a VM with two disk copies", () => {
@@ -107,17 +109,116 @@ describe("a VM with two disk copies", () => {
     assert.ok((await secondsWithoutCopy()) < 10);
     assert.deepEqual(cluster.violations, []);
   });
+});
 
-  test("moves while it runs, also to the node with the copy", async (t) => {
+describe("a VM with a complete copy", () => {
+  test("moves to the node with its copy and back, and has a complete copy all the time", async (t) => {
     const cluster = await startCluster(t);
-    const { placement } = await createVm(cluster, "db");
-    const node = placement?.diskCopy?.toNodeId ?? "";
+    const { intent } = await createVm(cluster, "db");
+    for (let round = 0; round < 3; round++) {
+      const { fromNodeId, toNodeId } = vmOf(cluster, "db").placement?.diskCopy ?? assert.fail("it has a copy");
+      const asked = ask(cluster, ({ migrations }) => migrations.migrate({ vm: "db", node: "" }));
+      for (let step = 0; step < 100; step++) {
+        await cluster.pass(100);
+        const { state, reason = "" } = vmOf(cluster, "db").placement?.diskCopy ?? {};
+        assert.equal(state, "complete", reason);
+      }
+      await asked;
+      const { status, placement } = vmOf(cluster, "db");
+      assert.deepEqual([status.state, status.nodeId, placement?.diskCopy?.toNodeId], ["running", toNodeId, fromNodeId]);
+      assert.deepEqual([placement?.olderDisks ?? [], placement?.diskCopy?.formerEpoch], [[], undefined]);
+      assert.equal(memberOf(cluster, fromNodeId).host.disksOf(intent.id).length, 1);
+    }
+    memberOf(cluster, vmOf(cluster, "db").status.nodeId).crash();
+    await cluster.pass(60_000);
+    assert.equal(vmOf(cluster, "db").status.state, "running");
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("starts from the disks that it has just left, also if their node has not heard that they are the copy", async (t) => {
+    const cluster = await startCluster(t);
+    const { status, placement } = await createVm(cluster, "db");
+    const [first, second] = [memberOf(cluster, status.nodeId), memberOf(cluster, placement?.diskCopy?.toNodeId)];
+    const asked = ask(cluster, ({ migrations }) => migrations.migrate({ vm: "db", node: second.id }));
+    while (vmOf(cluster, "db").placement?.nodeId === first.id) await cluster.pass(5);
+    await asked;
+    first.crash();
+    second.crash();
+    assert.notEqual(vmOf(cluster, "db").placement?.diskCopy?.formerEpoch, undefined);
+    first.start();
+    await cluster.pass(90_000);
+    assert.deepEqual([vmOf(cluster, "db").status.state, vmOf(cluster, "db").status.nodeId], ["running", first.id]);
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("keeps its copy when a move to it is cancelled, and can move there afterwards", async (t) => {
+    const cluster = await startCluster(t);
+    const { status, placement } = await createVm(cluster, "db");
+    const { toNodeId: node, epoch } = placement?.diskCopy ?? assert.fail("it has a copy");
+    const { host } = memberOf(cluster, node);
+    const asked = ask(cluster, ({ migrations }) => migrations.migrate({ vm: "db", node }));
+    while (host.launches === 0) await cluster.pass(10);
+    const cancelled = ask(cluster, ({ migrations }) => migrations.cancel({ vm: "db" }));
+    await cluster.pass(10_000);
+    await Promise.all([asked, cancelled]);
+    const stayed = vmOf(cluster, "db");
+    assert.deepEqual([stayed.status.nodeId, completeDiskCopy(stayed.placement)?.epoch], [status.nodeId, epoch]);
+    const again = ask(cluster, ({ migrations }) => migrations.migrate({ vm: "db", node }));
+    await cluster.pass(10_000);
+    await again;
+    assert.deepEqual([vmOf(cluster, "db").status.state, vmOf(cluster, "db").status.nodeId], ["running", node]);
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("gets its next copy on the node that has the last one, after a reboot and after a move to a third node", async (t) => {
+    const cluster = await startCluster(t, { nodes: 4 });
+    const { intent, status, placement } = await createVm(cluster, "db");
+    const keeper = placement?.diskCopy?.toNodeId;
+    for (let round = 0; round < 3; round++) {
+      memberOf(cluster, status.nodeId).host.endGuest(intent.id, "reboot");
+      await cluster.pass(20_000);
+      assert.equal(completeDiskCopy(vmOf(cluster, "db").placement)?.toNodeId, keeper);
+    }
+    const node = cluster.members.find(({ id }) => id !== keeper && id !== status.nodeId)?.id ?? "";
     const asked = ask(cluster, ({ migrations }) => migrations.migrate({ vm: "db", node }));
     await cluster.pass(30_000);
     await asked;
-    const moved = vmOf(cluster, "db");
-    assert.deepEqual([moved.status.nodeId, moved.placement?.move?.reason], [node, "requested"]);
-    assert.equal(moved.placement?.diskCopy?.state, "complete");
+    assert.equal(completeDiskCopy(vmOf(cluster, "db").placement)?.toNodeId, status.nodeId);
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("reports copies that differ, and a repair keeps the one that it replaces until a user deletes it", async (t) => {
+    const cluster = await startCluster(t, { nodes: 2 });
+    const { intent, placement } = await createVm(cluster, "db");
+    const { toNodeId: node, epoch } = placement?.diskCopy ?? assert.fail("it has a copy");
+    const { host } = memberOf(cluster, node);
+    async function scrub(repair: boolean) {
+      const asked = ask(cluster, ({ requestScrub }) => requestScrub({ vm: "db", repair }));
+      await cluster.pass(20_000);
+      await asked;
+      return completeDiskCopy(vmOf(cluster, "db").placement) ?? assert.fail("it has a complete copy");
+    }
+    const differing = () => cluster.telemetry.series(vmDiskCopyDiffering).map(({ value }) => value);
+    assert.deepEqual([(await scrub(false)).scrub?.differences, differing()], [[], []]);
+    host.rotDisks(intent.id);
+    const found = await scrub(false);
+    assert.deepEqual(
+      [found.scrub?.differences, found.scrubRequestTimeMs],
+      [[{ disk: "data", bytes: 4096 }], undefined],
+    );
+    assert.deepEqual(differing(), [4096]);
+    assert.equal(nextScrubTimeMs(found) - (found.scrub?.timeMs ?? 0), 7 * 24 * 3_600_000);
+    const repaired = await scrub(true);
+    assert.deepEqual([repaired.isRepair, repaired.scrub, differing()], [true, undefined, []]);
+    await cluster.pass(60_000);
+    assert.deepEqual(
+      host.disksOf(intent.id).map(({ hasRotted = false }) => hasRotted),
+      [false, true],
+    );
+    const deleted = ask(cluster, ({ olderDisks }) => olderDisks.delete({ vm: "db", node, epoch }));
+    await cluster.pass(10_000);
+    await deleted;
+    assert.equal(host.disksOf(intent.id).length, 1);
     assert.deepEqual(cluster.violations, []);
   });
 
@@ -154,6 +255,10 @@ test("no VM starts without its last data, whatever happens to the nodes", async 
     for (let round = 0; round < 12; round++) {
       const member = random.pick([...members]);
       const fault = random.pick(["kill", "crash", "crash", "cut", "guest"] as const);
+      if (random.chance(0.5)) {
+        void succeeds(ask(cluster, ({ migrations }) => migrations.migrate({ vm: random.pick(names), node: "" })));
+        await cluster.pass(random.between(0, 60) * 100);
+      }
       if (fault === "kill") member.kill();
       if (fault === "crash") member.crash();
       if (fault === "cut") member.cutOff(random.between(100, 40_000));

@@ -165,7 +165,23 @@ describe("a running VM", () => {
     assert.deepEqual(cluster.violations, []);
   });
 
-  test("stays where its snapshots are, also if the node is drained, and says why", async (t) => {
+  test("takes its snapshots along", async (t) => {
+    const cluster = await startCluster(t);
+    const disks = [{ name: "data", sizeBytes: 1 << 20, kind: "persistent" }];
+    const { intent, status } = await createVm(cluster, "db", { disks });
+    const first = cluster.members.find(({ id }) => id === status.nodeId) ?? assert.fail("it has a node");
+    first.host.snapshotVmIds.add(intent.id);
+    await first.node?.agent.listSnapshots(intent.id);
+    await cluster.pass(1000);
+    const asked = ask(cluster, ({ migrations }) => migrations.migrate({ vm: "db", node: "" }));
+    await cluster.pass(20_000);
+    assert.equal((await asked).placement?.migration?.sendsSnapshots, true);
+    const { status: now, placement } = vmOf(cluster, "db");
+    assert.deepEqual([now.state, placement?.move?.fromNodeId, placement?.exits], ["running", first.id, []]);
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("stays, rather than lose a snapshot that the cluster does not know of, also if the node is drained", async (t) => {
     const cluster = await startCluster(t);
     const disks = [{ name: "data", sizeBytes: 1 << 20, kind: "persistent" }];
     const { intent, status } = await createVm(cluster, "db", { disks });
@@ -173,7 +189,7 @@ describe("a running VM", () => {
     cluster.members.find(({ id }) => id === node)?.host.snapshotVmIds.add(intent.id);
     await migrate(cluster, "db");
     await cluster.pass(10_000);
-    assert.match(vmOf(cluster, "db").placement?.migration?.failure ?? "", /snapshots/);
+    assert.match(vmOf(cluster, "db").placement?.migration?.failure ?? "", /first snapshot/);
     // The attempts end, also if the clock of the server was wrong when it got the request.
     const attempts = (): number => cluster.telemetry.spansNamed("vm.migrate").length;
     const attemptsBefore = attempts();
@@ -185,7 +201,7 @@ describe("a running VM", () => {
     await drained;
     const { status: now, placement } = vmOf(cluster, "db");
     assert.deepEqual([now.state, now.nodeId], ["running", node]);
-    assert.match(placement?.migration?.failure ?? "", /snapshots/);
+    assert.match(placement?.migration?.failure ?? "", /first snapshot/);
     assert.equal(attempts() - attemptsBefore, 4);
     assert.deepEqual(cluster.violations, []);
   });

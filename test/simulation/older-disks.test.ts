@@ -202,19 +202,14 @@ describe("the last good disks", () => {
     await assertWhole(cluster, second);
   });
 
-  test("include the complete copy that a migration ends, and a drained node keeps them", async (t) => {
+  test("include the copy that a drain ends, and the drained node keeps them", async (t) => {
     const { cluster, vmId, first, second } = await startScene(t);
     await request(cluster, ({ admission }) => admission.drainNode({ node: first.id }), 40_000);
     assert.deepEqual([vmOf(cluster, "db").status.state, vmOf(cluster, "db").status.nodeId], ["running", second.id]);
     assert.deepEqual(
       olderOf(cluster).map(({ nodeId, reason }) => [nodeId, reason]),
-      [
-        [second.id, `the copy ended: a migration to ${second.id} began`],
-        [first.id, `${first.id} was drained`],
-      ],
+      [[first.id, `the copy ended: ${first.id} was drained`]],
     );
-    assert.deepEqual([writesOn(first, vmId).length, writesOn(second, vmId).length], [1, 2]);
-    await request(cluster, ({ olderDisks }) => olderDisks.delete(named(olderOf(cluster)[0])), 2000);
     assert.deepEqual([writesOn(first, vmId).length, writesOn(second, vmId).length], [1, 1]);
     await request(cluster, ({ admission }) => admission.setNodeCordoned({ node: first.id, cordoned: false }), 1000);
     await assertWhole(cluster, second);
@@ -286,11 +281,12 @@ describe("restored older disks", () => {
     }
     const onSecond = () => olderOf(cluster).find(({ nodeId }) => nodeId === second.id);
     await change(cluster, "stop", "db");
+    await restore(olderOf(cluster)[0]);
     await restore(onSecond());
     cluster.writes.set(vmId, writes.get(second.id)?.at(-1) ?? 0);
     await change(cluster, "start", "db");
     await change(cluster, "stop", "db");
-    for (let round = 0; round < 3; round++) await restore(onSecond());
+    for (let round = 0; round < 3; round++) await restore(olderOf(cluster).at(-1));
   });
 });
 

@@ -47,6 +47,8 @@ export function createAgentBench(
   const removed: string[] = [];
   const runtime: Runtime = {
     ...simulated,
+    // A test may replace it.
+    changeSnapshots: (...change) => simulated.changeSnapshots(...change),
     recover: async () => options.recovered ?? [],
     launch: async (request, signal) => {
       launches.push(request);

@@ -193,6 +193,10 @@ export function aMachine(script: MachineScript): Machine {
       publishPorts: async () => {},
     },
     diskCopy: {
+      prepare: async () => {},
+      takeOver: async () => {},
+      scrub: async () => [],
+      wasBegun: async () => false,
       begin: () => Promise.reject(new Error("not asked for here")),
       keep: () => Promise.reject(new Error("not asked for here")),
       end: async () => {},

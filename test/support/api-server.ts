@@ -77,6 +77,7 @@ import { backupServices } from "./no-backups.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createScrubRequests } from "#control/disks/scrub-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createObjectDelivery, type ObjectDelivery } from "#control/objects/object-delivery.ts";
 import { createTrash } from "#control/disks/trash.ts";
@@ -333,6 +334,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     nodeId: "node-1",
     admission: createVmAdmission({ ...writing, vms, images: manifests }),
     nodeAdmission: createNodeAdmission({ ...writing, nodes }),
+    requestScrub: createScrubRequests({ ...writing, repository: createDiskCopyRepository(store) }),
     olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
     migrations: createMigrations({ ...writing, repository: migrations, maximumVmsPerNode: 1000 }),
     objects: createObjectAdmission({

@@ -24,6 +24,7 @@ import { guardianEntryPath } from "./guardian-entry.ts";
 export const testTools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
 export const testTrace: TraceContext = { traceId: "1".repeat(32), spanId: "2".repeat(16), sampled: true };
 export const isRoot = process.getuid?.() === 0;
+export const testCopyPorts = { host: "127.0.0.1", first: 17_000, count: 1_000 };
 export const never = new AbortController().signal;
 
 /** `BLIXARD_TEST_MACHINE=microvm` runs all these tests on the machine that guests have with KVM. */
@@ -63,6 +64,7 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
         accelerator,
         machine,
         user: undefined,
+        copyPorts: testCopyPorts,
         ...(privateNetworks && { privateNetworks }),
         isRoot,
         clock: createSystemClock(),

@@ -164,6 +164,17 @@ groups:
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-copy-missing.md'
 
+      - alert: BlixardVmDiskCopiesDiffer
+        expr: |
+          max by (job, blixard_project_name, blixard_vm_id, blixard_vm_name) (blixard_vm_disk_copy_differing_bytes) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'VM {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} has two copies of its disks that differ'
+          description: 'One of them is damaged.'
+          run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-copies-differ.md'
+
       # The node waits 1, 2, 4, … 300 s between restarts. The first condition detects new loops, the second old ones, and
       # each holds until the other applies. Eight minutes cover the longest wait, a slow boot and a missed scrape.
       - alert: BlixardVmCrashLooping

@@ -158,6 +158,44 @@ tests:
               run: blixard vm get db
               runbook_url: docs/how-to/runbooks/vm-disk-copy-missing.md
 
+  - name: "copies of disks that differ, until they are repaired"
+    interval: 1m
+    input_series:
+      - series: 'blixard_vm_disk_copy_differing_bytes{job="c/blixard",instance="n1",blixard_vm_id="018f",blixard_vm_name="db"}'
+        values: 4096x20 stale
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardVmDiskCopiesDiffer",alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="BlixardVmDiskCopiesDiffer",alertstate="firing",severity="warning",job="c/blixard",blixard_vm_id="018f",blixard_vm_name="db"}'
+            value: 1
+      - expr: ALERTS{alertname="BlixardVmDiskCopiesDiffer",alertstate="firing"}
+        eval_time: 25m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: BlixardVmDiskCopiesDiffer
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { job: c/blixard, blixard_vm_id: "018f", blixard_vm_name: db, severity: warning }
+            exp_annotations:
+              summary: "VM db has two copies of its disks that differ"
+              description: "One of them is damaged."
+              run: blixard vm get db
+              runbook_url: docs/how-to/runbooks/vm-disk-copies-differ.md
+
+  - name: "copies that a user repairs at once cause no alert"
+    interval: 1m
+    input_series:
+      - series: 'blixard_vm_disk_copy_differing_bytes{job="c/blixard",instance="n1",blixard_vm_id="0190",blixard_vm_name="web"}'
+        values: 4096x4 stale
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardVmDiskCopiesDiffer",alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardVmDiskCopiesDiffer",alertstate="firing"}
+        eval_time: 6m
+        exp_samples: []
+
   - name: "a first copy of the disks that takes almost an hour causes no alert"
     interval: 1m
     input_series:

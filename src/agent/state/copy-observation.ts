@@ -2,7 +2,7 @@
 import type { Moment } from "#base/clock.ts";
 import { COPY_DAMAGED, COPY_UNUSABLE } from "#model/vm/older-disks.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { acknowledge, enterState, settle, type VmObservation } from "./vm-observation.ts";
+import { acknowledge, enterState, newObservation, settle, type VmObservation } from "./vm-observation.ts";
 
 /** A check reads a few bytes of each disk. */
 const CHECK_INTERVAL_MS = 2000;
@@ -10,8 +10,15 @@ const CHECK_INTERVAL_MS = 2000;
 /** The copy is ready for writes. Users see the message only when the VM is about to start from it. */
 export function copyKept(observed: VmObservation, assignment: VmAssignment, now: Moment): VmObservation {
   const message = "its node has a copy of its disks, and starts it from that";
-  const kept = enterState(acknowledge(observed, assignment), "scheduled", "disk_copy", message, now.timeMs);
+  const kept = enterState(asKeeper(observed, assignment), "scheduled", "disk_copy", message, now.timeMs);
   return { ...kept, hasDisks: true, copyCheckAtMs: now.monotonicMs + CHECK_INTERVAL_MS };
+}
+
+/** A machine may have waited here for a guest that did not come. It does not count as a start of the VM. */
+function asKeeper(observed: VmObservation, assignment: VmAssignment): VmObservation {
+  if (observed.state === "scheduled") return acknowledge(observed, assignment);
+  const { hasDisks, setAsideDisks, isOffered, stateTimeMs } = observed;
+  return acknowledge({ ...newObservation(stateTimeMs), hasDisks, setAsideDisks, isOffered }, assignment);
 }
 
 /** The leader ends the copy when it sees this. */
@@ -21,7 +28,7 @@ export function copyDamaged(
   damage: string,
   nowMs: number,
 ): VmObservation {
-  const damaged = enterState(acknowledge(observed, assignment), "scheduled", COPY_DAMAGED, damage, nowMs);
+  const damaged = enterState(asKeeper(observed, assignment), "scheduled", COPY_DAMAGED, damage, nowMs);
   return { ...damaged, copyCheckAtMs: undefined };
 }
 

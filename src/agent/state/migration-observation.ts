@@ -51,6 +51,7 @@ export function machineArriving(
     machine: {
       ...machine,
       phase: "arriving",
+      ...(assignment.migration?.swap && { swapEpoch: assignment.migration.epoch }),
       readyAtMs: undefined,
       bootTimeoutMs,
       bootUntilMs: Infinity,
@@ -61,7 +62,8 @@ export function machineArriving(
 
 /** The guest has not arrived, and another node still has it. */
 export function arrivalFailed(observed: VmObservation): VmObservation {
-  return { ...observed, machine: undefined, isOffered: false };
+  const copyCheckAtMs = observed.copyCheckAtMs === undefined ? undefined : 0;
+  return { ...observed, machine: undefined, isOffered: false, copyCheckAtMs };
 }
 
 /** The guest runs on this node from now on. */

@@ -113,6 +113,7 @@ function play(goal: VmGoal, world: World): boolean {
     case "delete_older_disks":
     case "migrate":
     case "receive":
+    case "drop_arrival":
     case "continue":
       return assert.fail("no other node has a part in it");
     case "follow_volumes":

@@ -17,7 +17,7 @@
 import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { haveSameLimits } from "#model/vm/vm-limits.ts";
-import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
+import { isReceiver, isSender, movesToCopy } from "#model/vm/vm-migration.ts";
 import type { StopPurpose } from "./machine-observation.ts";
 import { isKept, type VmObservation } from "./vm-observation.ts";
 import { COPY_DAMAGED } from "#model/vm/older-disks.ts";
@@ -51,6 +51,8 @@ export type VmAction =
   | { readonly kind: "migrate" }
   /** Creates a machine for the guest that another node sends. It must not run. */
   | { readonly kind: "receive" }
+  /** Ends that machine: its guest does not come. */
+  | { readonly kind: "drop_arrival" }
   /** The guest has arrived and belongs to this node now. */
   | { readonly kind: "continue" }
   /** The VM is in the assigned state. The node only has to report that, and the state if it is given. */
@@ -86,10 +88,15 @@ export function supersedes(goal: VmGoal, underWay: VmAction): boolean {
     goal.kind === "assigned" &&
     (goal.assignment.desiredState === "running" || goal.assignment.desiredState === "paused");
   if (underWay.kind === "launch") return !wantsMachine;
-  if (underWay.kind === "migrate") return goal.kind === "orphaned" || !isSender(goal.assignment);
+  if (underWay.kind === "migrate") return !wantsMachine || !isSender(goal.assignment);
   if (underWay.kind === "receive") return goal.kind === "orphaned" || !isReceiver(goal.assignment);
-  if (underWay.kind === "keep_copy") return goal.kind === "orphaned" || diskCopyOfKeeper(goal.assignment) === undefined;
+  if (underWay.kind === "keep_copy") return goal.kind === "orphaned" || !keepsCopy(goal.assignment);
   return underWay.kind === "stop" && goal.kind === "assigned" && goal.assignment.force && !wantsMachine;
+}
+
+/** Another node writes to the disks here. */
+export function keepsCopy(assignment: VmAssignment): boolean {
+  return diskCopyOfKeeper(assignment) !== undefined || (isReceiver(assignment) && movesToCopy(assignment.migration));
 }
 
 function planOrphan(observed: VmObservation): VmStep {
@@ -131,8 +138,11 @@ function needsLimits({ spec }: VmAssignment, { machine }: VmObservation): boolea
 
 function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs: number): VmStep {
   if (assignment.desiredState === "deleted") return planDeletion(assignment, observed);
-  if (isReceiver(assignment)) return planReceiver(observed);
-  if (diskCopyOfKeeper(assignment) !== undefined) return planKeeper(observed, nowMs);
+  if (isCalledOff(assignment, observed)) return { kind: "drop_arrival" };
+  const isOffered = observed.isOffered && observed.copyCheckAtMs !== undefined;
+  const receives = isReceiver(assignment) && (!keepsCopy(assignment) || isOffered || observed.machine !== undefined);
+  if (receives) return planReceiver(observed);
+  if (keepsCopy(assignment)) return planKeeper(observed, nowMs);
   if (observed.machine !== undefined) return planMachine(assignment, observed, observed.machine, nowMs);
   if (assignment.desiredState === "stopped") {
     return observed.state === "stopped" && observed.rest?.kind !== "waiting" && isSettled(assignment, observed)
@@ -140,6 +150,15 @@ function planAssignment(assignment: VmAssignment, observed: VmObservation, nowMs
       : { kind: "settle", state: "stopped" };
   }
   return planStart(assignment, observed, nowMs);
+}
+
+/**
+ * After a swap, the VM's new copy has the epoch of the migration. If the VM is here without it, its other node was lost, and
+ * the memory that has arrived may be incomplete.
+ */
+function isCalledOff({ migration, diskCopy }: VmAssignment, { machine }: VmObservation): boolean {
+  if (machine?.phase !== "arriving" || machine.swapEpoch === undefined) return false;
+  return migration?.epoch !== machine.swapEpoch && diskCopy?.epoch !== machine.swapEpoch;
 }
 
 function planKeeper({ reason, copyCheckAtMs = 0, machine }: VmObservation, nowMs: number): VmStep {

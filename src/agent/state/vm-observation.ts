@@ -29,6 +29,8 @@ export interface MachineObservation {
    * `arriving`: another node sends its guest, which must not run here yet.
    */
   readonly phase: "booting" | "ready" | "paused" | "blocked" | "arriving";
+  /** Of the migration by which its guest comes to the copy on this node. */
+  readonly swapEpoch?: number | undefined;
   readonly startTimeMs: number;
   readonly readyAtMs: number | undefined;
   readonly bootTimeoutMs: number;

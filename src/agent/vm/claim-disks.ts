@@ -5,7 +5,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { hasLastingData, ORPHAN_EPOCH } from "#model/vm/older-disks.ts";
-import type { VmAssignment } from "#model/vm/vm.ts";
+import type { SetAsideDisks, VmAssignment } from "#model/vm/vm.ts";
 import type { DiskSets } from "#runtime/runtime.ts";
 
 /** After a restore of the store, an epoch can be used twice. The later disks then get a number that is no epoch. */
@@ -40,7 +40,7 @@ export async function markDisksAsRun(disks: DiskSets, { vmId, epoch, spec }: VmA
  * @throws BlixardError VM_STATE_CONFLICT if a restored store has forgotten that the VM has started from this copy
  */
 export async function claimEmptyDisks(disks: DiskSets, assignment: VmAssignment, hasDisks: boolean): Promise<void> {
-  const { vmId, vmName, epoch, spec } = assignment;
+  const { vmId, vmName, epoch, restoredEpoch, spec } = assignment;
   if (!hasLastingData(spec)) return;
   const mark = await disks.readMark(vmId);
   if (mark?.epoch === epoch) {
@@ -50,9 +50,10 @@ export async function claimEmptyDisks(disks: DiskSets, assignment: VmAssignment,
   }
   // Disks without a mark are from an earlier release.
   if (mark !== undefined || !hasDisks) await setDisksAside(disks, assignment);
-  // The node has set them aside after a crash, because it had not reported them yet.
-  const own = (await disks.list(vmId)).find((set) => set.epoch === epoch && !set.hasRun);
-  if (own !== undefined && !(await disks.hasDisks(vmId))) await disks.takeBack(vmId, epoch);
+  // The node has set them aside after a crash, because it had not reported them yet. Or the guest has left them for its copy.
+  const isOwn = (set: SetAsideDisks): boolean => (set.epoch === epoch && !set.hasRun) || set.epoch === restoredEpoch;
+  const own = (await disks.list(vmId)).findLast(isOwn);
+  if (own !== undefined && !(await disks.hasDisks(vmId))) await disks.takeBack(vmId, own.epoch);
   await disks.writeMark(vmId, { epoch, hasRun: false });
 }
 

@@ -1,18 +1,19 @@
 /**
  * Keeps a copy of a VM's disks on a second node while its guest runs (`disk-copy.ts` has the rules).
  *
- *   assignment with a copy + machine ─► copy everything ─► store "complete" ─► watch ─(no answer)─► store "ended" ─► end
+ *   assignment with a copy + machine ─► send what differs ─► store "complete" ─► watch ─(no answer)─► store "ended" ─► end
  *
  * Before the guest writes without a copy, the store must have confirmed that none counts as complete. Until then, its
  * writes wait, or it does not start. If the node cannot reach the store, the guardian ends the guest at its deadline.
  */
-import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
+import { vmDiskCopyComplete, vmDiskCopyEnded, vmDiskCopyScrubbed } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
-import { type DiskCopyChange, diskCopyOfSender } from "#model/vm/disk-copy.ts";
+import { type DiskCopyChange, diskCopyOfSender, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
 import type { VmAssignment, VmDiskCopy } from "#model/vm/vm.ts";
 import { backoffMs, pause, succeeds } from "#base/waiting.ts";
-import type { Machine } from "#runtime/runtime.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
+import type { CopyRoute, Machine } from "#runtime/runtime.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { ownTrace } from "./vm-operation.ts";
 
@@ -26,6 +27,8 @@ export interface DiskCopier {
   forgetCopies(assignment: VmAssignment, reason: string, signal: AbortSignal): Promise<void>;
   /** Does `work`, which QEMU refuses while it copies disks. Another copy begins afterwards. */
   without<T>(reason: string, work: () => Promise<T>): Promise<T>;
+  /** Undefined: no copy is known to be complete. */
+  readonly completeCopy: CopyRoute | undefined;
 }
 
 interface Task {
@@ -35,10 +38,23 @@ interface Task {
 }
 
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
+const SCRUB_RETRY = { initialMs: 10_000, maximumMs: 3_600_000 };
+/** The wall clock may be set meanwhile. */
+const SCRUB_POLL_MS = 3_600_000;
+
+/** How this node reaches the copy on another one. */
+export function routeTo(
+  { peerNodes }: Pick<VmEnvironment, "peerNodes">,
+  vmId: string,
+  copy: Pick<VmDiskCopy, "epoch" | "toNodeId" | "toAddress">,
+): CopyRoute {
+  const host = copy.toAddress.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
+  return { epoch: copy.epoch, nodeId: copy.toNodeId, host, connect: peerNodes.connect(vmId, copy) };
+}
 
 /** @param stopped aborted when the daemon stops. The copy continues with the next one */
 export function createDiskCopier(environment: VmEnvironment, stopped: AbortSignal): DiskCopier {
-  const { clock, peerNodes, vmTelemetry } = environment;
+  const { clock, vmTelemetry } = environment;
   const { telemetry } = vmTelemetry;
   let assignment: VmAssignment | undefined;
   let machine: Machine | undefined;
@@ -49,6 +65,8 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   /** Copies up to this epoch have ended, although an assignment may still contain them. */
   let endedEpoch = 0;
   let pauses = 0;
+  let hurried = new AbortController();
+  const changed = createWakeSignal(clock);
 
   function plan(): Task | undefined {
     const copy = assignment === undefined ? undefined : diskCopyOfSender(assignment);
@@ -75,7 +93,10 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   /** The store has ended the copy, or an earlier daemon did. */
   async function endAfter(previous: Promise<void>, target: Machine | undefined): Promise<void> {
     await previous;
-    if (target !== undefined && target === machine) await endJobs(target);
+    if (target === undefined || target !== machine) return;
+    // With one copy, there is only that of a move which an earlier daemon began.
+    if (assignment?.spec.diskCopies !== 1 || (await target.diskCopy.wasBegun().catch(() => false)))
+      await endJobs(target);
   }
 
   /** The guest writes here alone from then on. Never rejects. */
@@ -96,22 +117,25 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     const { copy, machine: target } = current;
     const attributes = { ...vmTelemetry.identify(current.assignment), "blixard.vm.target_node": copy.toNodeId };
     const name = current.assignment.vmName;
-    async function reportComplete(until: AbortSignal): Promise<void> {
+    async function reportComplete(sentBytes: number, until: AbortSignal): Promise<void> {
       if (!(await ask(target.vmId, { kind: "complete", epoch: copy.epoch }, until))) {
         throw new BlixardError("VM_STATE_CONFLICT", "the copy is not needed any more");
       }
       const message = `${copy.toNodeId} has a complete copy of the disks of VM ${name}`;
-      telemetry.logger.event(vmDiskCopyComplete, message, attributes);
+      telemetry.logger.event(vmDiskCopyComplete, message, { ...attributes, "blixard.vm.sent_size": sentBytes });
+      await scrubRegularly(current, until);
     }
     try {
-      const connect = peerNodes.connect(target.vmId, copy);
-      await telemetry.tracing.span(vmCopy, { attributes, ...ownTrace(current.assignment) }, () =>
-        target.diskCopy.begin(copy.epoch, connect, signal),
+      const known = { isComplete: copy.state === "complete", isRepair: copy.isRepair === true };
+      const sentBytes = await telemetry.tracing.span(vmCopy, { attributes, ...ownTrace(current.assignment) }, () =>
+        target.diskCopy.begin(routeTo(environment, target.vmId, copy), known, signal),
       );
       // The limit for waiting writes also holds while the store does not accept the copy.
       const failed = new AbortController();
       const either = AbortSignal.any([signal, failed.signal]);
-      await Promise.all([target.diskCopy.keep(either), reportComplete(either)]).finally(() => failed.abort());
+      await Promise.all([target.diskCopy.keep(either), reportComplete(sentBytes, either)]).finally(() =>
+        failed.abort(),
+      );
     } catch (error) {
       const reason = causeChain(error).join(": ");
       // If the signal is aborted, what follows decides about the jobs.
@@ -120,6 +144,50 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       const message = `the copy of the disks of VM ${name} on ${copy.toNodeId} has ended: ${reason}`;
       telemetry.logger.event(vmDiskCopyEnded, message, attributes);
     }
+  }
+
+  /** Ends only with the signal. A scrub that fails says nothing about the copy. */
+  async function scrubRegularly(current: Task, signal: AbortSignal): Promise<void> {
+    /** The assignment that was known at the last result. The next one contains that result. */
+    let reported: VmDiskCopy | undefined;
+    for (let failures = 0; !signal.aborted;) {
+      const copy = assignment?.diskCopy;
+      const isNews = copy?.state === "complete" && copy !== reported;
+      const leftMs = isNews ? nextScrubTimeMs(copy) - clock.now() : Infinity;
+      if (copy === undefined || leftMs > 0) {
+        await changed.wait(signal, clock.monotonicMs() + Math.min(leftMs, SCRUB_POLL_MS));
+        continue;
+      }
+      try {
+        await scrub(current, copy.scrubRequestTimeMs, signal);
+        [reported, failures] = [copy, 0];
+      } catch (error) {
+        if (signal.aborted) return;
+        if (assignment?.diskCopy?.scrubRequestTimeMs !== copy.scrubRequestTimeMs) continue;
+        telemetry.logger.warn(
+          "could not compare the copies of a VM's disks",
+          { "blixard.vm.id": current.machine.vmId },
+          error,
+        );
+        await changed.wait(signal, clock.monotonicMs() + backoffMs(failures++, SCRUB_RETRY));
+      }
+    }
+  }
+
+  async function scrub(current: Task, requestTimeMs: number | undefined, signal: AbortSignal): Promise<void> {
+    const { copy, machine: target } = current;
+    // A user should not wait for a slow scrub in the background.
+    hurried = new AbortController();
+    const isUrgent = requestTimeMs !== undefined;
+    const differences = await target.diskCopy.scrub(
+      { isUrgent },
+      isUrgent ? signal : AbortSignal.any([signal, hurried.signal]),
+    );
+    await ask(target.vmId, { kind: "scrubbed", epoch: copy.epoch, differences, requestTimeMs }, signal);
+    const found = differences.map(({ disk, bytes }) => `${bytes} bytes of disk ${disk} differ`).join(", ");
+    const message = `the copies of the disks of VM ${current.assignment.vmName} were compared: ${found || "they are equal"}`;
+    const attributes = { ...vmTelemetry.identify(current.assignment), "blixard.vm.target_node": copy.toNodeId };
+    telemetry.logger.event(vmDiskCopyScrubbed, message, attributes);
   }
 
   async function forgetCopies(
@@ -158,11 +226,18 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       const isNewMachine = nextMachine !== machine && nextMachine !== undefined;
       assignment = nextAssignment;
       machine = nextMachine;
-      if (assignment === undefined || assignment.spec.diskCopies > 1) update(isNewMachine);
+      if (assignment?.diskCopy?.scrubRequestTimeMs !== undefined) hurried.abort();
+      changed.wake();
+      update(isNewMachine);
+    },
+    get completeCopy() {
+      const copy = assignment && diskCopyOfSender(assignment);
+      const isComplete = assignment !== undefined && copy?.state === "complete" && copy.epoch > endedEpoch;
+      return isComplete ? routeTo(environment, assignment?.vmId ?? "", copy) : undefined;
     },
     forgetCopies,
     async without(reason, work) {
-      if (assignment === undefined || assignment.spec.diskCopies === 1) return work();
+      if (assignment === undefined || assignment.spec.diskCopies === 1) return last.then(work);
       await forgetCopies(assignment, reason, stopped);
       pauses++;
       update();

@@ -2,8 +2,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { momentOf } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
-import { unlessAborted } from "#base/waiting.ts";
+import { succeeds, unlessAborted } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
+import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { copyDamaged, copyKept } from "../state/copy-observation.ts";
 import { settle, vmRemoved } from "../state/vm-observation.ts";
 import { claimEmptyDisks, claimOwnDisks, setDisksAside } from "./claim-disks.ts";
@@ -29,13 +30,22 @@ async function prepareCopy(context: StepContext, order: StepOrder, signal: Abort
   const { vm, environment, image } = context;
   const { runtime } = environment;
   const { assignment, trace } = order;
-  const { vmId, project, vmName, spec, epoch, rootResetTimeMs } = assignment;
+  const { vmId, project, vmName, spec, epoch, rootResetTimeMs, restoredEpoch } = assignment;
   const { hasDisks } = vm.life.observed;
   await claimEmptyDisks(runtime.diskSets, assignment, hasDisks);
   await readSetAsideDisks(context);
   const files = await image.materialize(assignment, trace, signal);
   try {
-    const request = { vmId, project, vmName, spec, image: files, hasDisks, epoch, rootResetTimeMs };
+    const request = {
+      vmId,
+      project,
+      vmName,
+      spec,
+      image: files,
+      hasDisks: hasDisks || restoredEpoch !== undefined,
+      epoch,
+      rootResetTimeMs,
+    };
     await unlessAborted(runtime.keepCopy(request, signal), signal);
     return undefined;
   } catch (error) {
@@ -54,6 +64,8 @@ export async function chooseDisks(context: StepContext, assignment: VmAssignment
   const { hasDisks, lastExit } = vm.life.observed;
   await claimOwnDisks(diskSets, assignment, hasDisks);
   await readSetAsideDisks(context);
+  // A copy has brought them along.
+  await succeeds(readSnapshots(context));
   const mayBeCopy = spec.diskCopies > 1 && (hasDisks || restoredEpoch !== undefined) && lastExit === undefined;
   const isCopy = mayBeCopy && (await diskSets.readMark(vmId))?.hasRun !== true;
   return isCopy ? runtime.checkCopy(vmId, "start") : undefined;
@@ -90,4 +102,13 @@ export async function readSetAsideDisks({ vm, environment }: StepContext): Promi
   const setAsideDisks = await environment.runtime.diskSets.list(vm.life.vmId);
   const isNews = !isDeepStrictEqual(setAsideDisks, vm.life.observed.setAsideDisks);
   if (isNews && !vm.stopped.aborted) vm.observe({ ...vm.life.observed, setAsideDisks });
+}
+
+/** From then on, the status contains their names. */
+export async function readSnapshots({ vm, environment }: StepContext): Promise<readonly VmSnapshot[]> {
+  const found = await environment.runtime.listSnapshots(vm.life.vmId);
+  const snapshots = found.map(({ name }) => name);
+  const hasChanged = !isDeepStrictEqual(snapshots, vm.life.observed.snapshots);
+  if (hasChanged && !vm.stopped.aborted) vm.observe({ ...vm.life.observed, snapshots });
+  return found;
 }

@@ -1,6 +1,7 @@
 /** Executes one step of a VM's plan and applies its result to the state of the VM. */
 import { momentOf } from "#base/clock.ts";
 import { causeChain, toBlixardError } from "#base/errors.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import { endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
@@ -13,7 +14,7 @@ import {
   machineResumed,
   stopBegan,
 } from "../state/machine-observation.ts";
-import { continueGuest, migrate, receive } from "./move-steps.ts";
+import { continueGuest, dropArrival, migrate, receive } from "./move-steps.ts";
 import type { VmAction } from "../state/plan-vm-step.ts";
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { acknowledge, restStopped, settle } from "../state/vm-observation.ts";
@@ -27,7 +28,7 @@ import {
 } from "./step-effects.ts";
 import { copyUnusable } from "../state/copy-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
-import { chooseDisks, deleteOlderDisks, keepCopy, removeVm } from "./disk-steps.ts";
+import { chooseDisks, deleteOlderDisks, keepCopy, readSnapshots, removeVm } from "./disk-steps.ts";
 import { awaitsVolume } from "../state/volume-observation.ts";
 import { followVolumes } from "./volume-steps.ts";
 
@@ -58,6 +59,8 @@ export async function executeStep(
       return migrate(context, order, untilSuperseded());
     case "receive":
       return receive(context, order, untilSuperseded());
+    case "drop_arrival":
+      return dropArrival(context);
     case "continue":
       return continueGuest(context, order);
     case "remove":
@@ -186,13 +189,12 @@ async function limit({ vm }: StepContext, { assignment }: StepOrder): Promise<vo
   }
 }
 
-async function settleVm(
-  { vm, environment }: StepContext,
-  { assignment }: StepOrder,
-  state: "stopped" | undefined,
-): Promise<void> {
+async function settleVm(context: StepContext, { assignment }: StepOrder, state: "stopped" | undefined): Promise<void> {
+  const { vm, environment } = context;
   if (state === undefined) return vm.observe(settle(vm.life.observed, assignment));
   const { clock, runtime } = environment;
+  // The VM may have come from a lost node, and its copy has brought them along.
+  if (assignment.spec.diskCopies > 1) await succeeds(readSnapshots(context));
   // Only the host knows it for certain: an earlier daemon may have ended before it reported that it saved the memory.
   const isSuspended = await unlessStopped(vm, runtime.isSuspended(vm.life.vmId));
   vm.observe(settle(restStopped(vm.life.observed, assignment, isSuspended, clock.now()), assignment));

@@ -1,4 +1,4 @@
-/** The guest that another node wants to send. There is one attempt: after a failure, the disks contain parts of it. */
+/** The guest that another node wants to send. Each migration has one attempt: after a failure, the disks contain parts of it. */
 import { BlixardError } from "#base/errors.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
 import { unlessAborted } from "#base/waiting.ts";
@@ -8,6 +8,8 @@ import type { VmObservation } from "../state/vm-observation.ts";
 import type { VmLife } from "./vm-status.ts";
 
 export interface GuestOffer {
+  /** Of the migration. */
+  readonly epoch: number;
   readonly state: GuestState;
   /** Resolved when the machine for the guest exists. */
   readonly accepted: PromiseWithResolvers<void>;
@@ -34,13 +36,16 @@ export function createGuestOffers(
       const { assignment } = goal;
       const isExpected = assignment?.migration?.epoch === epoch && isReceiver(assignment);
       if (!isExpected) throw new BlixardError("VM_NOT_ON_NODE", "the cluster has not told it about this migration");
-      if (current !== undefined || observed.machine !== undefined) {
+      if ((observed.machine?.swapEpoch ?? epoch) !== epoch) {
+        throw new BlixardError("VM_NOT_ON_NODE", "it has not ended the previous migration yet");
+      }
+      if (current?.epoch === epoch || observed.machine !== undefined) {
         throw new BlixardError(
           "VM_STATE_CONFLICT",
           "a restart of a daemon interrupted the transfer, which cannot continue",
         );
       }
-      current = { state, accepted: Promise.withResolvers() };
+      current = { epoch, state, accepted: Promise.withResolvers() };
       observe(guestOffered(observed));
       await unlessAborted(current.accepted.promise, stopped);
     },

@@ -1,14 +1,14 @@
 /** Steps by which guests move between nodes. */
 import { momentOf } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError, withContext } from "#base/errors.ts";
-import { backoffMs, pause, unlessAborted } from "#base/waiting.ts";
+import { backoffMs, NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
 import { vmOperationDuration } from "#gen/telemetry/metrics.ts";
 import { vmMigrate } from "#gen/telemetry/spans.ts";
 import type { VmAssignment, VmMigration } from "#model/vm/vm.ts";
-import type { MigrationEnd } from "#model/vm/vm-migration.ts";
-import type { GuestState, Machine } from "#runtime/runtime.ts";
+import { type MigrationEnd, movesToCopy } from "#model/vm/vm-migration.ts";
+import type { CopyRoute, GuestState, Machine } from "#runtime/runtime.ts";
 import { reasonOfMove } from "../guest/guest-history.ts";
 import {
   arrivalFailed,
@@ -21,7 +21,8 @@ import {
 import { machineOf, type StepContext, unlessStopped } from "./step-context.ts";
 import { continueMachine, publishPorts, receiveMachine, type StepOrder } from "./step-effects.ts";
 import { claimEmptyDisks, markDisksAsRun } from "./claim-disks.ts";
-import { readSetAsideDisks } from "./disk-steps.ts";
+import { readSetAsideDisks, readSnapshots } from "./disk-steps.ts";
+import { routeTo } from "./disk-copier.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
 
@@ -32,9 +33,8 @@ export async function migrate({ vm, environment }: StepContext, order: StepOrder
   const target = machineOf(vm);
   const mayMove = vm.life.observed.machine?.phase === "ready";
   vm.observe(mayMove ? migrationBegan(vm.life.observed, assignment, clock.now()) : vm.life.observed);
-  const sent = await vm.copier.without("a migration began", () =>
-    sendGuest(environment, order, target, mayMove, signal),
-  );
+  const send = (): Promise<MigrationEnd> => sendGuest(environment, order, target, mayMove, signal);
+  const sent = await (assignment.migration?.swap ? send() : vm.copier.without("a migration began", send));
   const exit = vm.machine === target ? undefined : vm.life.observed.lastExit;
   // Whatever failed first was only a consequence.
   const end =
@@ -48,6 +48,7 @@ export async function migrate({ vm, environment }: StepContext, order: StepOrder
     return;
   }
   if (vm.machine !== target) return;
+  if (assignment.migration?.sendsSnapshots === true) await unlessStopped(vm, target.diskCopy.end());
   await unlessStopped(vm, target.resume());
   const failure = end.kind === "called_off" ? end.failure : "it was called off";
   vm.observe(migrationCalledOff(vm.life.observed, assignment, failure, clock.now()));
@@ -58,18 +59,28 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
   const { vm, environment, image } = context;
   const { offer } = vm;
   if (offer === undefined) throw new BlixardError("INTERNAL", "no node has offered a guest");
+  const { migration } = order.assignment;
   try {
+    if (offer.epoch !== migration?.epoch) throw new BlixardError("VM_STATE_CONFLICT", "the migration was called off");
     await claimEmptyDisks(environment.runtime.diskSets, order.assignment, false);
     const arriving = await receiveMachine(environment, order, image, offer.state, signal);
     const bootTimeoutMs = bootTimeoutOf(order.assignment, environment.capabilities.accelerator);
     const timeMs = environment.clock.now();
     vm.observe(machineArriving(vm.life.observed, order.assignment, arriving, bootTimeoutMs, timeMs));
     vm.attach(arriving);
+    if (migration.swap !== undefined) await succeeds(arriving.diskCopy.prepare());
     offer.accepted.resolve();
   } catch (error) {
     vm.observe(arrivalFailed(vm.life.observed));
     offer.accepted.reject(error);
   }
+}
+
+/** The guest does not come, and this node keeps its copy of the disks. */
+export async function dropArrival({ vm }: StepContext): Promise<void> {
+  const waiting = machineOf(vm);
+  const { exit } = await unlessStopped(vm, waiting.shutdown({ timeoutMs: 0, force: true }));
+  vm.machineEnded(waiting, exit);
 }
 
 /** The guest has arrived, and belongs to this node from now on. */
@@ -96,6 +107,7 @@ export async function continueGuest(context: StepContext, order: StepOrder): Pro
   await unlessStopped(vm, publishPorts(environment, arrived));
   await markDisksAsRun(environment.runtime.diskSets, order.assignment);
   await readSetAsideDisks(context);
+  await succeeds(readSnapshots(context));
 }
 
 // --- The sender's half of a migration: the other node prepares a machine, the guest goes there, the store decides.
@@ -127,13 +139,16 @@ async function sendGuest(
           `the guest ${mayMove ? "was started by another version" : "does not run"}`,
         );
       }
-      if ((await environment.runtime.listSnapshots(vmId)).length > 0) {
-        const deletion = `blixard vm snapshot delete ${assignment.vmName} NAME`;
-        const message = `its snapshots cannot move. Delete them with \`${deletion}\`, then migrate or drain again`;
-        throw new BlixardError("VM_STATE_CONFLICT", message);
+      const send = async (until: AbortSignal): Promise<number> => {
+        await prepareReceiver(environment, vmId, migration, state, until);
+        return machine.migration.send(peerNodes.connect(vmId, migration), until, { hasCopy: movesToCopy(migration) });
+      };
+      if (migration.sendsSnapshots === true)
+        return whileCopied(machine, routeTo(environment, vmId, migration), signal, send);
+      if (migration.swap === undefined && (await environment.runtime.listSnapshots(vmId)).length > 0) {
+        throw new BlixardError("VM_STATE_CONFLICT", "it got its first snapshot when the move began. Try again");
       }
-      await prepareReceiver(environment, vmId, migration, state, signal);
-      return machine.migration.send(peerNodes.connect(vmId, migration), signal);
+      return send(signal);
     });
     return { kind: "arrived", haltTimeMs };
   } catch (error) {
@@ -142,6 +157,31 @@ async function sendGuest(
       .bind(vmOperationDuration, { "blixard.vm.operation": "migrate", ...errorType(error) })
       .record(seconds, migration.trace);
     return calledOff(error);
+  }
+}
+
+/** Does `send` while the other node has a complete copy of the disks. Only such a copy can bring their snapshots along. */
+async function whileCopied(
+  { diskCopy }: Machine,
+  route: CopyRoute,
+  signal: AbortSignal,
+  send: (signal: AbortSignal) => Promise<number>,
+): Promise<number> {
+  const over = new AbortController();
+  const until = AbortSignal.any([signal, over.signal]);
+  let sending: Promise<number> | undefined;
+  try {
+    await diskCopy.begin(route, {}, until);
+    sending = send(until);
+    return await Promise.race([sending, diskCopy.keep(until)]);
+  } catch (error) {
+    over.abort(error);
+    // First, because the hypervisor may wait for a write.
+    await diskCopy.end();
+    await sending?.catch(() => undefined);
+    throw error;
+  } finally {
+    over.abort(NOT_NEEDED);
   }
 }
 

@@ -15,7 +15,8 @@ import {
 } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
-import { isSender } from "#model/vm/vm-migration.ts";
+import { isSender, movesToCopy } from "#model/vm/vm-migration.ts";
+import { diskCopyOfSender } from "#model/vm/disk-copy.ts";
 import type { VmAssignment, VmExit, VmState } from "#model/vm/vm.ts";
 import { fixedPortsOf, opensPortsAtLaunch } from "#model/vm/vm-network.ts";
 import type { GuestState, Machine } from "#runtime/runtime.ts";
@@ -70,7 +71,13 @@ export async function receiveMachine(
 ): Promise<Machine> {
   const { tracing } = environment.vmTelemetry.telemetry;
   return tracing.span(vmReceive, migrationSpanOf(environment, order), async (span) =>
-    launchMachine(environment, order, { image, hasDisks: false }, { boot: span.context, arriving }, signal),
+    launchMachine(
+      environment,
+      order,
+      { image, hasDisks: movesToCopy(order.assignment.migration) },
+      { boot: span.context, arriving },
+      signal,
+    ),
   );
 }
 
@@ -81,6 +88,10 @@ export async function continueMachine(environment: VmEnvironment, order: StepOrd
   const { haltTimeMs = clock.now(), timeMs = haltTimeMs } = order.assignment.migration ?? {};
   const options = { ...migrationSpanOf(environment, order), startTimeMs: haltTimeMs };
   return tracing.span(vmMigratePause, options, async ({ context }) => {
+    await environment.runtime.closeCopy(machine.vmId);
+    // Only a swap gives the VM a copy before its guest runs.
+    const copy = diskCopyOfSender(order.assignment);
+    if (copy !== undefined) await machine.diskCopy.takeOver(copy.epoch);
     await machine.migration.arrive();
     // The clocks of the nodes may differ.
     const secondsSince = (sinceMs: number): number => Math.max(0, clock.now() - sinceMs) / 1000;

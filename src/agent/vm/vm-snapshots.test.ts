@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { BlixardError } from "#base/errors.ts";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import { createAgentBench } from "#test/support/agent-bench.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
@@ -45,11 +46,36 @@ test("the status of a VM names its snapshots, also those that an earlier daemon 
 test("a VM that may start elsewhere without its snapshots cannot have any", async (t) => {
   for (const [spec, hint] of [
     [{ disks: [{ ...data, kind: "ephemeral" }] }, /--on-node-loss hold/],
-    [{ disks: [data], diskCopies: 2 }, /Back up the data/],
     [{}, /--disk .*,persistent --on-node-loss hold/],
   ] as const) {
     const { agent, start } = createAgentBench(t);
     await start(anAssignment({}, spec));
     await assert.rejects(agent.changeSnapshots("vm-1", change("create", "a")), { code: "SNAPSHOT_UNSUPPORTED", hint });
   }
+});
+
+test("a complete copy gets each snapshot, and stops counting before one is made without it", async (t) => {
+  const { agent, assign, controlPlane, runtime, start } = createAgentBench(t);
+  const spec = { disks: [data], diskCopies: 2 } as const;
+  const route = { fromNodeId: "node-1", toNodeId: "node-2", toAddress: "[fd00::2]:7001" };
+  const diskCopy = { ...route, epoch: 2, state: "complete", timeMs: Date.now(), reason: "" } as const;
+  await start(anAssignment({}, spec));
+  await assign(anAssignment({ diskCopy }, spec));
+  const steps: string[] = [];
+  const changeHere = runtime.changeSnapshots.bind(runtime);
+  t.mock.method(
+    controlPlane,
+    "changeDiskCopy",
+    async (_vmId: string, { kind }: { kind: string }) => steps.push(kind) > 0,
+  );
+  t.mock.method(runtime, "changeSnapshots", async (...[vmId, asked, copy]: Parameters<typeof changeHere>) => {
+    steps.push(`${asked.kind} with ${copy?.host ?? "no copy"}`);
+    if (copy !== undefined && asked.kind === "delete") throw new BlixardError("NODE_UNREACHABLE", "it is away");
+    return changeHere(vmId, asked);
+  });
+  await agent.changeSnapshots("vm-1", change("create", "a"));
+  await assert.rejects(agent.changeSnapshots("vm-1", change("restore", "b")), { code: "VM_STATE_CONFLICT" });
+  await agent.changeSnapshots("vm-1", change("delete", "c"));
+  const withCopy = ["create", "restore", "delete"].map((kind) => `${kind} with fd00::2`);
+  assert.deepEqual(steps, [...withCopy, "ended", "delete with no copy"]);
 });

@@ -1,15 +1,23 @@
-/** Changes the snapshots of a VM on this node, unless it is on its way to another one or may start there without them. */
+/** Changes the snapshots of a VM on this node and on its copy, unless it is on its way to another one or may start there without them. */
 import { vmSnapshot } from "#gen/telemetry/spans.ts";
-import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
-import { BlixardError } from "#base/errors.ts";
+import { mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
+import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
+import type { DiskCopier } from "./disk-copier.ts";
+
+const COPY_FAILURES: ReadonlySet<ErrorCode> = new Set([
+  "NODE_UNREACHABLE",
+  "HYPERVISOR_FAILED",
+  "HYPERVISOR_UNRESPONSIVE",
+]);
 
 /** @throws BlixardError SNAPSHOT_UNSUPPORTED, VM_STATE_CONFLICT; errors of `Runtime.changeSnapshots` */
 export async function changeVmSnapshots(
   { runtime, vmTelemetry }: Pick<VmEnvironment, "runtime" | "vmTelemetry">,
+  copier: Pick<DiskCopier, "completeCopy" | "without">,
   assignment: VmAssignment,
   change: SnapshotChange,
 ): Promise<VmSnapshot> {
@@ -19,9 +27,18 @@ export async function changeVmSnapshots(
     "blixard.snapshot.name": change.name,
     "blixard.operation.id": change.operationId,
   };
-  return vmTelemetry.telemetry.tracing.span(vmSnapshot, { attributes }, () => {
+  return vmTelemetry.telemetry.tracing.span(vmSnapshot, { attributes }, async () => {
     checkSnapshotChange(assignment, change.kind);
-    return runtime.changeSnapshots(assignment.vmId, change);
+    const { completeCopy } = copier;
+    try {
+      if (completeCopy !== undefined) return await runtime.changeSnapshots(assignment.vmId, change, completeCopy);
+    } catch (error) {
+      if (!COPY_FAILURES.has(toBlixardError(error).code)) throw error;
+    }
+    // The next copy gets the snapshots. The operation ID prevents a second change.
+    return copier.without("it could not follow a change of the snapshots", () =>
+      runtime.changeSnapshots(assignment.vmId, change),
+    );
   });
 }
 
@@ -34,17 +51,11 @@ function checkSnapshotChange(assignment: VmAssignment, kind: SnapshotChange["kin
       hint: `Try again when it is there: \`blixard vm watch ${vmName}\`.`,
     });
   }
-  if (kind === "create" && mayStartElsewhere(spec)) throw refuseSnapshot(assignment);
+  if (kind === "create" && mayStartWithoutDisks(spec)) throw refuseSnapshot(assignment);
 }
 
 /** If the VM started on another node, its snapshots would be lost, although its user never agreed to that. */
 function refuseSnapshot({ vmName, spec }: VmAssignment): BlixardError {
-  if (spec.diskCopies > 1) {
-    return new BlixardError("SNAPSHOT_UNSUPPORTED", `VM ${vmName} has two copies of its disks, and no snapshots`, {
-      field: "vm",
-      hint: "Only one of the copies would contain them. Back up the data inside the guest, or use a VM with one copy.",
-    });
-  }
   if (spec.disks.length === 0 && spec.rootDisk === "ephemeral") {
     const disk = "--disk name=data,size=1GiB,persistent --on-node-loss hold";
     return new BlixardError("SNAPSHOT_UNSUPPORTED", `VM ${vmName} has no persistent disk`, {

@@ -42,7 +42,7 @@ import { createVmImage } from "./vm-image.ts";
 import { createVmSignals } from "./vm-signals.ts";
 import { identityOf, olderDiskBytesOf, statusOf, type VmLife } from "./vm-status.ts";
 import { adoptMachine } from "./step-effects.ts";
-import { readSetAsideDisks } from "./disk-steps.ts";
+import { readSetAsideDisks, readSnapshots } from "./disk-steps.ts";
 import { volumesKeyOf } from "#model/vm/vm-volumes.ts";
 
 export interface VmSupervisor {
@@ -73,8 +73,7 @@ export interface VmSupervisor {
   release(): void;
   /** The snapshots of its disks, oldest first. From then on, the status contains their names. */
   readonly readSnapshots: () => Promise<readonly VmSnapshot[]>;
-  /** Does `work`, which is impossible while the disks are copied to another node. */
-  readonly withoutDiskCopy: DiskCopier["without"];
+  readonly copier: Pick<DiskCopier, "without" | "completeCopy">;
   readonly guestSignals: GuestSignals;
   setChecks(checks: readonly VmCheck[]): void;
   /** Cancels a launch. A running guest keeps running. */
@@ -142,7 +141,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   }
 
   function followCopy(): void {
-    copier.follow(life.goal.kind === "assigned" ? life.goal.assignment : undefined, machine);
+    copier.follow(life.goal.kind === "assigned" ? life.goal.assignment : undefined, unlessArriving(life, machine));
   }
 
   function observe(observed: VmObservation): void {
@@ -274,7 +273,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     },
     receive: offers.receive,
     readSnapshots: () => readSnapshots(context),
-    withoutDiskCopy: copier.without,
+    copier,
     guestSignals: signals.guest,
     setChecks: (results) => update({ checks: results }),
     compare({ assignment, status }) {
@@ -323,12 +322,9 @@ async function takeOver(
   await adoptMachine(environment, { assignment, trace: ownTrace(assignment) }, found, observed.state);
 }
 
-async function readSnapshots({ vm, environment }: StepContext): Promise<readonly VmSnapshot[]> {
-  const found = await environment.runtime.listSnapshots(vm.life.vmId);
-  const snapshots = found.map(({ name }) => name);
-  const hasChanged = !isDeepStrictEqual(snapshots, vm.life.observed.snapshots);
-  if (hasChanged && !vm.stopped.aborted) vm.observe({ ...vm.life.observed, snapshots });
-  return found;
+/** Until its guest is here, the disks are not those of the machine. */
+function unlessArriving({ observed }: VmLife, machine: Machine | undefined): Machine | undefined {
+  return observed.machine?.phase === "arriving" ? undefined : machine;
 }
 
 function observeEnd({ goal, observed }: VmLife, exit: VmExit, now: Moment): VmObservation {

@@ -20,6 +20,7 @@ import { invalid } from "#model/names.ts";
 import { createTurnQueue } from "#base/turns.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { assignmentToMessage } from "#wire/assignment-codec.ts";
+import { differencesFromMessage } from "#wire/disk-copy-codec.ts";
 import { timeFromMessage, traceContextFromMessage } from "#wire/common-codec.ts";
 import { imageRecordToMessage } from "#wire/image-codec.ts";
 import { leaseGrantToMessage } from "#wire/lease-grant-message.ts";
@@ -124,9 +125,14 @@ export function createControlPlaneHandler({
           : ({ kind: "called_off", failure } as const);
       return { stays: await portOf(context).endMigration(vmId, Number(epoch), end) };
     },
-    async changeDiskCopy({ vmId, epoch, endReason: reason, failed: hasFailed }, context) {
+    async changeDiskCopy({ vmId, epoch, endReason: reason, failed: hasFailed, scrub }, context) {
+      const requestTimeMs = scrub?.time && timeFromMessage(scrub.time);
+      const scrubbed =
+        scrub && ({ kind: "scrubbed", differences: differencesFromMessage(scrub), requestTimeMs } as const);
       const change = reason === "" ? ({ kind: "complete" } as const) : ({ kind: "ended", reason, hasFailed } as const);
-      return { accepted: await portOf(context).changeDiskCopy(vmId, { ...change, epoch: Number(epoch) }) };
+      return {
+        accepted: await portOf(context).changeDiskCopy(vmId, { ...(scrubbed ?? change), epoch: Number(epoch) }),
+      };
     },
     async changeVolume({ volumeId, vmId, ...request }, context) {
       const kind = parseChoice(request.kind, volumeChangeKinds, "kind") ?? "absent";

@@ -27,11 +27,13 @@ import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, se
 import { parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
 import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import type { RequestScrub } from "#control/disks/scrub-requests.ts";
 
 export interface VmHandlerOptions {
   readonly admission: VmAdmission;
   readonly migrations: Migrations;
   readonly olderDisks: OlderDisksRequests;
+  readonly requestScrub: RequestScrub;
   readonly orphans: Orphans;
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
   readonly machines: Machines;
@@ -49,6 +51,7 @@ export function createVmHandler({
   admission,
   migrations,
   olderDisks,
+  requestScrub,
   orphans,
   cache,
   machines,
@@ -125,6 +128,9 @@ export function createVmHandler({
     },
     async cancelVmMigration({ vm, ...request }, context) {
       return { vm: vmToMessage(await migrations.cancel({ vm, ...requestOf(request, context) }, context.signal)) };
+    },
+    async scrubVm({ vm, repair, ...request }, context) {
+      return { vm: vmToMessage(await requestScrub({ vm, repair, ...requestOf(request, context) }, context.signal)) };
     },
     async restoreVmOlderDisks({ vm, node, epoch, ...rest }, context) {
       const request = { vm, node, epoch: Number(epoch), ...requestOf(rest, context) };

@@ -5,19 +5,29 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { create } from "@bufbuild/protobuf";
 import { DesiredVmState, type Vm, VmService, VmState, WatchVmsRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { SUSPENDED, type VmExitCause } from "#model/vm/vm.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { roomHint, stateName, waitsForRoom } from "#view/vm-texts.ts";
+import { diskCopyText, scrubText, roomHint, stateName, waitsForRoom } from "#view/vm-texts.ts";
 import type { CommandContext } from "../context.ts";
 import { InterruptedError, WaitTimeoutError } from "../failure.ts";
 import { createProgress } from "../output/progress.ts";
 import { timestampMs } from "#view/time.ts";
 
 /** `restarted`: running again after the requested restart. */
-export type WaitGoal = "running" | "restarted" | "stopped" | "paused" | "suspended" | "migrated" | "deleted";
+export type WaitGoal =
+  | "running"
+  | "restarted"
+  | "stopped"
+  | "paused"
+  | "suspended"
+  | "migrated"
+  | "scrubbed"
+  | "repaired"
+  | "deleted";
 
 export interface WaitOptions {
   readonly goal: WaitGoal;
@@ -168,6 +178,7 @@ function deletedMeanwhile({ name }: Vm): BlixardError {
 /** State of a VM during the operation. `asked`: the VM in the response of the call. */
 export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
   if (goal === "migrated") return judgeMigration(vm, asked);
+  if (goal === "scrubbed" || goal === "repaired") return judgeScrub(goal, vm, asked);
   const { generation } = asked;
   const { status } = vm;
   const state = status?.state ?? VmState.UNSPECIFIED;
@@ -203,6 +214,30 @@ export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
     return failed(`${vm.name} stopped before it was ready${why}`, "VM_FAILED", vm.name);
   }
   return { kind: "waiting", detail };
+}
+
+function judgeScrub(goal: "scrubbed" | "repaired", vm: Vm, asked: Vm): Verdict {
+  const { name, status, diskCopy } = vm;
+  const waiting = { kind: "waiting", detail: diskCopyText(vm) } as const;
+  if (status?.state === VmState.STOPPED || status?.state === VmState.FAILED || status?.state === VmState.LOST) {
+    return failed(`${name} is ${stateName(status.state)}, so it was not ${goal}`, "VM_FAILED", name);
+  }
+  const isComplete = diskCopy?.state === "complete";
+  // Another server may still show the VM as it was before the request.
+  const isAfter = (time: Timestamp | undefined, than: Timestamp | undefined): boolean =>
+    (timestampMs(time) ?? 0) > (timestampMs(than) ?? 0);
+  if (goal === "repaired")
+    return isComplete && isAfter(diskCopy.time, asked.diskCopy?.time) ? { kind: "reached" } : waiting;
+  if (!isComplete)
+    return failed(`the copy of the disks of ${name} has ended before it was compared`, "VM_FAILED", name);
+  if (diskCopy.scrubRequestTime !== undefined || !isAfter(diskCopy.scrub?.time, asked.diskCopy?.scrub?.time))
+    return waiting;
+  if (diskCopy.scrub?.differences.length === 0) return { kind: "reached" };
+  const hint = `Check the data in the guest. If it is good: \`blixard vm scrub ${name} --repair --wait\`.`;
+  return {
+    kind: "failed",
+    error: new BlixardError("VM_FAILED", `the copies of ${name} were ${scrubText(diskCopy)}`, { hint }),
+  };
 }
 
 function judgeMigration(vm: Vm, asked: Vm): Verdict {
@@ -262,7 +297,7 @@ function timedOut({ goal, vm, timeoutMs }: WaitOptions, latest: Vm): WaitTimeout
   const { status } = latest;
   const why = status?.message || status?.reason || "";
   // If the VM seems to have the requested state, it has it from before the request.
-  const isOld = goal !== "deleted" && goal !== "migrated" && status?.state === GOAL_STATES[goal];
+  const isOld = Object.entries(GOAL_STATES).some(([name, state]) => name === goal && status?.state === state);
   const state = isOld
     ? "its node has not acted on the request yet"
     : `it is ${stateName(status?.state)}${why === "" ? "" : ` (${why})`}`;

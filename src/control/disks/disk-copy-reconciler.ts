@@ -2,7 +2,7 @@
  * Gives VMs with two disk copies a second node. It begins a copy when the guest runs and has none. It ends copies that
  * are damaged, or on nodes that leave the cluster. If a second node is lost, the first one ends the copy, and this loop begins another.
  */
-import { vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
+import { vmDiskCopyDiffering, vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { flatMapInTurns } from "#base/turns.ts";
@@ -27,6 +27,11 @@ export function createDiskCopyReconciler(options: DiskCopyReconcilerOptions): Re
     (attributes) => telemetry.metrics.bind(vmDiskCopyMissing, attributes),
     (vm) => (wantsDiskCopy(vm) && completeDiskCopy(vm.placement) === undefined ? 1 : 0),
   );
+  const differing = createVmGauge(
+    (attributes) => telemetry.metrics.bind(vmDiskCopyDiffering, attributes),
+    (vm) => completeDiskCopy(vm.placement)?.scrub?.differences.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0,
+  );
+  const gauges = [missing, differing];
 
   async function apply(
     term: LeaderTerm,
@@ -62,12 +67,14 @@ export function createDiskCopyReconciler(options: DiskCopyReconcilerOptions): Re
 
   return {
     name: "disk_copy",
-    termEnded: () => missing.clear(),
+    termEnded() {
+      for (const gauge of gauges) gauge.clear();
+    },
     async reconcile({ term, view, vmIds, turns }) {
-      missing.forgetDeleted(view());
+      for (const gauge of gauges) gauge.forgetDeleted(view());
       const plan = createDiskCopyPlanner(maximumVmsPerNode);
       const plans = await flatMapInTurns(vmIds ?? [...view().intents.keys()], turns, (vmId) => {
-        missing.follow(view(), vmId);
+        for (const gauge of gauges) gauge.follow(view(), vmId);
         const planned = plan(view(), vmId, clock.now());
         return planned.kind === "none" ? [] : { vmId, plan: planned };
       });

@@ -26,6 +26,7 @@ export type DiskCopyPlanner = (view: StoreView, vmId: string, timeMs: number) =>
 
 const NONE: DiskCopyPlan = { kind: "none" };
 const MAXIMUM_NAMED_NODES = 3;
+const PATIENCE_MS = 5_000;
 
 export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanner {
   /** Only the same release certainly keeps copies in the same way. */
@@ -58,13 +59,19 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
     // Until it has restarted, its guest may have other disks than its settings say.
     if (status.observedRestartGeneration < intent.restartGeneration) return NONE;
     if (!areVolumesSettled(intent.spec, status)) return NONE;
-    const decision = plannerFor(view, from).place(pendingOf(view, intent));
+    const preferred = nodeWithMostData(view, placed.value) ?? "";
+    const pending = { ...pendingOf(view, intent), preferredNodeIds: [preferred] };
+    // It is about to set its disks aside. Another node would need all data.
+    const isLeaving = pending.leavingNodeIds.includes(preferred);
+    if (isLeaving && timeMs - (placed.value.diskCopy?.timeMs ?? 0) < PATIENCE_MS) return NONE;
+    const decision = plannerFor(view, from).place(pending);
     // That node is suitable in a moment. A refusal would tell a drain not to wait for the new copy.
     if (decision.nodeId === undefined && decision.refusals.some((one) => isAboutToFit(one, from))) return NONE;
     const to = view.node(decision.nodeId ?? "");
     if (to === undefined) return refuse(placed.value, decision.refusals, from.id);
     const { failures, retryTimeMs = 0 } = placed.value.diskCopy ?? {};
     if (timeMs < retryTimeMs) return NONE;
+    const isRepair = olderDisksOf(placed.value).some(({ nodeId, differs }) => nodeId === to.id && differs === true);
     const epoch = nextEpoch(placed.value);
     const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
     return {
@@ -78,10 +85,20 @@ export function createDiskCopyPlanner(maximumVmsPerNode: number): DiskCopyPlanne
         receiver: { ...planAssignment(intent, undefined, epoch), desiredState: "stopped" },
         // It may keep older disks, beside which the copy is made.
         receiverRevision: view.assignment(to.id, vmId)?.modRevision ?? 0n,
-        diskCopy: { ...route, epoch, state: "copying", timeMs, reason: "", failures },
+        diskCopy: { ...route, epoch, state: "copying", timeMs, reason: "", failures, ...(isRepair && { isRepair }) },
       },
     };
   };
+}
+
+/** A copy there begins from older disks, so only differences are sent. Undefined also if copies keep failing. */
+function nodeWithMostData(view: StoreView, placement: VmPlacement): string | undefined {
+  if ((placement.diskCopy?.failures ?? 0) > 1) return undefined;
+  const isUsable = (nodeId: string): boolean => {
+    const node = view.node(nodeId);
+    return nodeId !== placement.nodeId && node?.alive === true && !node.cordoned;
+  };
+  return olderDisksOf(placement).findLast(({ nodeId }) => isUsable(nodeId))?.nodeId;
 }
 
 function isAboutToFit({ nodeId, reason }: PlacementRefusal, from: Node): boolean {

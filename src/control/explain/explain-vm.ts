@@ -115,12 +115,12 @@ function diskCopyEntry({ intent: { name }, placement }: Vm): readonly TimelineEn
 
 function olderDisksEntries({ intent: { name, spec }, placement }: Vm): readonly TimelineEntry[] {
   const proof = spec.diskCopies > 1 ? "has booted and its copy is complete" : "has booted";
-  return olderDisksOf(placement).map(({ nodeId, timeMs, reason, isUnknown }) => ({
+  return olderDisksOf(placement).map(({ nodeId, timeMs, reason, isUnknown, differs = false }) => ({
     timeMs,
     kind: "older_disks",
     actor: `node ${nodeId}`,
     message: `keeps older disks of ${name}`,
-    reasons: [reason, isUnknown ? "only a user deletes them" : `they are deleted when the VM ${proof}`],
+    reasons: [reason, isUnknown || differs ? "only a user deletes them" : `they are deleted when the VM ${proof}`],
     trace: undefined,
   }));
 }

@@ -1,5 +1,5 @@
 /** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
-import { changeDiskCopy } from "#model/vm/disk-copy.ts";
+import { changeDiskCopy, completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
@@ -9,7 +9,7 @@ import { nodeNotFound } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { CANCELLED, currentMigration, endMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
-import type { Vm, VmMoveReason, VmStatus } from "#model/vm/vm.ts";
+import type { Vm, VmMigration, VmMoveReason, VmPlacement, VmStatus } from "#model/vm/vm.ts";
 import type { PlannedCancellation, PlannedMigration } from "#store/repositories/migration-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
@@ -18,7 +18,7 @@ import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { requireSettledVolumes } from "../vm/operation-legality.ts";
 
 export interface MigrationRequest {
-  /** Undefined: the node on which the VM fits best. */
+  /** Undefined: the node of its copy, or the one on which the VM fits best. */
   readonly toNodeId: string | undefined;
   /** Without `toNodeId`: any node but this one. */
   readonly exceptNodeId?: string;
@@ -48,20 +48,35 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
   const { reason, timeMs, trace, caller } = request;
   const epoch = nextEpoch(placement.value);
   const left = { kind: "ended", epoch: placement.value.epoch, reason: `a migration to ${to.id} began` } as const;
-  const withoutCopy = changeDiskCopy(placement.value, left, timeMs);
+  const swap = planSwap(placement.value, from, to);
+  const next = swap === undefined ? changeDiskCopy(placement.value, left, timeMs) : placement.value;
+  const disks = swap === undefined ? vm.status.snapshots.length > 0 && { sendsSnapshots: true } : { swap };
+  // The guest may have left that node a moment ago.
+  const restoredEpoch = swap && next.diskCopy?.formerEpoch;
   const route = { fromNodeId: from.id, toNodeId: to.id, toAddress: to.apiAddress ?? "" };
   return {
     vm: intent,
-    placement: { ...placement, value: withoutCopy },
+    placement: { ...placement, value: next },
     toNodeId: to.id,
     sender,
-    // It may have a copy of the disks, which it sets aside first.
+    // It may have a copy of the disks, which it uses or sets aside.
     receiverRevision: view.assignment(to.id, id)?.modRevision ?? 0n,
-    diskCopy: withoutCopy.diskCopy,
+    diskCopy: next.diskCopy,
     // Releases without migrations only see a VM that must not run.
-    receiver: { ...planAssignment(intent.value, trace, epoch), desiredState: "stopped" },
-    migration: { ...route, epoch, reason, timeMs, trace, failure: "", ...(caller && { caller }) },
+    receiver: {
+      ...planAssignment(intent.value, trace, swap?.copyEpoch ?? epoch),
+      desiredState: "stopped",
+      ...(restoredEpoch !== undefined && { restoredEpoch }),
+    },
+    migration: { ...route, ...disks, epoch, reason, timeMs, trace, failure: "", ...(caller && { caller }) },
   };
+}
+
+/** Only the same release certainly swaps in the same way. */
+function planSwap(placement: VmPlacement, from: Node, to: Node): VmMigration["swap"] {
+  const copy = completeDiskCopy(placement);
+  if (copy?.toNodeId !== to.id || from.version !== to.version) return undefined;
+  return from.apiAddress === undefined ? undefined : { copyEpoch: copy.epoch, fromAddress: from.apiAddress };
 }
 
 /** @throws BlixardError VM_STATE_CONFLICT if the VM does not move */
@@ -96,12 +111,6 @@ function requireMovable(view: StoreView, vm: Vm): Node {
   const isAsWanted = status.observedGeneration === intent.generation && intent.desiredState === "running";
   if (node === undefined || status.state !== "running" || !isAsWanted) throw notReady(vm);
   requireSettledVolumes("migrate", vm);
-  if (status.snapshots.length > 0) {
-    throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} has snapshots, which cannot move`, {
-      field: "vm",
-      hint: `Delete them first: \`blixard vm snapshot delete ${intent.name} NAME\`.`,
-    });
-  }
   return node;
 }
 
@@ -135,7 +144,9 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
   const nodes = snapshot.nodes.filter(({ id }) => fitting.has(id));
   // The spec may name another processor for its next boot.
   const pending = { ...pendingOf(view, intent), cpu: "" };
-  const decision = createPlacementPlanner({ ...snapshot, nodes }).place(pending);
+  // To the node of the copy, only the memory has to be sent.
+  const preferredNodeIds = [completeDiskCopy(vm.placement)?.toNodeId ?? ""];
+  const decision = createPlacementPlanner({ ...snapshot, nodes }).place({ ...pending, preferredNodeIds });
   const chosen = view.node(decision.nodeId ?? "");
   if (chosen !== undefined) return chosen;
   const refusals = summarizeRefusals([...differences, ...(nodes.length === 0 ? [] : decision.refusals)]);

@@ -44,7 +44,7 @@ export interface PendingVm extends PortPublisher {
   readonly network?: { readonly isEncrypted: boolean } | undefined;
   /** Nodes that still have to delete their earlier copy of this VM. */
   readonly leavingNodeIds: readonly string[];
-  /** Nodes that have its volumes. If it fits there, no data has to be copied. */
+  /** Nodes that have its volumes or disks. If it fits there, less data has to be copied. */
   readonly preferredNodeIds?: readonly string[] | undefined;
   /** Node that has a copy of its disks, and has reserved what the VM needs. */
   readonly reservedNodeId?: string | undefined;

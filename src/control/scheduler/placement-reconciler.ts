@@ -289,6 +289,9 @@ function beginAttempt(
     move === undefined || nodeId === undefined
       ? previous?.value.move
       : { fromNodeId: move.fromNodeId, reason: move.reason, timeMs: startTimeMs, trace: span.context };
+  // The node may not yet have taken the disks back that the guest left there a moment ago.
+  const { formerEpoch } = move?.diskCopy ?? {};
+  const restored = formerEpoch !== undefined && { restoredEpoch: formerEpoch };
   return {
     decided,
     span,
@@ -315,9 +318,13 @@ function beginAttempt(
         exits: addExits(previous?.value.exits ?? [], exitsOf(left)),
         counts: addCounts(previous?.value.counts, left),
         ...carriedOver(previous?.value, intent, nodeId, moved),
+        ...restored,
       },
       lostNodeId: move?.reason === "node_lost" ? move.fromNodeId : undefined,
-      assignment: nodeId === undefined ? undefined : { ...planAssignment(intent, span.context, epoch), ...decided.cpu },
+      assignment:
+        nodeId === undefined
+          ? undefined
+          : { ...planAssignment(intent, span.context, epoch), ...decided.cpu, ...restored },
     },
   };
 }

@@ -13,7 +13,7 @@ import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import { flatMapInTurns } from "#base/turns.ts";
 import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { haveSameLimits, limitsOf } from "#model/vm/vm-limits.ts";
-import { currentMigration } from "#model/vm/vm-migration.ts";
+import { currentMigration, whyCopyIsUseless } from "#model/vm/vm-migration.ts";
 import { expectsDisks, hasLastingData } from "#model/vm/older-disks.ts";
 import type {
   AssignmentRepository,
@@ -135,11 +135,14 @@ function strayVmIds({ view, vmIds }: ReconcilePass): readonly string[] {
 
 /** The VM's migration, if it must not go on, and why. */
 function findBreak(view: StoreView, vmId: string) {
-  const migration = currentMigration(view.placements.get(vmId)?.value);
-  if (migration === undefined) return [];
+  const placement = view.placements.get(vmId)?.value;
+  const migration = currentMigration(placement);
+  if (placement === undefined || migration === undefined) return [];
   const { epoch, fromNodeId, toNodeId } = migration;
   const lostNodeId = [fromNodeId, toNodeId].find((nodeId) => view.node(nodeId)?.alive !== true);
   if (lostNodeId !== undefined) return { vmId, epoch, failure: `${lostNodeId} was lost` };
+  const failure = whyCopyIsUseless(placement, migration);
+  if (failure !== undefined) return { vmId, epoch, failure };
   const intent = view.intents.get(vmId)?.value;
   if (view.assignment(fromNodeId, vmId)?.value.generation === intent?.generation) return [];
   const kind = intent === undefined ? "delete" : newestOperation(intent).kind;

@@ -7,7 +7,7 @@
  * Automatic restarts and moves keep the settings, so a failure never replaces a root disk.
  */
 import { isDeepStrictEqual } from "node:util";
-import { currentDiskCopy, mayStartElsewhere } from "#model/vm/disk-copy.ts";
+import { currentDiskCopy, mayStartWithoutDisks } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { NodeResources } from "#model/cluster/node.ts";
 import { parseVmNetwork } from "#model/vm/vm-network.ts";
@@ -140,7 +140,7 @@ export function startsWithPendingSettings(view: StoreView, kind: ChangeKind, vm:
 
 function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings): void {
   const { intent, placement, status } = vm;
-  if (status.snapshots.length > 0 && mayStartElsewhere(next.spec)) throw wouldLoseSnapshots(vm);
+  if (status.snapshots.length > 0 && mayStartWithoutDisks(next.spec)) throw wouldLoseSnapshots(vm);
   if (status.snapshots.length > 0 && findRootChange(intent, next) !== undefined) throw hasRootSnapshots(vm);
   const nodeIds = [placement?.nodeId, currentDiskCopy(placement)?.toNodeId].filter((id) => id !== undefined);
   // An apply asks before it has created the volumes that it declares.

@@ -1,5 +1,5 @@
 /** Starts the configured runtime: connects to the guardian or starts it, and tests the host. */
-import { tunnelPortsOf } from "#config/schema.ts";
+import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
 import { currentUserId } from "#config/paths.ts";
 import type { NetworkPlane, NetworkSupport } from "#network/network-plane.ts";
@@ -59,6 +59,7 @@ function createRuntime(
     user,
     egressToHost,
     tunnelPorts: Object.values(tunnelPortsOf(config)),
+    copyPorts: copyPortsOf(config),
     reservedMemoryBytes: config.node.reserved.memoryBytes,
     privateNetworks: networks.guests,
     isRoot: currentUserId() === 0,

@@ -20,6 +20,7 @@ const good: HostFacts = {
   clock: { isSynchronized: true, source: "tsc" },
   ports: [{ key: "node.bind", address: "127.0.0.1:7001", error: undefined }],
   tunnelPorts: [{ port: 7001, isTaken: false }],
+  copyPorts: { first: 17_000, count: 1_000 },
   disk: { directory: "/var/lib/blixard", reservedBytes: GIBIBYTE, measured },
   appArmor: { isEnabled: true, profiles: [] },
   kernelFeatures: [{ name: "vxlan", result: "works" }],

@@ -45,6 +45,7 @@ export function diagnoseHost(facts: HostFacts): readonly Check[] {
     node: [
       ...judgeClock(facts),
       ...facts.ports.map((port) => ["port", judgePort(port, facts)] as const),
+      ["copy_ports", describeCopyPorts(facts)],
       ...judgeDisk(facts),
     ],
     "private networks": [
@@ -260,6 +261,11 @@ function judgeRoot({ isRoot }: HostFacts): Verdict {
     "without root, there are no bridges or private networks, and all guests share one user",
     AS_ROOT,
   );
+}
+
+/** Ports that are in use are skipped, and a firewall cannot be tested from here. */
+function describeCopyPorts({ copyPorts: { first, count } }: HostFacts): Verdict {
+  return ok(`disk copies use TCP ports ${first} to ${first + count - 1}; a firewall must let other nodes reach them`);
 }
 
 function judgeTunnelPorts({ tunnelPorts, runningNode }: HostFacts): Verdict {

@@ -15,6 +15,8 @@ export interface HostFacts {
   readonly ports: readonly PortFact[];
   /** UDP ports of VXLAN and WireGuard. */
   readonly tunnelPorts: readonly { readonly port: number; readonly isTaken: boolean }[];
+  /** TCP ports on which other nodes write to copies of disks. */
+  readonly copyPorts: { readonly first: number; readonly count: number };
   readonly disk: DiskFacts;
   readonly appArmor: AppArmorFacts;
   /** Empty without root. */

@@ -15,7 +15,7 @@ import { matchJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import type { Config } from "#config/config.ts";
 import { defaultDataDirectory, ENDPOINTS_FILE, resolveRunDirectory } from "#config/paths.ts";
-import { tunnelPortsOf } from "#config/schema.ts";
+import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
 import { CGROUP_ROOT, readControllers } from "#guardian/control-groups.ts";
 import { connectGuardian } from "#guardian/guardian-client.ts";
 import type { HelloReply } from "#guardian/protocol.ts";
@@ -75,6 +75,7 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
     },
     clock: await probeClock(options),
     ports: await probePorts(config),
+    copyPorts: copyPortsOf(config),
     tunnelPorts: await Promise.all(Object.values(tunnelPortsOf(config)).map(probeTunnelPort)),
     appArmor: await probeAppArmor(tools),
     kernelFeatures: isRoot ? await probeKernelFeatures(options) : [],
@@ -111,7 +112,7 @@ async function askGuardian({ node }: Config): Promise<HelloReply | undefined> {
 
 const optionalTools = {
   "qemu-img": "VMs with disks",
-  "qemu-storage-daemon": "disk copies",
+  "qemu-nbd": "disk copies, and moves with snapshots",
   nft: "guests with egress, and private networks",
   ip: "bridges and private networks",
   nsenter: "private networks",

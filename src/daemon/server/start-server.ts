@@ -72,6 +72,7 @@ import { takeLeadership, useOtherMembers } from "./start-store-relay.ts";
 import { type ServerTrust, startTrust } from "./start-trust.ts";
 import { createCardinalityReader } from "../telemetry/telemetry-inspection.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createScrubRequests } from "#control/disks/scrub-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createTrash } from "#control/disks/trash.ts";
 import { createTrashRepository } from "#store/repositories/trash-repository.ts";
@@ -208,6 +209,7 @@ function createServices(
       repository: createMigrationRepository(store),
       maximumVmsPerNode: config.node.maxVms,
     }),
+    requestScrub: createScrubRequests({ ...writing, repository: createDiskCopyRepository(store) }),
     olderDisks: createOlderDisksRequests({ ...writing, repository: createPlacementRepository(store) }),
     objects: createObjectAdmission({
       ...writing,

@@ -127,6 +127,7 @@ export const attributes = {
   "blixard.vm.readiness": { type: "string", brief: "Source that reported that the VM runs.", values: ["guest","ssh","qemu_agent","port","hypervisor"] },
   "blixard.vm.vcpu_count": { type: "int", brief: "Virtual CPUs of the VM." },
   "blixard.vm.memory_size": { type: "int", brief: "Memory of the VM in bytes." },
+  "blixard.vm.sent_size": { type: "int", brief: "Bytes that two nodes exchanged until a copy of the VM's disks was complete, without the guest's own writes." },
   "blixard.vm.disk_count": { type: "int", brief: "Additional disks of the VM." },
   "blixard.vm.disk_name": { type: "string", brief: "Name of a disk of the VM." },
   "blixard.vm.network_kind": { type: "string", brief: "Network type of the VM.", values: ["none","user","bridge","private"] },

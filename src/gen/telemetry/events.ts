@@ -202,6 +202,21 @@ export const vmDiskCopyComplete = {
     "blixard.project.name": { type: "string", requirement: "recommended" },
     "blixard.node.id": { type: "string", requirement: "recommended" },
     "blixard.vm.target_node": { type: "string", requirement: "recommended" },
+    "blixard.vm.sent_size": { type: "int", requirement: "recommended" },
+  },
+} as const;
+
+/** Both copies of the VM's disks were compared. The message says what differs. */
+export const vmDiskCopyScrubbed = {
+  name: "blixard.vm.disk_copy_scrubbed",
+  severity: "info",
+  brief: "Both copies of the VM's disks were compared. The message says what differs.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.vm.target_node": { type: "string", requirement: "recommended" },
   },
 } as const;
 

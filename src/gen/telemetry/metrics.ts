@@ -1867,6 +1867,22 @@ export const vmDiskCopyMissing = {
   seriesLimit: 50000,
 } as const;
 
+/** Data in which the two copies of a VM's disks differed at the last scrub. If they are equal, there is no series. Only the leader reports it. */
+export const vmDiskCopyDiffering = {
+  name: "blixard.vm.disk.copy.differing",
+  prometheusName: "blixard_vm_disk_copy_differing_bytes",
+  instrument: "gauge",
+  unit: "By",
+  valueType: "int",
+  brief: "Data in which the two copies of a VM's disks differed at the last scrub. If they are equal, there is no series. Only the leader reports it.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "required" },
+    "blixard.project.name": { type: "string", requirement: "required" },
+  },
+  seriesLimit: 50000,
+} as const;
+
 /** Sets of older disks that nodes keep for a VM until their successor has proved good. Without any, there is no series. Only the leader reports it. */
 export const vmOlderDisks = {
   name: "blixard.vm.older_disks",

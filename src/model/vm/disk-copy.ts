@@ -8,18 +8,29 @@
  * A copy that the store calls complete is always complete. So before a guest may write without it (when it boots, and
  * when the second node does not answer), its node must know that the store no longer calls it complete. Each copy has
  * its own epoch, and an ended one never continues, so late requests have no effect on others. A complete copy that ends is
- * kept until the next one is complete (`older-disks.ts`).
+ * kept until the next one is complete (`older-disks.ts`), which begins as a clone of it. When the guest moves to its copy,
+ * the disks that it leaves are the complete copy at once (`vm-migration.ts`).
  */
 import { backoffMs } from "#base/waiting.ts";
-import { addOlderDisks } from "./older-disks.ts";
-import type { VmAssignment, VmDiskCopy, VmPlacement, VmSpec } from "./vm.ts";
+import { addOlderDisks, hasDifferences } from "./older-disks.ts";
+import type { DiskDifference, VmAssignment, VmDiskCopy, VmPlacement, VmSpec } from "./vm.ts";
 
 /** What the first node reports. */
 export type DiskCopyChange =
   /** This copy has all data. */
   | { readonly kind: "complete"; readonly epoch: number }
   /** The guest is about to write without any copy. The epoch is that of the VM's placement. */
-  | { readonly kind: "ended"; readonly epoch: number; readonly reason: string; readonly hasFailed?: boolean };
+  | { readonly kind: "ended"; readonly epoch: number; readonly reason: string; readonly hasFailed?: boolean }
+  /** This copy was compared with the disks. `requestTimeMs`: of the request that was known when that began. */
+  | {
+      readonly kind: "scrubbed";
+      readonly epoch: number;
+      readonly differences: readonly DiskDifference[];
+      readonly requestTimeMs?: number | undefined;
+    };
+
+/** Reason why a copy ends on request, so that the next one makes both equal again. */
+export const REPAIR_REQUESTED = "a repair was requested";
 
 /** Longer messages of hypervisors are cut. */
 const MAXIMUM_REASON_LENGTH = 500;
@@ -27,6 +38,7 @@ const MAXIMUM_REASON_LENGTH = 500;
 const RETRY = { initialMs: 10_000, maximumMs: 300_000 };
 /** A copy that was complete for this long ends a row of failures. */
 const STABLE_MS = 600_000;
+const SCRUB_INTERVAL_MS = 7 * 24 * 3_600_000;
 
 /** The copy that gets the writes of the guest. */
 export function currentDiskCopy(
@@ -51,13 +63,34 @@ export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, t
   if (change.kind === "ended") {
     const reason = change.reason.slice(0, MAXIMUM_REASON_LENGTH);
     const failures = countFailures(copy, change.hasFailed === true, timeMs);
-    const ended: VmPlacement = { ...placement, diskCopy: { ...copy, ...failures, state: "ended", timeMs, reason } };
-    if (copy.state !== "complete") return ended;
-    const older = { nodeId: copy.toNodeId, epoch: copy.epoch, timeMs, reason: `the copy ended: ${reason}` };
-    return { ...ended, olderDisks: addOlderDisks(placement.olderDisks, { ...older, isUnknown: false }) };
+    const diskCopy = { ...copy, ...failures, state: "ended", timeMs, reason, scrubRequestTimeMs: undefined } as const;
+    if (copy.state !== "complete") return { ...placement, diskCopy };
+    const older = { nodeId: copy.toNodeId, timeMs, reason: `the copy ended: ${reason}`, isUnknown: false };
+    const differs = hasDifferences(copy) && { differs: true };
+    // Only one of them exists. Their node's next report shows which.
+    const epochs = [copy.formerEpoch, copy.epoch].filter((epoch) => epoch !== undefined);
+    const olderDisks = epochs.reduce(
+      (known, epoch) => addOlderDisks(known, { ...older, ...differs, epoch }),
+      placement.olderDisks ?? [],
+    );
+    return { ...placement, diskCopy, olderDisks };
   }
-  if (copy.epoch !== change.epoch || copy.state === "complete") return placement;
-  return { ...placement, diskCopy: { ...copy, state: "complete", timeMs } };
+  if (copy.epoch !== change.epoch) return placement;
+  if (change.kind === "scrubbed") {
+    if (copy.state !== "complete") return placement;
+    const scrubRequestTimeMs = copy.scrubRequestTimeMs === change.requestTimeMs ? undefined : copy.scrubRequestTimeMs;
+    return {
+      ...placement,
+      diskCopy: { ...copy, scrub: { timeMs, differences: change.differences }, scrubRequestTimeMs },
+    };
+  }
+  if (copy.state !== "complete") return { ...placement, diskCopy: { ...copy, state: "complete", timeMs } };
+  return copy.formerEpoch === undefined ? placement : { ...placement, diskCopy: { ...copy, formerEpoch: undefined } };
+}
+
+/** When a complete copy is compared next. Making it was a comparison, too. */
+export function nextScrubTimeMs({ timeMs, scrub, scrubRequestTimeMs }: VmDiskCopy): number {
+  return scrubRequestTimeMs === undefined ? (scrub?.timeMs ?? timeMs) + SCRUB_INTERVAL_MS : 0;
 }
 
 function countFailures(
@@ -111,4 +144,9 @@ export function diskCopyOfKeeper({ diskCopy, epoch }: Pick<VmAssignment, "diskCo
 /** If the node is lost, its guest must have ended before the lease does. */
 export function mayStartElsewhere({ onNodeLoss, diskCopies }: Pick<VmSpec, "onNodeLoss" | "diskCopies">): boolean {
   return onNodeLoss === "restart" || diskCopies > 1;
+}
+
+/** If the node is lost, the VM starts on another one with new disks. */
+export function mayStartWithoutDisks({ onNodeLoss, diskCopies }: Pick<VmSpec, "onNodeLoss" | "diskCopies">): boolean {
+  return onNodeLoss === "restart" && diskCopies === 1;
 }

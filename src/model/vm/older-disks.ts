@@ -13,7 +13,7 @@
 import { nextEpoch } from "./vm-epoch.ts";
 import { addPlacement } from "./vm-history.ts";
 import { keptDisk } from "./vm-spec.ts";
-import type { OlderDisks, SetAsideDisks, VmMove, VmPlacement, VmSpec, VmStatus } from "./vm.ts";
+import type { OlderDisks, SetAsideDisks, VmDiskCopy, VmMove, VmPlacement, VmSpec, VmStatus } from "./vm.ts";
 
 /** Reason in the status of a node that has found its copy damaged. */
 export const COPY_DAMAGED = "copy_damaged";
@@ -34,17 +34,22 @@ export function hasLastingData(spec: Pick<VmSpec, "rootDisk" | "disks">): boolea
   return keptDisk(spec) !== undefined;
 }
 
+/** The last scrub has found that this copy differs from the VM's disks. */
+export function hasDifferences(copy: Pick<VmDiskCopy, "scrub"> | undefined): boolean {
+  return (copy?.scrub?.differences.length ?? 0) > 0;
+}
+
 /** These disks get no more writes. */
 export function addOlderDisks(known: readonly OlderDisks[] = [], added: OlderDisks): readonly OlderDisks[] {
   const all = [...known.filter((other) => !isSame(other, added)), added];
-  const recorded = all.filter(({ isUnknown }) => !isUnknown);
+  const recorded = all.filter(({ isUnknown, differs }) => !isUnknown && differs !== true);
   const dropped = recorded.length > MAXIMUM_OLDER_DISKS ? recorded[MAXIMUM_OLDER_DISKS / 2] : undefined;
   return all.filter((older) => older !== dropped);
 }
 
 /** The fields of the next placement when the VM leaves this one. */
 export function leaveDisks(placement: VmPlacement, spec: VmSpec, move: VmMove, toNodeId: string): DiskRecord {
-  const { epoch, olderDisks, earlierEpochs = [], guestReports } = placement;
+  const { epoch, olderDisks, earlierEpochs = [], guestReports, diskCopy } = placement;
   if (!hasLastingData(spec)) return {};
   const { fromNodeId: nodeId, timeMs } = move;
   const reason = {
@@ -53,8 +58,9 @@ export function leaveDisks(placement: VmPlacement, spec: VmSpec, move: VmMove, t
     requested: `the VM moved to ${toNodeId}`,
     older_disks: "the VM went back to older disks",
   }[move.reason];
+  const differs = diskCopy?.state === "complete" && hasDifferences(diskCopy) && { differs: true };
   return {
-    olderDisks: addOlderDisks(olderDisks, { nodeId, epoch, timeMs, reason, isUnknown: false }),
+    olderDisks: addOlderDisks(olderDisks, { nodeId, epoch, timeMs, reason, isUnknown: false, ...differs }),
     earlierEpochs: [epoch, ...earlierEpochs].slice(0, MAXIMUM_EARLIER_EPOCHS),
     guestReports,
   };
@@ -115,7 +121,8 @@ export function planOlderDisks(facts: DiskFacts, timeMs: number): readonly Older
     // Restored disks are the VM's own as soon as its guest runs on them.
     return report.hasLeft || (nodeId === ownNodeId && epoch === restoredEpoch && facts.status.state === "running");
   };
-  const kept = hasProvedGood(facts) ? [] : olderDisks.filter((older) => !older.isUnknown && !isGone(older));
+  const isNeeded = ({ differs = false }: OlderDisks): boolean => differs || !hasProvedGood(facts);
+  const kept = olderDisks.filter((older) => isNeeded(older) && !older.isUnknown && !isGone(older));
   const unknown = facts.reports
     .flatMap((report) => unknownDisks(facts, report).map((set) => ({ ...set, nodeId: report.nodeId })))
     .filter((found) => !kept.some((older) => isSame(older, found)))
@@ -162,8 +169,12 @@ export function obsoleteDisks(
 ): readonly number[] {
   if (placement === undefined) return setAside.map(({ epoch }) => epoch);
   const { olderDisks = [], diskCopy } = placement;
-  // The node takes these back: it set them aside after a crash, or for a drain.
-  const current = [placement.epoch, diskCopy?.state === "ended" ? undefined : diskCopy?.epoch];
+  // The node takes these back: it set them aside after a crash, for a drain, or when the guest moved to its copy.
+  const current = [
+    placement.epoch,
+    nodeId === placement.nodeId ? placement.restoredEpoch : undefined,
+    ...(diskCopy?.state === "ended" ? [] : [diskCopy?.epoch, diskCopy?.formerEpoch]),
+  ];
   return setAside
     .filter(({ epoch }) => !current.includes(epoch) && !olderDisks.some((older) => isSame(older, { nodeId, epoch })))
     .filter((set) => !isForgotten(placement, set))

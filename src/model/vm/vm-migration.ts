@@ -8,10 +8,14 @@
  * The placement says who may run the guest, and only one transaction changes that. Until then, the guest belongs to A
  * and never runs on B. After A has asked for that transaction, it runs the guest again only when the store has said
  * that the VM stays: the answer may be lost, or the request may still be on its way.
+ *
+ * If B has the complete copy of the disks, only the memory is sent, and the two nodes swap their roles in that transaction.
+ * A's disks are equal to B's then, and the guest's writes on B wait until A has them. So there is always a complete copy.
  */
+import { completeDiskCopy } from "./disk-copy.ts";
 import { leaveDisks } from "./older-disks.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
-import type { VmAssignment, VmMigration, VmPlacement, VmSpec, VmStatus } from "./vm.ts";
+import type { VmAssignment, VmDiskCopy, VmMigration, VmPlacement, VmSpec, VmStatus } from "./vm.ts";
 
 /** What node A says about its guest. */
 export type MigrationEnd =
@@ -37,7 +41,25 @@ export function currentMigration(
 ): VmMigration | undefined {
   const { epoch = 0, migration } = placement ?? {};
   // An earlier version may have placed the VM again and kept the field, which it does not know.
-  return migration !== undefined && migration.failure === "" && migration.epoch > epoch ? migration : undefined;
+  return migration !== undefined && migration.failure === "" && arrivalEpochOf(migration) > epoch
+    ? migration
+    : undefined;
+}
+
+/** The epoch that the VM gets with its new node. */
+export function arrivalEpochOf({ swap, epoch }: VmMigration): number {
+  return swap?.copyEpoch ?? epoch;
+}
+
+/** The new node has the disks before it gets the guest. */
+export function movesToCopy(migration: VmMigration | undefined): boolean {
+  return migration?.swap !== undefined || migration?.sendsSnapshots === true;
+}
+
+/** Why the guest must not continue on the new node: it may have written without the copy there. */
+export function whyCopyIsUseless(placement: VmPlacement, { swap, toNodeId }: VmMigration): string | undefined {
+  const isGood = swap === undefined || completeDiskCopy(placement)?.epoch === swap.copyEpoch;
+  return isGood ? undefined : `the copy of its disks on ${toNodeId} has ended`;
 }
 
 /**
@@ -57,19 +79,21 @@ export function endMigration(
 ): VmPlacement | undefined {
   const migration = currentMigration(placement);
   if (migration?.epoch !== epoch) return undefined;
-  if (end.kind === "called_off") {
-    const failure = end.failure.slice(0, MAXIMUM_FAILURE_LENGTH) || "it was called off";
+  const why = end.kind === "called_off" ? end.failure : whyCopyIsUseless(placement, migration);
+  if (why !== undefined) {
+    const failure = why.slice(0, MAXIMUM_FAILURE_LENGTH) || "it was called off";
     return { ...placement, migration: { ...migration, failure, failureTimeMs: timeMs } };
   }
   const { fromNodeId, toNodeId: nodeId, reason, trace, caller } = migration;
   const move = { fromNodeId, reason, timeMs, trace, ...(caller && { caller }) };
-  const event = { timeMs, nodeId, epoch, choiceCount: 1, refusals: [], move };
+  const event = { timeMs, nodeId, epoch: arrivalEpochOf(migration), choiceCount: 1, refusals: [], move };
   return {
     ...placement,
     ...(spec && leaveDisks(placement, spec, move, nodeId)),
+    ...(migration.swap && { olderDisks: placement.olderDisks, diskCopy: swappedCopy(placement, migration, timeMs) }),
     restoredEpoch: undefined,
     nodeId,
-    epoch,
+    epoch: event.epoch,
     timeMs,
     refusals: [],
     move,
@@ -80,16 +104,30 @@ export function endMigration(
   };
 }
 
+function swappedCopy(
+  { epoch: formerEpoch, diskCopy }: VmPlacement,
+  migration: VmMigration,
+  timeMs: number,
+): VmDiskCopy {
+  const { fromNodeId: toNodeId, toNodeId: fromNodeId, epoch, swap } = migration;
+  const route = { fromNodeId, toNodeId, toAddress: swap?.fromAddress ?? "" };
+  return { ...diskCopy, ...route, epoch, formerEpoch, state: "complete", timeMs, reason: "" };
+}
+
 export interface MigratingAssignments {
   readonly sender: VmAssignment;
   readonly receiver: VmAssignment;
 }
 
-/** The node that has the VM gets the current request. The other one gives it up. */
+/**
+ * The node that has the VM gets the current request. The other one gives it up, or keeps the copy.
+ * @param next the result of `endMigration`
+ */
 export function endAssignments(
   { sender, receiver }: MigratingAssignments,
   migration: VmMigration,
   end: MigrationEnd,
+  next: VmPlacement,
 ): MigratingAssignments {
   const leave = (assignment: VmAssignment): VmAssignment => ({
     ...assignment,
@@ -97,21 +135,24 @@ export function endAssignments(
     desiredState: "deleted",
     force: true,
   });
-  if (end.kind === "called_off") return { sender: { ...sender, migration: undefined }, receiver: leave(receiver) };
-  const { haltTimeMs } = end;
+  if (end.kind === "called_off" || next.migration !== undefined) {
+    const stays = { ...sender, migration: undefined };
+    return { sender: stays, receiver: migration.swap ? { ...receiver, migration: undefined } : leave(receiver) };
+  }
   const { restoredEpoch: _restored, obsoleteDisks: _obsolete, ...request } = sender;
-  return {
-    sender: leave(sender),
-    receiver: { ...request, epoch: migration.epoch, migration: { ...migration, haltTimeMs } },
-  };
+  const arrived = { ...request, epoch: next.epoch, migration: { ...migration, haltTimeMs: end.haltTimeMs } };
+  if (migration.swap === undefined) return { sender: leave(sender), receiver: arrived };
+  const { diskCopy } = next;
+  const keeper = { ...request, epoch: migration.epoch, migration: undefined, restoredEpoch: sender.epoch };
+  return { sender: { ...keeper, diskCopy, desiredState: "stopped" }, receiver: { ...arrived, diskCopy } };
 }
 
 /** Whether the node has to send the guest of this assignment. */
 export function isSender({ migration, epoch }: Pick<VmAssignment, "migration" | "epoch">): boolean {
-  return migration !== undefined && migration.epoch > epoch;
+  return migration !== undefined && arrivalEpochOf(migration) > epoch;
 }
 
 /** Whether the node receives the guest of this assignment. It must not run it. */
 export function isReceiver({ migration, epoch }: Pick<VmAssignment, "migration" | "epoch">): boolean {
-  return migration !== undefined && migration.epoch === epoch && migration.haltTimeMs === undefined;
+  return migration !== undefined && arrivalEpochOf(migration) === epoch && migration.haltTimeMs === undefined;
 }

@@ -156,6 +156,8 @@ export interface OlderDisks {
   readonly reason: string;
   /** The store has no record of them, so only a user deletes them. */
   readonly isUnknown: boolean;
+  /** A scrub found that they differ from their successor. Either may be the right one, so only a user deletes them. */
+  readonly differs?: boolean | undefined;
 }
 
 /** Disks of an earlier life of the VM, as their node finds them. */
@@ -184,6 +186,26 @@ export interface VmDiskCopy {
   readonly failures?: number | undefined;
   /** Because of these failures, the next copy does not begin earlier. */
   readonly retryTimeMs?: number | undefined;
+  /** The guest has moved away from these disks, which had this epoch then. Absent once their node keeps them as the copy. */
+  readonly formerEpoch?: number | undefined;
+  /** It begins from older disks that differed, so their snapshots are not trusted. */
+  readonly isRepair?: boolean | undefined;
+  /** The last comparison of both copies. */
+  readonly scrub?: DiskScrub | undefined;
+  /** A user has requested a scrub at this time, which is not done yet. */
+  readonly scrubRequestTimeMs?: number | undefined;
+}
+
+export interface DiskScrub {
+  readonly timeMs: number;
+  /** Empty: both copies are equal. */
+  readonly differences: readonly DiskDifference[];
+}
+
+export interface DiskDifference {
+  readonly disk: string;
+  /** In whole blocks of 4 KiB. */
+  readonly bytes: number;
 }
 
 /** The guest moves to another node while it runs. */
@@ -192,8 +214,12 @@ export interface VmMigration {
   readonly toNodeId: string;
   /** `host:port` of the new node's API. */
   readonly toAddress: string;
-  /** Epoch that the VM gets with its new node. It identifies this attempt. */
+  /** Identifies this attempt. The VM gets it with its new node. In a swap, the copy on its old node gets it. */
   readonly epoch: number;
+  /** The new node has the complete copy with this epoch, which the VM gets. The old node then has the copy, at this address. */
+  readonly swap?: { readonly copyEpoch: number; readonly fromAddress: string } | undefined;
+  /** The new node needs a copy of the disks with their snapshots before the guest is sent. */
+  readonly sendsSnapshots?: boolean | undefined;
   readonly reason: VmMoveReason;
   readonly timeMs: number;
   /** Trace of the move. */

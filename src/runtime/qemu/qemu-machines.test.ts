@@ -14,8 +14,10 @@ import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
 import { createQemuMachines, type QemuMachines } from "./qemu-machines.ts";
+import { createConfinement } from "./host/confinement.ts";
 import { vmDirectoryOf } from "./host/vm-directory.ts";
 
+const tools = { path: process.env["PATH"] ?? "" };
 const killed = { code: undefined, signal: "SIGKILL", timeMs: 1, stderrTail: "", channelTails: {} };
 const exit: GuestExit = { ...killed, reason: "start_failed" };
 
@@ -56,7 +58,7 @@ describe("the machines of a host", () => {
       vmsDir,
       ended,
       egressGuard: undefined,
-      userOf: () => undefined,
+      host: { confinement: createConfinement({ tools, isRoot: false, user: undefined }), tools },
       client: async () => client,
       clock: createManualClock(),
       telemetry,

@@ -11,7 +11,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import type { Clock } from "#base/clock.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
-import type { GuestUser } from "./host/confinement.ts";
+import type { VmFiles } from "./disks/confined-qemu-img.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { findComplaints, planVmExit } from "./machine/exit-cause.ts";
@@ -26,7 +26,7 @@ export interface QemuMachinesOptions {
   readonly ended: EndedGuests;
   readonly egressGuard: EgressGuard | undefined;
   readonly privateNetworks?: GuestInterfaces | undefined;
-  readonly userOf: (vmId: string) => GuestUser | undefined;
+  readonly host: VmFiles["host"];
   /** Resolves when there is a guardian. */
   readonly client: () => Promise<GuardianClient>;
   readonly clock: Clock;
@@ -53,7 +53,7 @@ export interface QemuMachines {
 }
 
 export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
-  const { vmsDir, ended, egressGuard, userOf, client: currentClient, clock, telemetry } = options;
+  const { vmsDir, ended, egressGuard, host, client: currentClient, clock, telemetry } = options;
   const machines = new Map<string, QemuMachine>();
   const launching = new Set<string>();
   /** By VM: the last exit of a guest that has no machine here (yet). */
@@ -70,7 +70,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       report,
       note,
       directory,
-      user: userOf(report.vmId),
+      user: host.confinement.userOf(report.vmId),
+      host,
       beforeRunning: () => invalidateResumeSource(directory, note),
       privateNetworks: options.privateNetworks,
       client: currentClient,

@@ -18,16 +18,22 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { nodeStartGuardian } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { type Repetition, succeeds } from "#base/waiting.ts";
+import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { changeSnapshots, finishSnapshots, type SnapshotDisks } from "../change-snapshots.ts";
-import type { LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
+import type { CopyRoute, LaunchRequest, RecoveredMachine, Runtime } from "../runtime.ts";
 import { createVmQueues, takeTurn, type VmQueues } from "../vm-queues.ts";
 import { watchBridges } from "./network/bridge-watch.ts";
 import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
 import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.ts";
-import { type CopyServer, createCopyServer } from "./transfer/copy-server.ts";
+import { type CopyServer, createCopyServer } from "./copy/copy-server.ts";
+import { openCopySession } from "./copy/copy-session.ts";
+import { type AroundSnapshot, withCopiedSnapshots } from "./copy/copy-snapshots.ts";
+import type { CopyPorts } from "./copy/disk-server.ts";
+import { endRelay } from "./copy/relay-link.ts";
+import { readSnapshotRecord } from "./disks/snapshot-record.ts";
 import { listKeptVmIds, readKeptVm } from "./disks/vm-description.ts";
 import { createGuardianProbes, type GuardianProbes, isProbe } from "./host/guardian-probes.ts";
 import { createHostOffers, type HostOffers } from "./machine/host-offer.ts";
@@ -39,7 +45,7 @@ import { createQemuBackups, type QemuBackups } from "./qemu-backups.ts";
 import { createQemuMachines, type QemuMachines } from "./qemu-machines.ts";
 import { createRenewalQueue } from "./guest/renewal-queue.ts";
 import { discardCapture, type TemplateFiles, captureTemplate } from "./saved/capture-template.ts";
-import { openSnapshotDisks, readSnapshotRecord } from "./saved/snapshot-disks.ts";
+import { openSnapshotDisks } from "./saved/snapshot-disks.ts";
 import { stayConnected } from "./monitor/stay-connected.ts";
 import { isSuspended, readSuspension, suspendGuest } from "./saved/suspended-guest.ts";
 import { type DiskAccess, probeDiskAccess } from "./host/host-io.ts";
@@ -62,6 +68,8 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly egressToHost?: boolean;
   /** UDP ports that guests with egress may not reach on any machine. */
   readonly tunnelPorts?: readonly number[];
+  /** Where other nodes reach the copies of disks that this one keeps. */
+  readonly copyPorts: CopyPorts;
   /** Memory that no VM gets: it is for the node, the system and the hypervisors. Default 0. */
   readonly reservedMemoryBytes?: number;
   /** Default: guests cannot be in private networks. */
@@ -138,7 +146,8 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
         signal,
       ),
     keepCopy: async (request, signal) => parts().copies.keep(request, signal),
-    openCopy: async (vmId, channel) => parts().copies.open(vmId, channel),
+    openCopy: async (vmId) => parts().copies.open(vmId),
+    closeCopy: async (vmId) => parts().copies.close(vmId),
     checkCopy: async (vmId, when) => parts().copies.check(vmId, when),
     diskSets: createDiskSets(vmsDir, async (vmId) => {
       await parts().backups.interrupt(vmId, "a move");
@@ -159,8 +168,8 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       ),
     isSuspended: async (vmId) => isSuspended(directoryOf(vmId)),
     listSnapshots: (vmId) => inOrder(vmId, async () => (await readSnapshotRecord(directoryOf(vmId))).snapshots),
-    changeSnapshots: (vmId, change) =>
-      withDisks(vmId, "a snapshot", () => changeSnapshots(snapshotDisksOf(parts(), vmId), change, clock)),
+    changeSnapshots: (vmId, change, copy) =>
+      withDisks(vmId, "a snapshot", () => changeAllSnapshots(parts(), vmId, change, copy)),
     logFiles: createDiskLogFiles({
       vmsDir,
       logsDir: join(dataDir, "vm-logs"),
@@ -174,7 +183,8 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
       await started.backups.stop();
       machines.letGo();
       host.egressGuard?.stop();
-      await Promise.all([copies.stop(), bridges.stop(), offers.stop()]);
+      copies.stop();
+      await Promise.all([bridges.stop(), offers.stop()]);
       await link.stop();
     },
   };
@@ -189,7 +199,6 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
       ? undefined
       : createEgressGuard({ tools, tunnelPorts: () => options.tunnelPorts ?? [], isRoot, clock, logger });
   const ended = createEndedGuests(tools, telemetry, privateNetworks);
-  const { userOf } = prepared.confinement;
   // The machines call the guardian, and follow its reports.
   const client = (): Promise<GuardianClient> => link.client();
   const machines = createQemuMachines({
@@ -197,7 +206,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     ended,
     egressGuard,
     privateNetworks,
-    userOf,
+    host: prepared,
     client,
     clock,
     telemetry,
@@ -228,7 +237,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     client,
     addMachine: machines.add,
   };
-  const copies = createCopyServer(vmsDir, () => host);
+  const copies = createCopyServer(vmsDir, host, options.copyPorts);
   const bridges = watchBridges({ guests: machines.bridged, tools, clock, logger });
   const inOrder = createVmQueues();
   const settleDisks = (vmId: string) => finishSnapshots(snapshotDisksOf({ vmsDir, host, machines }, vmId));
@@ -279,8 +288,12 @@ async function launch(parts: RuntimeParts, request: LaunchRequest, signal: Abort
   const { vmsDir, host, copies, ended } = parts;
   const { vmId, instanceId } = request;
   const { logger } = host.telemetry;
-  await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
-  await finishSnapshots(snapshotDisksOf(parts, vmId));
+  await ended.tapsRemoved(vmId);
+  // The guest that arrives still writes to the copy.
+  if (request.arriving === undefined || !request.hasDisks) {
+    await copies.close(vmId);
+    await finishSnapshots(snapshotDisksOf(parts, vmId));
+  }
   const directory = vmDirectoryOf(vmsDir, vmId);
   await refuseHalfRestored(directory, request.vmName);
   const machine = await launchVm(request, directory, await hostFor(parts, request, directory), signal);
@@ -296,7 +309,7 @@ async function remove({ vmsDir, host, machines, copies, ended }: RuntimeParts, v
   if (machines.find(vmId) !== undefined) {
     throw new BlixardError("VM_STATE_CONFLICT", "a machine that runs cannot be removed");
   }
-  await Promise.all([copies.end(vmId), ended.tapsRemoved(vmId)]);
+  await Promise.all([copies.end(vmId), endRelay(vmDirectoryOf(vmsDir, vmId).root), ended.tapsRemoved(vmId)]);
   await Promise.all([removeLeftTap(vmId, host.tools), host.privateNetworks?.remove(vmId)]);
   await ended.acknowledge(vmId, host.client);
   await rm(vmDirectoryOf(vmsDir, vmId).root, { recursive: true, force: true });
@@ -316,11 +329,28 @@ async function capture(parts: RuntimeParts, vmId: string, signal: AbortSignal): 
   return { ...files, [Symbol.asyncDispose]: () => kept.disposeAsync() };
 }
 
+async function changeAllSnapshots(parts: RuntimeParts, vmId: string, change: SnapshotChange, copy?: CopyRoute) {
+  const { clock } = parts.host;
+  const open = (around?: AroundSnapshot): SnapshotDisks => snapshotDisksOf(parts, vmId, around);
+  // The VM may have come here from a lost node, and not have started yet.
+  await parts.copies.end(vmId);
+  using session = copy && openCopySession(copy, clock, new AbortController().signal);
+  const disks = session ? await withCopiedSnapshots(open, session, parts.machines.find(vmId)?.diskCopy) : open();
+  return await changeSnapshots(disks, change, clock);
+}
+
 function snapshotDisksOf(
   { vmsDir, host, machines }: Pick<RuntimeParts, "vmsDir" | "host" | "machines">,
   vmId: string,
+  around?: AroundSnapshot,
 ): SnapshotDisks {
-  return openSnapshotDisks({ vmId, directory: vmDirectoryOf(vmsDir, vmId), machine: machines.find(vmId), host });
+  return openSnapshotDisks({
+    vmId,
+    directory: vmDirectoryOf(vmsDir, vmId),
+    machine: machines.find(vmId),
+    host,
+    around,
+  });
 }
 
 async function withOffer({ host, offers }: RuntimeParts): Promise<OfferingHost> {

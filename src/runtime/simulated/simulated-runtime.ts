@@ -146,6 +146,7 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
     async keepCopy({ vmId }) {
       disks.set(vmId, true);
     },
+    closeCopy: async () => {},
     checkCopy: async () => undefined,
     diskSets,
     backups: createSimulatedBackups({
@@ -330,7 +331,11 @@ class SimulatedMachine implements Machine {
 
   /** There is nothing to copy, so the copy is complete at once. */
   readonly diskCopy: MachineDiskCopy = {
-    begin: async () => this.#refuseWhenGone(),
+    begin: async () => (this.#refuseWhenGone(), 0),
+    prepare: async () => {},
+    takeOver: async () => {},
+    scrub: async () => [],
+    wasBegun: async () => false,
     keep: (signal) => unlessAborted(new Promise(() => undefined), signal),
     end: async () => {},
   };

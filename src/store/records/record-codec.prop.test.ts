@@ -65,6 +65,7 @@ const limited: Readonly<Record<string, fc.Arbitrary<unknown>>> = {
   "AccessTokenRecord.role": role,
   "AssignmentRecord.spec": encodedSpec,
   "DiskCopyRecord.state": fc.constantFrom("copying", "complete", "ended"),
+  "MigrationRecord.copy_epoch": fc.bigInt({ min: 1n, max: 1000n }),
   "MigrationRecord.reason": fc.constantFrom(...vmMoveReasons),
   "NodeLifeEventRecord.kind": fc.constantFrom(...nodeLifeEventKinds),
   "PlacementRefusal.reason": fc.constantFrom(...placementRefusalReasons),

@@ -9,7 +9,7 @@ import {
   endRecoveredDiskCopy,
   refusedDiskCopy,
 } from "#model/vm/disk-copy.ts";
-import type { VmDiskCopy, VmPlacement } from "#model/vm/vm.ts";
+import type { Vm, VmAssignment, VmDiskCopy, VmPlacement } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
 import { assignmentKey, kindPrefix, placementKey } from "../kv/keys.ts";
@@ -19,6 +19,7 @@ import { assignmentCodec, placementCodec } from "../records/placement-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { toTwoNodeWrite, type TwoNodes } from "../writes/two-node-write.ts";
 import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
+import { applyVmRequest, type VmRequest, type VmRequestDone } from "../writes/vm-request.ts";
 
 export interface PlannedDiskCopy extends TwoNodes {
   readonly diskCopy: VmDiskCopy;
@@ -38,11 +39,21 @@ export interface DiskCopyRequest {
   readonly timeMs: number;
 }
 
+export interface PlannedCopyRequest {
+  readonly placement: Versioned<VmPlacement>;
+  /** Of the node that has the VM. */
+  readonly sender: Versioned<VmAssignment>;
+  readonly next: VmPlacement;
+  readonly answer: Vm;
+}
+
 export interface DiskCopyRepository {
   /** @throws BlixardError NOT_LEADER, STORE_* */
   begin(term: LeaderTerm, planned: readonly PlannedDiskCopy[]): Promise<BatchOutcome>;
   /** Stores the reasons, for users. @throws BlixardError NOT_LEADER, STORE_* */
   refuse(term: LeaderTerm, refused: readonly RefusedDiskCopy[], timeMs: number): Promise<BatchOutcome>;
+  /** A user's request. `plan` decides on the current state, and may throw to refuse. @throws BlixardError OPERATION_ID_REUSED, STORE_* */
+  request(operation: VmRequest, plan: () => PlannedCopyRequest, options?: CallOptions): Promise<VmRequestDone>;
   /** For a store that was recovered: it may lack that a copy has ended. @throws BlixardError STORE_* */
   endAll(reason: string, timeMs: number): Promise<void>;
   /** Whether the node may act on the change. Repeating it has no further effect. @throws BlixardError STORE_* */
@@ -68,6 +79,19 @@ export function createDiskCopyRepository(store: KeyValueStore): DiskCopyReposito
           return { id: vmId, compare: [unchanged(key, placement)], operations: [putRecord(key, placementCodec, next)] };
         }),
       ),
+    request(operation, plan, options) {
+      const decide = () => {
+        const { placement, sender, next, answer } = plan();
+        const [own, assigned] = [placementKey(next.vmId), assignmentKey(next.nodeId ?? "", next.vmId)];
+        const operations = [
+          putRecord(own, placementCodec, next),
+          putRecord(assigned, assignmentCodec, { ...sender.value, diskCopy: next.diskCopy }),
+        ];
+        const compare = [unchanged(own, placement), unchanged(assigned, sender)];
+        return { answer, write: { id: next.vmId, compare, operations } };
+      };
+      return applyVmRequest(store, "scrub", operation, decide, options);
+    },
     async endAll(reason, timeMs) {
       const { entries } = await store.range(kindPrefix("placements"));
       for (const entry of entries) {
@@ -82,7 +106,7 @@ export function createDiskCopyRepository(store: KeyValueStore): DiskCopyReposito
         const read = await readRecord(store, placementKey(vmId), placementCodec, options);
         if (read === undefined) return { value: false };
         const { value: placement } = read;
-        const isOwner = placement.nodeId === nodeId && (change.kind === "complete" || placement.epoch === change.epoch);
+        const isOwner = placement.nodeId === nodeId && (change.kind !== "ended" || placement.epoch === change.epoch);
         const next = isOwner ? changeDiskCopy(placement, change, timeMs) : placement;
         if (next === placement) return { value: acceptsDiskCopyChange(placement, nodeId, change) };
         const key = assignmentKey(nodeId, vmId);

@@ -17,7 +17,7 @@ import { putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts
 
 export interface PlannedMigration extends TwoNodes {
   readonly migration: VmMigration;
-  /** It ends, because the guest can only be sent without it. */
+  /** It ends, unless the guest moves to it. */
   readonly diskCopy: VmDiskCopy | undefined;
 }
 
@@ -124,7 +124,7 @@ function toEndWrite(records: MigrationRecords, end: MigrationEnd, next: VmPlacem
   const compare = [unchanged(placementKey(vmId), placement), unchanged(from, sender), unchanged(to, receiver)];
   const operations = [putRecord(placementKey(vmId), placementCodec, next)];
   if (sender !== undefined && receiver !== undefined) {
-    const ended = endAssignments({ sender: sender.value, receiver: receiver.value }, migration, end);
+    const ended = endAssignments({ sender: sender.value, receiver: receiver.value }, migration, end, next);
     operations.push(putRecord(from, assignmentCodec, ended.sender), putRecord(to, assignmentCodec, ended.receiver));
   }
   return { id: vmId, compare, operations };

@@ -80,6 +80,21 @@ groups:
       - ref: blixard.project.name
       - ref: blixard.node.id
       - ref: blixard.vm.target_node
+      - ref: blixard.vm.sent_size
+
+  - id: event.blixard.vm.disk_copy_scrubbed
+    type: event
+    name: blixard.vm.disk_copy_scrubbed
+    stability: development
+    brief: Both copies of the VM's disks were compared. The message says what differs.
+    annotations:
+      blixard: { severity: info }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: blixard.vm.target_node
 
   - id: event.blixard.vm.disk_copy_ended
     type: event

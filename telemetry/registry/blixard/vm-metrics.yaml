@@ -227,6 +227,20 @@ groups:
       - { ref: blixard.vm.name, requirement_level: required }
       - { ref: blixard.project.name, requirement_level: required }
 
+  - id: metric.blixard.vm.disk.copy.differing
+    type: metric
+    metric_name: blixard.vm.disk.copy.differing
+    stability: development
+    brief: Data in which the two copies of a VM's disks differed at the last scrub. If they are equal, there is no series. Only the leader reports it.
+    instrument: gauge
+    unit: By
+    annotations:
+      blixard: { per_vm: true }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - { ref: blixard.vm.name, requirement_level: required }
+      - { ref: blixard.project.name, requirement_level: required }
+
   - id: metric.blixard.vm.older_disks
     type: metric
     metric_name: blixard.vm.older_disks

@@ -183,6 +183,11 @@ groups:
         stability: development
         brief: Memory of the VM in bytes.
         examples: [268435456]
+      - id: blixard.vm.sent_size
+        type: int
+        stability: development
+        brief: Bytes that two nodes exchanged until a copy of the VM's disks was complete, without the guest's own writes.
+        examples: [10747904]
       - id: blixard.vm.disk_count
         type: int
         stability: development

@@ -3,7 +3,7 @@
  * them again. It also records what the invariants need: which guests run, what is left on disk, and whether a VM ever
  * had two guests.
  */
-import { PassThrough } from "node:stream";
+import { Duplex } from "node:stream";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { VmDescription, VmExit, VmExitCause } from "#model/vm/vm.ts";
@@ -30,6 +30,8 @@ export interface FakeHost {
   disksOf(vmId: string): readonly Readonly<HostDisks>[];
   /** Somebody deletes a file of the VM's current disks. */
   damageDisks(vmId: string): void;
+  /** Data in the VM's current disks changes by itself. */
+  rotDisks(vmId: string): void;
   readonly launches: number;
   /** VMs with a snapshot. */
   readonly snapshotVmIds: Set<string>;
@@ -85,8 +87,11 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
     launches++;
     const { vmId, vmName, spec, arriving } = request;
     const own = disksOf(vmId);
-    const isStale = spec.diskCopies > 1 && own.lastWrite !== world.writes.get(vmId);
-    if (isStale && arriving === undefined) violations.push(`VM ${vmName} starts without its last data`);
+    const checkDisks = (): void => {
+      const isStale = spec.diskCopies > 1 && own.lastWrite !== world.writes.get(vmId);
+      if (isStale) violations.push(`VM ${vmName} starts without its last data`);
+    };
+    if (arriving === undefined) checkDisks();
     if (guests.has(request.vmId)) violations.push(`VM ${request.vmName} got a second machine`);
     const write = (): void => {
       const next = (world.writes.get(vmId) ?? 0) + 1;
@@ -96,11 +101,15 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
     if (arriving === undefined) write();
     if (arriving === undefined) for (const { volume } of volumeDisksOf(spec)) volumes.use(vmId, volume.id);
     const receive = (lastWrite: number): void => void (own.lastWrite = lastWrite);
-    const guest = new HostGuest(request, { ...world, isSilent: silentVmIds.has(vmId), write, receive }, (exit) => {
-      guests.delete(request.vmId);
-      ended.set(request.vmId, { instanceId: request.instanceId, exit });
-      if (guest.isSaved) suspendedVmIds.add(vmId);
-    });
+    const guest = new HostGuest(
+      request,
+      { ...world, isSilent: silentVmIds.has(vmId), write, receive, checkDisks },
+      (exit) => {
+        guests.delete(request.vmId);
+        ended.set(request.vmId, { instanceId: request.instanceId, exit });
+        if (guest.isSaved) suspendedVmIds.add(vmId);
+      },
+    );
     guests.set(request.vmId, guest);
     ended.delete(request.vmId);
     suspendedVmIds.delete(vmId);
@@ -135,6 +144,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
     damageDisks(vmId) {
       Object.assign(disksOf(vmId), { lastWrite: undefined, isDamaged: true });
     },
+    rotDisks: (vmId) => void (disksOf(vmId).hasRotted = true),
     get launches() {
       return launches;
     },
@@ -191,10 +201,11 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
         },
         openCopy: async (vmId) => {
           const copy = disks.get(vmId);
-          if (copy?.isDamaged !== false || guests.has(vmId))
+          if (copy?.isDamaged !== false || guests.get(vmId)?.isArriving === false)
             throw new BlixardError("VM_NOT_ON_NODE", "there is no copy");
-          return new PassThrough().on("data", (count: Buffer) => (copy.lastWrite = Number(count)));
+          return connectTo(copy);
         },
+        closeCopy: async () => {},
         checkCopy: async (vmId) => (disks.get(vmId)?.isDamaged === false ? undefined : "a disk is missing"),
         diskSets,
         volumes: volumes.portFor(clock),
@@ -232,4 +243,17 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
       };
     },
   };
+}
+
+/** It takes the number of the last write. It has something to say only if a scrub would find differences. */
+function connectTo(copy: HostDisks): Duplex {
+  const connection = new Duplex({
+    read() {},
+    write(count: Buffer, _encoding, done) {
+      copy.lastWrite = Number(count);
+      done();
+    },
+  });
+  if (copy.hasRotted === true) connection.push("it differs");
+  return connection;
 }

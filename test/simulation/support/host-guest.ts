@@ -32,6 +32,8 @@ interface GuestWorld extends World {
   readonly isSilent: boolean;
   /** The guest writes to its disks. */
   readonly write: () => void;
+  /** Reports a violation if the disks lack a write. */
+  readonly checkDisks: () => void;
   /** Its disks arrive from another host, up to this write. */
   readonly receive: (lastWrite: number) => void;
 }
@@ -54,6 +56,8 @@ export class HostGuest {
   readonly #exit = Promise.withResolvers<VmExit>();
   /** Its memory is saved, and it has not run since. */
   isSaved = false;
+  /** Of the copy that has all its writes. */
+  copyEpoch: number | undefined;
   /** Another host sends it, and it has not run here yet. */
   isArriving: boolean;
   #isReady: boolean;
@@ -123,7 +127,8 @@ export class HostGuest {
   arrive(): void {
     this.refuseWhenGone();
     this.#isElsewhere = this.isArriving = false;
-    this.write();
+    this.#world.checkDisks();
+    if (this.copyEpoch === undefined) this.write();
   }
 
   setPaused(isPaused: boolean): void {

@@ -3,7 +3,14 @@ import { PassThrough } from "node:stream";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
-import type { ConnectChannel, Machine, MachineDiskCopy, MachineMigration, MachineUsage } from "#runtime/runtime.ts";
+import {
+  type ConnectChannel,
+  COPY_CHANNEL,
+  type Machine,
+  type MachineDiskCopy,
+  type MachineMigration,
+  type MachineUsage,
+} from "#runtime/runtime.ts";
 import { createSimulatedChannel } from "#runtime/simulated/simulated-channel.ts";
 import { aSavedMachine } from "#test/support/store-fixtures.ts";
 import type { HostGuest, World } from "./host-guest.ts";
@@ -75,9 +82,10 @@ function migrationOf(guest: HostGuest, world: World, life: Life): MachineMigrati
   const clock = life.clock(world.clock);
   return {
     state: { machine: aSavedMachine(), bootMs: 0 },
-    async send(connect, signal) {
+    async send(connect, signal, { hasCopy = false } = {}) {
       await clock.delay(random.between(0, 5000), signal);
-      (await connect(1)).write(String(writes.get(guest.vmId)));
+      const connection = await connect(1);
+      if (!hasCopy) connection.write(String(writes.get(guest.vmId)));
       guest.leave();
       return clock.now();
     },
@@ -94,20 +102,37 @@ function diskCopyOf(guest: HostGuest, { random, writes, clock: hostClock }: Worl
   const clock = life.clock(hostClock);
   let connect: ConnectChannel = () => Promise.reject(new Error("nothing is copied"));
   return {
-    async begin(_epoch, connectCopy, signal) {
-      connect = connectCopy;
-      while (!(await succeeds(connect(1)))) await clock.delay(500, signal);
+    async begin(route, { isComplete = false }, signal) {
+      connect = route.connect;
+      const isKnown = guest.copyEpoch === route.epoch;
+      if (isComplete && !isKnown) throw new BlixardError("HYPERVISOR_FAILED", "the copy cannot be continued");
+      for (let waitedMs = 0; !(await succeeds(connect(COPY_CHANNEL))); waitedMs += 500) {
+        if (isKnown && waitedMs >= 20_000) throw new BlixardError("NODE_UNREACHABLE", "the other host does not answer");
+        await clock.delay(500, signal);
+      }
+      if (isKnown) return 0;
       await clock.delay(random.between(0, 5000), signal);
-      (await connect(1)).write(String(writes.get(guest.vmId)));
+      (await connect(COPY_CHANNEL)).write(String(writes.get(guest.vmId)));
+      guest.copyEpoch = route.epoch;
+      return 0;
     },
+    prepare: async () => {},
+    takeOver: async (epoch) => void (guest.copyEpoch = epoch),
+    async scrub(_options, signal) {
+      await clock.delay(random.between(0, 5000), signal);
+      const isEqual = (await connect(COPY_CHANNEL)).read() === null;
+      return isEqual ? [] : [{ disk: "data", bytes: 4096 }];
+    },
+    wasBegun: async () => guest.copyEpoch !== undefined,
     async keep(signal) {
       for (let silentMs = 0; silentMs < 20_000; silentMs += 1000) {
         await clock.delay(1000, signal);
-        if (await succeeds(connect(1))) silentMs = 0;
+        if (await succeeds(connect(COPY_CHANNEL))) silentMs = 0;
       }
       throw new BlixardError("NODE_UNREACHABLE", "the other host does not answer");
     },
     async end() {
+      guest.copyEpoch = undefined;
       if (!guest.hasEnded && !guest.isElsewhere) guest.write();
     },
   };

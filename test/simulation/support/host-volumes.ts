@@ -8,6 +8,8 @@ export interface HostDisks {
   /** The last of the VM's writes that they contain. */
   lastWrite: number | undefined;
   isDamaged: boolean;
+  /** Only a scrub notices that. */
+  hasRotted?: boolean;
   /** By ID: the content of volumes that no guest has got here yet. */
   staged?: Map<string, string | undefined>;
 }

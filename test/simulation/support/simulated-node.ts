@@ -29,6 +29,7 @@ import type { Telemetry } from "#telemetry/port.ts";
 import { noPeerNodes } from "#test/support/agent-fixtures.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { createOlderDisksRequests, type OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createScrubRequests, type RequestScrub } from "#control/disks/scrub-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
 import type { Hypervisor } from "./hardware.ts";
@@ -64,6 +65,7 @@ export interface SimulatedNode {
   readonly admission: VmAdmission & NodeAdmission;
   readonly migrations: Migrations;
   readonly olderDisks: OlderDisksRequests;
+  readonly requestScrub: RequestScrub;
   readonly orphans: Orphans;
   readonly objects: ObjectAdmission;
   readonly trash: Trash;
@@ -157,6 +159,13 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     }),
     olderDisks: createOlderDisksRequests({
       repository: createPlacementRepository(store),
+      cache,
+      clock,
+      newOperationId: fresh("operation"),
+      telemetry,
+    }),
+    requestScrub: createScrubRequests({
+      repository: createDiskCopyRepository(store),
       cache,
       clock,
       newOperationId: fresh("operation"),

@@ -11,12 +11,17 @@ import { changeVms, operationOptions, vmsArgument } from "./vm-operation.ts";
 
 export const vmMigrate = defineCommand({
   description:
-    "The guest keeps its memory and its disks, and is halted only for a moment. A guest that changes its memory faster than the network carries it is slowed down. If it cannot move, it runs on where it is. Open connections to published ports end. A copy of its disks ends when the move begins, and a new one is made afterwards.",
+    "The guest keeps its memory and its disks, and is halted only for a moment. A guest that changes its memory faster than the network carries it is slowed down. If it cannot move, it runs on where it is. Open connections to published ports end. Snapshots move along. If the new node has the copy of its disks, only the memory is sent, and the old node keeps the copy from then on. Otherwise, the copy ends when the move begins, and catches up afterwards.",
   arguments: { vm: vmsArgument },
   options: {
-    to: option("NODE", "ID of the new node (default: the node on which the VM fits best).", anyText, {
-      complete: "node",
-    }),
+    to: option(
+      "NODE",
+      "ID of the new node (default: the node of its disk copy, or the one on which the VM fits best).",
+      anyText,
+      {
+        complete: "node",
+      },
+    ),
     cancel: flag("End a move that is under way. The guest runs on where it was."),
     ...operationOptions,
   },

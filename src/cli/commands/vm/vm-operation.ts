@@ -10,7 +10,7 @@ import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { durationMs } from "../../values.ts";
 import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
-import { vmSentence } from "#view/vm-texts.ts";
+import { diskCopyText, vmSentence } from "#view/vm-texts.ts";
 
 export const vmArgument = { description: "Name or ID of the VM.", complete: "vm" } as const;
 export const vmsArgument = { description: "Names or IDs of the VMs.", complete: "vm", variadic: true } as const;
@@ -111,6 +111,7 @@ export function resultSentence(
   { goal, verb, wait }: Pick<VmOperation<never>, "goal" | "verb" | "wait">,
   vm: Vm,
 ): string {
+  if (wait && (goal === "scrubbed" || goal === "repaired")) return `the copy of ${vm.name} is ${diskCopyText(vm)}`;
   if (wait) return goal === "deleted" ? `${vm.name} is deleted` : vmSentence(vm);
   // The node has not seen this request yet. If it has acted on all earlier ones, its state is current.
   const { kind } = judgeVm(goal, vm, { ...vm, generation: vm.generation - 1n });

@@ -1,7 +1,7 @@
 /**
  * Notices that a file of a copy is missing, replaced, truncated or unreadable, also while nothing is written to it. A
- * record beside the disks says which files they are, and how large they have been; a qcow2 file never shrinks. The content
- * is not compared.
+ * record beside the disks says which files they are, and how large they have been; a qcow2 file never shrinks by itself. A
+ * scrub compares the content.
  */
 import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -30,6 +30,16 @@ const CORRUPT = 2;
 export async function recordCopy(directory: VmDirectory, names: readonly string[]): Promise<void> {
   if ((await readRecord(directory)) !== undefined) return;
   await writeRecord(directory, await Promise.all(names.map((name) => inspect(directory, name))));
+}
+
+/** Call this before a change that may make the files smaller. The next check records their sizes again. */
+export async function forgetSizes(directory: VmDirectory): Promise<void> {
+  const recorded = await readRecord(directory);
+  if (recorded === undefined) return;
+  await writeRecord(
+    directory,
+    recorded.map((file) => ({ ...file, sizeBytes: 0 })),
+  );
 }
 
 /** What is wrong with the copy. Undefined: nothing. Without a record, only a directory that is gone is noticed. */

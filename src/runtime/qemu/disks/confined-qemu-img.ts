@@ -1,13 +1,13 @@
 /** A guest may have taken over its QEMU and written anything into the files of its disks, so qemu-img is confined like it. */
+import { BlixardError } from "#base/errors.ts";
+import { parseJson } from "#base/json.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
 import type { Confinement } from "../host/confinement.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { diskTables } from "../plan/qemu-arguments.ts";
-import { BlixardError } from "#base/errors.ts";
-import { parseJson } from "#base/json.ts";
 import { imageInfo, unreadable } from "../monitor/qmp-query.ts";
+import { diskTables } from "../plan/qemu-arguments.ts";
 import { diskFileName } from "./vm-disks.ts";
 
 export interface VmFiles {
@@ -24,12 +24,13 @@ export async function runQemuImg(
   { vmId, directory, host: { confinement, tools } }: VmFiles,
   args: readonly string[],
   filename: string,
+  lastArgs: readonly string[] = [],
 ): Promise<RunResult> {
   const program = findTool("qemu-img", tools);
   // Never open the backing file that the header of the disk names.
   const node = { driver: "qcow2", file: { driver: "file", filename }, backing: null, ...diskTables };
   const wrapper = confinement.wrapperFor(vmId, { needsHostNetwork: false });
-  const [command, ...rest] = [...wrapper, program, ...args, `json:${JSON.stringify(node)}`];
+  const [command = "", ...rest] = [...wrapper, program, ...args, `json:${JSON.stringify(node)}`, ...lastArgs];
   const environment = toolEnvironment(program, tools);
   const result = await runCommand({ command, args: rest, environment, cwd: directory.guest, timeoutMs: TIMEOUT_MS });
   const failure = hostFailureOf("qemu-img", result);
@@ -37,16 +38,21 @@ export async function runQemuImg(
   return result;
 }
 
-/** Resolves with its output. @param disk its name @throws BlixardError TOOL_FAILED, and as `runQemuImg` */
-export async function qemuImgOnDisk(files: VmFiles, args: readonly string[], disk: string): Promise<string> {
-  const result = await runQemuImg(files, args, diskFileName(disk));
+/** @param disk its name. @returns the output. @throws BlixardError TOOL_FAILED, and as `runQemuImg` */
+export async function qemuImgOnDisk(
+  files: VmFiles,
+  args: readonly string[],
+  disk: string,
+  lastArgs: readonly string[] = [],
+): Promise<string> {
+  const result = await runQemuImg(files, args, diskFileName(disk), lastArgs);
   if (result.code === 0) return result.stdout;
   throw new BlixardError("TOOL_FAILED", `disk ${disk}: ${messageOf("qemu-img", result)}`);
 }
 
-/** Of the snapshots in the disk's file. */
-export async function listSnapshotTags(files: VmFiles, disk: string): Promise<readonly string[]> {
-  const info = await qemuImgOnDisk(files, ["info", "--output=json"], disk);
-  const { snapshots = [] } = parseJson(imageInfo, info, (problem) => unreadable("qemu-img info", problem));
-  return snapshots.map(({ name }) => name);
+/** Size of a disk that nobody uses, and the tags of its snapshots. */
+export async function inspectDisk(files: VmFiles, disk: string): Promise<{ sizeBytes: number; tags: string[] }> {
+  const text = await qemuImgOnDisk(files, ["info", "--output=json"], disk);
+  const info = parseJson(imageInfo, text, (problem) => unreadable("qemu-img info", problem));
+  return { sizeBytes: info["virtual-size"] ?? 0, tags: (info.snapshots ?? []).map(({ name }) => name) };
 }

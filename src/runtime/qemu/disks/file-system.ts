@@ -12,7 +12,7 @@ import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { unreadable } from "../monitor/qmp-query.ts";
-import { listSnapshotTags, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
+import { inspectDisk, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
 import { createDisk, diskFileName, replaceFile } from "./vm-disks.ts";
 
 /** The superblock of ext2, ext3 and ext4 has this number. Source: the kernel's documentation of ext4. */
@@ -40,7 +40,7 @@ export async function prepareFileSystem(files: VmFiles, disk: VmDisk, signal: Ab
     const { buffer } = await file.read(Buffer.alloc(2), 0, 2, first.offset + EXT_MAGIC.offset);
     if (buffer.readUInt16LE() === EXT_MAGIC.value) return;
   }
-  const isBlank = first === undefined && (await map()).length + (await listSnapshotTags(files, name)).length === 0;
+  const isBlank = first === undefined && (await map()).length + (await inspectDisk(files, name)).tags.length === 0;
   if (isBlank) return format(files, disk, signal);
   const what = `${volume === undefined ? "disk" : "volume"} ${name}`;
   throw new BlixardError(

@@ -12,7 +12,7 @@ import { syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { VolumeFiles } from "../../volumes.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { listSnapshotTags, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
+import { inspectDisk, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
 import { describeDisk } from "./vm-description.ts";
 import {
   createDisk,
@@ -118,7 +118,7 @@ export async function releaseVolume(files: VmFiles, disk: VolumeDisk): Promise<b
     await adoptStaged(directory, disk);
     if (await exists(source)) {
       // They belong to this VM, and the next one would give the same tags to its own. A damaged file stays as it is.
-      const tags = await listSnapshotTags(files, name).catch(() => []);
+      const { tags } = await inspectDisk(files, name).catch(() => ({ tags: [] }));
       for (const tag of tags) await qemuImgOnDisk(files, ["snapshot", "-d", tag], name);
       await makeFolder(vmsDir);
       await rename(source, target);

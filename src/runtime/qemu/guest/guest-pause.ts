@@ -31,7 +31,7 @@ export interface GuestPause {
   run(): Promise<void>;
   /** Does `work` while the guest is halted and its programs are frozen. The guest must not be halted yet. */
   whileFrozen(agent: { freeze(): Promise<void>; thaw(): Promise<void> }, work: HaltedWork): Promise<void>;
-  /** Does a short `work` while the guest is halted. A guest that ran then continues. */
+  /** Does a short `work` while the guest is halted. It continues afterwards, unless it was paused. */
   whileHalted(work: () => Promise<void>): Promise<void>;
   /** Halts the guest and does `work`. The guest stays halted, unless this fails. */
   halt(work: HaltedWork): Promise<void>;
@@ -73,6 +73,8 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
   /** Set while the guest is saved. */
   let saving: Promise<void> | undefined;
 
+  /** The last attempt to run the guest. */
+  let starting: Promise<unknown> = Promise.resolve();
   /** The next halt was requested here. */
   let isPausing = false;
 
@@ -99,8 +101,8 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
 
   async function run(): Promise<void> {
     dispatch({ kind: "continuing" });
-    await options.beforeRunning();
-    await execute("cont");
+    starting = options.beforeRunning().then(() => execute("cont"));
+    await starting;
   }
 
   /** The event does not say why the guest was halted, so QEMU is asked. A halt without a known cause waits for that. */
@@ -130,6 +132,11 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     retries?.stop.abort();
     await retries?.ended;
     dispatch({ kind: "retries_cancelled" });
+  }
+
+  /** Another caller may have waited, too. */
+  async function untilSaved(): Promise<void> {
+    for (let current = saving; current !== undefined; current = saving) await current;
   }
 
   /** @param runsOnFailure the guest continues if it cannot be saved */
@@ -201,16 +208,18 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
         }
       }, false),
     async whileHalted(work) {
-      await saving;
-      const { kind } = state.phase;
-      if (kind === "blocked") throw new BlixardError("VM_STATE_CONFLICT", "the guest waits for its disk");
+      await untilSaved();
       await whileSaving(async () => {
-        if (kind === "paused") return work();
+        const wasBlocked = state.phase.kind === "blocked";
+        await cancelRetries();
+        await succeeds(starting);
+        if (state.phase.kind === "paused" && !wasBlocked) return work();
         try {
           await execute("stop");
           await work();
         } finally {
-          await runOn(run);
+          // It is reported as paused then, so the node tries again.
+          if (!(await succeeds(runOn(run)))) dispatch({ kind: "halted" });
         }
       }, false);
     },

@@ -32,6 +32,8 @@ export interface WrapperOptions {
   readonly hasLowPorts?: boolean;
   /** Path of the network namespace that has its tap interface, if that is not the host's. */
   readonly networkNamespace?: string | undefined;
+  /** Default: it ends with its parent. */
+  readonly outlivesDaemon?: boolean;
   /** Of the template that the guest continues from. */
   readonly templateGroup?: number | undefined;
 }
@@ -80,7 +82,14 @@ export function createConfinement(options: ConfinementOptions): Confinement {
       hasOwnUsers && shared === undefined ? ownUser(FIRST_TEMPLATE_GID, digest).gid : userOf("").gid,
     wrapperFor(
       vmId,
-      { needsHostNetwork, networkNamespace, isKeptFromHost = false, hasLowPorts = false, templateGroup },
+      {
+        needsHostNetwork,
+        networkNamespace,
+        isKeptFromHost = false,
+        hasLowPorts = false,
+        templateGroup,
+        outlivesDaemon = false,
+      },
     ) {
       const own = userOf(vmId);
       const user = isKeptFromHost ? { ...own, gid: egressUserOf(vmId).gid } : own;
@@ -90,7 +99,7 @@ export function createConfinement(options: ConfinementOptions): Confinement {
       const enter =
         networkNamespace === undefined ? [] : [findTool("nsenter", tools), `--net=${networkNamespace}`, "--"];
       const hasNetwork = needsHostNetwork || networkNamespace !== undefined;
-      const rights = dropRights({ user, groups, hasNetwork, hasLowPorts, tools });
+      const rights = dropRights({ user, groups, hasNetwork, hasLowPorts, outlivesParent: outlivesDaemon, tools });
       return [...enter, ...rights, ...nice];
     },
   };

@@ -18,7 +18,7 @@ import type { QemuDisk, QemuPlan } from "../plan/qemu-arguments.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
-import { readSnapshotRecord } from "../saved/snapshot-disks.ts";
+import { readSnapshotRecord } from "../disks/snapshot-record.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { hasEgress, hasTelemetry, hostnameOf, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";

@@ -2,6 +2,7 @@
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
+import type { AroundSnapshot } from "../copy/copy-snapshots.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
@@ -10,8 +11,8 @@ import { query } from "../monitor/qmp-query.ts";
 
 export interface MachineSnapshots {
   /** All disks at one moment. If the guest has the QEMU guest agent, its file systems are complete on them. */
-  take(tag: string): Promise<SnapshotGuest>;
-  discard(tag: string): Promise<void>;
+  take(tag: string, around?: AroundSnapshot): Promise<SnapshotGuest>;
+  discard(tag: string, around?: AroundSnapshot): Promise<void>;
   /** Does `work`. Resolves with whether the QEMU guest agent kept the file systems frozen meanwhile. */
   whileFrozen(work: () => Promise<void>): Promise<boolean>;
   /** An earlier daemon may have crashed while the guest's file systems were frozen. */
@@ -26,6 +27,8 @@ export interface MachineSnapshotsOptions {
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortSignal;
 }
+
+const atOnce: AroundSnapshot = (here) => here();
 
 export function createMachineSnapshots(options: MachineSnapshotsOptions): MachineSnapshots {
   const { note, execute, clock, lifetime } = options;
@@ -43,24 +46,26 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
     return false;
   }
 
+  async function discard(tag: string): Promise<void> {
+    const nodes = await query(execute, "query-named-block-nodes", { flat: true });
+    for (const device of note.diskNodes) {
+      const found = nodes.find((node) => node["node-name"] === device)?.image?.snapshots ?? [];
+      if (!found.some(({ name }) => name === tag)) continue;
+      await execute("blockdev-snapshot-delete-internal-sync", { device, name: tag });
+    }
+  }
+
   return {
     whileFrozen,
-    async take(tag) {
+    async take(tag, around = atOnce) {
       const actions = note.diskNodes.map((device) => ({
         type: "blockdev-snapshot-internal-sync",
         data: { device, name: tag },
       }));
       const takeAll = async (): Promise<void> => void (await execute("transaction", { actions }));
-      return (await whileFrozen(takeAll)) ? "frozen" : "running";
+      return (await whileFrozen(() => around(takeAll, "take", tag))) ? "frozen" : "running";
     },
-    async discard(tag) {
-      const nodes = await query(execute, "query-named-block-nodes", { flat: true });
-      for (const device of note.diskNodes) {
-        const found = nodes.find((node) => node["node-name"] === device)?.image?.snapshots ?? [];
-        if (!found.some(({ name }) => name === tag)) continue;
-        await execute("blockdev-snapshot-delete-internal-sync", { device, name: tag });
-      }
-    },
+    discard: (tag, around = atOnce) => around(() => discard(tag), "discard", tag),
     async thaw() {
       if (await hasAgent()) await thawFileSystems(agent, lifetime);
     },

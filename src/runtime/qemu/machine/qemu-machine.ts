@@ -20,6 +20,8 @@ import { createMachineEvents } from "../../machine-events.ts";
 import type { Machine } from "../../runtime.ts";
 import { createMachineBackups, type MachineBackups } from "../backup/machine-backups.ts";
 import type { ChannelFault } from "../channel/agent-port.ts";
+import { createDiskMirror, type DiskMirror } from "../copy/mirror-disks.ts";
+import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { hasRoom } from "../disks/vm-disks.ts";
 import { whileFrozenByAgent } from "../guest/freeze-file-systems.ts";
 import { AgentLink } from "../guest/agent-link.ts";
@@ -36,7 +38,6 @@ import type { InstanceNote } from "../plan/instance-note.ts";
 import { AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
 import { createConnectionTransfer } from "../transfer/connection-transfer.ts";
 import { createGuestMigration } from "../transfer/guest-migration.ts";
-import { createDiskMirror } from "../transfer/mirror-disks.ts";
 import { planVmExit } from "./exit-cause.ts";
 import {
   askToPowerOff,
@@ -79,6 +80,7 @@ export interface QemuMachine extends Machine, ConnectedGuest, RenewingGuest {
    */
   halt(work: HaltedWork): Promise<void>;
   readonly snapshots: MachineSnapshots;
+  readonly diskCopy: DiskMirror;
   readonly backups: MachineBackups;
   readonly volumes: MachineVolumes;
   /** Sends a command to the monitor. */
@@ -105,6 +107,7 @@ export interface QemuMachineOptions {
   readonly directory: VmDirectory;
   /** User of QEMU. Undefined: the node's own user. */
   readonly user: GuestUser | undefined;
+  readonly host: VmFiles["host"];
   /** Called each time before the virtual CPUs run. */
   readonly beforeRunning: () => Promise<void>;
   readonly privateNetworks: GuestInterfaces | undefined;
@@ -122,7 +125,8 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
   const { report, note, directory, clock, client } = options;
   const { vmId, instanceId, startTimeMs } = report;
   let state = newMachineState(note, startTimeMs);
-  const parts = createParts(options, () => state, dispatch);
+  const beforeRunning = (): Promise<void> => options.beforeRunning().then(() => diskCopy.beforeRunning());
+  const parts = createParts({ ...options, beforeRunning }, () => state, dispatch);
   const { link, pause, agent, end, openChannel, warn } = parts;
   const { execute } = link;
   const lifetime = parts.lifetime.signal;
@@ -135,7 +139,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
   const snapshots = createMachineSnapshots(shared);
   const backups = createMachineBackups({
     ...shared,
-    disks: () => note.disks.map((name, index) => ({ name, node: note.diskNodes[index] ?? "" })),
+    disks: () => disksOf(note),
     // A guest that is halted cannot answer.
     whileFrozen: (work) =>
       pause.isHalted ? work().then(() => false) : whileFrozenByAgent(agent, snapshots, work, lifetime),
@@ -151,7 +155,16 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     begin,
     warn,
   });
-  const diskCopy = createDiskMirror({ ...shared, diskCount: note.disks.length });
+  const diskCopy: DiskMirror = createDiskMirror({
+    ...shared,
+    files: { vmId, directory, host: options.host },
+    instanceId,
+    hypervisor: report.identity,
+    disks: () => disksOf(note),
+    whileHalted: pause.whileHalted,
+    exclusively: (work) => backups.without("a change of the copy", work),
+    report: (event) => parts.events.push(event),
+  });
 
   /** The only function that changes the state. */
   function dispatch(input: MachineInput): void {
@@ -243,7 +256,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
       },
       send: (...args) => backups.without("a move", () => migration.send(...args)),
     },
-    diskCopy: { ...diskCopy, begin: (...args) => backups.without("a new copy", () => diskCopy.begin(...args)) },
+    diskCopy,
     guest: agent,
     pause: pause.pause,
     resume: pause.resume,
@@ -344,6 +357,13 @@ function createFaultCounter({ metrics, logger }: Telemetry, vm: { readonly "blix
     if (!logged.has(fault)) logger.warn("a guest's agent misbehaves", { ...vm, ...kind });
     logged.add(fault);
   };
+}
+
+function disksOf({ disks, diskNodes, machine, basePath = "" }: InstanceNote) {
+  return disks.map((name, index) => {
+    const base = machine?.plan.disks.find((disk) => disk.name === name)?.base;
+    return { name, node: diskNodes[index] ?? "", base: base && { ...base, path: basePath } };
+  });
 }
 
 function readinessOf(state: () => MachineState) {

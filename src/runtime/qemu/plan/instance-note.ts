@@ -27,6 +27,10 @@ export interface InstanceNote {
   readonly disks: readonly string[];
   /** The block node of each of them. */
   readonly diskNodes: readonly string[];
+  /** File of the image below the first disk. Undefined in older versions. */
+  readonly basePath?: string | undefined;
+  /** Its guest arrives, and its disks are here already. */
+  readonly arrivesOnCopy?: boolean | undefined;
   readonly tapName: string | undefined;
   /** To which the tap interface is attached. */
   readonly bridge: string | undefined;
@@ -64,6 +68,8 @@ export function parseInstanceNote(value: unknown): InstanceNote {
     publishedPorts: note.publishedPorts ?? [],
     disks: note.disks ?? [],
     diskNodes: note.diskNodes ?? note.disks?.map((_, index) => diskNode(index)) ?? [],
+    basePath: note.basePath,
+    arrivesOnCopy: note.arrivesOnCopy,
     tapName: note.tapName,
     bridge: note.bridge,
     isInPrivateNetwork: note.isInPrivateNetwork ?? false,

@@ -365,11 +365,6 @@ export function diskNode(index: number): string {
   return `disk${index}`;
 }
 
-/** Node above the disk while it is copied to another host. QEMU then reports this one. */
-export function copiedDiskNode(index: number): string {
-  return `${diskNode(index)}-copied`;
-}
-
 /** Node above a disk's own, and above that of its copy, while a backup reads it. QEMU then reports this one. */
 export function backupFilterNode(node: string): string {
   return `${node}-backup`;

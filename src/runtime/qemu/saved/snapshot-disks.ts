@@ -2,14 +2,14 @@
  * The snapshots of a VM are in the files of its disks, which stay as they are: no chain of files grows, and nothing is
  * copied. QEMU changes them while the guest runs, and qemu-img otherwise.
  */
-import { readdir, readFile } from "node:fs/promises";
-import { BlixardError } from "#base/errors.ts";
-import { systemCodeOf } from "#base/system-error.ts";
-import { noSnapshots, type SnapshotGuest, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
+import { readdir } from "node:fs/promises";
+import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import type { SnapshotDisks } from "../../change-snapshots.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
-import { listSnapshotTags, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
+import { inspectDisk, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
+import { readSnapshotRecord } from "../disks/snapshot-record.ts";
+import type { AroundSnapshot } from "../copy/copy-snapshots.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { isSuspended } from "./suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
@@ -21,12 +21,16 @@ export interface SnapshotDisksOptions {
   /** Undefined: no guest runs. */
   readonly machine: Pick<QemuMachine, "snapshots"> | undefined;
   readonly host: Pick<LaunchHost, "confinement" | "tools" | "telemetry">;
+  /** For a guest whose disks have a copy. */
+  readonly around?: AroundSnapshot | undefined;
 }
 
-export function openSnapshotDisks({ vmId, directory, machine, host }: SnapshotDisksOptions): SnapshotDisks {
+export function openSnapshotDisks({ vmId, directory, machine, host, around }: SnapshotDisksOptions): SnapshotDisks {
   const { telemetry } = host;
-  const qemuImg = (args: readonly string[], disk: string) => qemuImgOnDisk({ vmId, directory, host }, args, disk);
-  const tagsOf = (disk: string) => listSnapshotTags({ vmId, directory, host }, disk);
+
+  const files = { vmId, directory, host };
+  const qemuImg = (args: readonly string[], disk: string): Promise<string> => qemuImgOnDisk(files, args, disk);
+  const tagsOf = async (disk: string): Promise<readonly string[]> => (await inspectDisk(files, disk)).tags;
 
   async function listDisks(): Promise<readonly string[]> {
     const files = await readdir(directory.guest).catch(() => []);
@@ -53,7 +57,7 @@ export function openSnapshotDisks({ vmId, directory, machine, host }: SnapshotDi
     async take(tag) {
       let guest: SnapshotGuest = "stopped";
       await withStorageErrors(async () => {
-        if (machine !== undefined) guest = await machine.snapshots.take(tag);
+        if (machine !== undefined) guest = await machine.snapshots.take(tag, around);
         else for (const disk of await listDisks()) await qemuImg(["snapshot", "-c", tag], disk);
       });
       return guest;
@@ -66,7 +70,7 @@ export function openSnapshotDisks({ vmId, directory, machine, host }: SnapshotDi
     },
     async discard(tag) {
       try {
-        await (machine === undefined ? discardAtRest(tag) : machine.snapshots.discard(tag));
+        await (machine === undefined ? discardAtRest(tag) : machine.snapshots.discard(tag, around));
         return true;
       } catch (error) {
         const message = "a deleted snapshot still takes space; the next start or snapshot of the VM removes it";
@@ -75,17 +79,4 @@ export function openSnapshotDisks({ vmId, directory, machine, host }: SnapshotDi
       }
     },
   };
-}
-
-/** @throws BlixardError DATA_DIRECTORY_CORRUPT: otherwise, a VM could start with disks of different moments */
-export async function readSnapshotRecord({ snapshots: path }: Pick<VmDirectory, "snapshots">): Promise<SnapshotRecord> {
-  try {
-    return JSON.parse(await readFile(path, "utf8")) as SnapshotRecord;
-  } catch (cause) {
-    if (systemCodeOf(cause) === "ENOENT") return noSnapshots;
-    throw new BlixardError("DATA_DIRECTORY_CORRUPT", `the record of the VM's snapshots cannot be read: ${path}`, {
-      cause,
-      hint: "Restore the file from a backup. Without it, the VM starts with the current content of its disks, and has no snapshots.",
-    });
-  }
 }

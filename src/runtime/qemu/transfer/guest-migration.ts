@@ -42,7 +42,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
     get state() {
       return machine === undefined ? undefined : { machine: machine.saved, bootMs: readiness.bootMs };
     },
-    async send(connect, signal) {
+    async send(connect, signal, { hasCopy = false } = {}) {
       if (!readiness.isReady) throw new BlixardError("VM_STATE_CONFLICT", "the guest is still booting");
       using sender = connections?.open(connect);
       try {
@@ -52,7 +52,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
           whileLeaving: pause.leave,
           holdPort: options.holdPort,
           haltsFirst: await losesWrites(note, execute),
-          diskNodes: note.diskNodes,
+          diskNodes: hasCopy ? [] : note.diskNodes,
           connect,
           clock,
           signal: AbortSignal.any([signal, lifetime]),
@@ -68,7 +68,10 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
     },
     openArrival: async (channel) => connections?.receive(channel) ?? openArrival(place.directory, channel),
     async arrive() {
-      await Promise.all([finishArrival(execute, place.directory, note.disks.length), connections?.arrive()]);
+      await Promise.all([
+        finishArrival(execute, place.directory, note.arrivesOnCopy === true ? 0 : note.disks.length),
+        connections?.arrive(),
+      ]);
       await options.begin();
       if (note.bridge === undefined) return;
       // QEMU's own announcements were due while the guest was halted, and all go out at once. Switches may miss them.

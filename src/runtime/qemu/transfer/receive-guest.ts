@@ -22,10 +22,17 @@ export async function makeArrivalDirectory(guestDirectory: string, user: GuestUs
   });
 }
 
-/** The machine exists and has not run. */
-export async function awaitGuest(execute: Execute, diskNodes: readonly string[]): Promise<void> {
-  await execute("migrate-set-capabilities", { capabilities: [{ capability: "return-path", state: true }] });
-  if (diskNodes.length > 0) {
+/**
+ * The machine exists and has not run.
+ * @param isOnCopy other processes write to its disks until the guest belongs to this host. QEMU takes them over only then
+ */
+export async function awaitGuest(execute: Execute, diskNodes: readonly string[], isOnCopy: boolean): Promise<void> {
+  const capabilities = [
+    { capability: "return-path", state: true },
+    ...(isOnCopy ? [{ capability: "late-block-activate", state: true }] : []),
+  ];
+  await execute("migrate-set-capabilities", { capabilities });
+  if (diskNodes.length > 0 && !isOnCopy) {
     await execute("nbd-server-start", { addr: { type: "unix", data: { path: `${DIRECTORY}/${DISKS}` } } });
     for (const disk of diskNodes) {
       await execute("block-export-add", { type: "nbd", id: disk, "node-name": disk, name: disk, writable: true });

@@ -42,7 +42,7 @@ export const vmOlderDisksRestore = defineCommand({
 
 export const vmOlderDisksDelete = defineCommand({
   description:
-    "Older disks are deleted by themselves when the VM has booted and its copy is complete. Use this if they take the space that the new copy needs, or if the cluster has no record of them. The VM must run. This cannot be undone.",
+    "Older disks are deleted by themselves when the VM has booted and its copy is complete. Use this if they take the space that the new copy needs, if the cluster has no record of them, or if a repair has kept them. The VM must run. This cannot be undone.",
   arguments: { vm: vmArgument },
   options,
   examples: [{ command: "blixard vm older-disks delete db", explanation: "Free the space of db's older disks" }],

@@ -1,0 +1,26 @@
+/** `blixard vm scrub` */
+import { ScrubVmResponseSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { defineCommand, flag } from "../../../command.ts";
+import { changeVms, operationOptions, vmsArgument } from "../vm-operation.ts";
+
+export const vmScrub = defineCommand({
+  description:
+    "The cluster does this by itself once a week. The guest keeps running, and nothing is changed. With --wait, the command fails if the copies differ. A repair makes the second copy equal to the disks on which the guest runs. What it contained is kept as older disks until you delete them, because either copy may have been the right one.",
+  arguments: { vm: vmsArgument },
+  options: {
+    repair: flag("Replace a second copy that differs. The VM has no complete copy until that is done."),
+    ...operationOptions,
+  },
+  examples: [
+    { command: "blixard vm scrub db --wait", explanation: "Compare both copies of db's disks" },
+    { command: "blixard vm scrub db --repair --wait", explanation: "Make them equal again" },
+  ],
+  run: (context, { vm: references }, { repair, ...options }) =>
+    changeVms(context, references, {
+      goal: repair ? "repaired" : "scrubbed",
+      verb: repair ? "repaired" : "scrubbed",
+      schema: ScrubVmResponseSchema,
+      options,
+      call: (vms, request, signal) => vms.scrubVm({ ...request, repair }, { signal }),
+    }),
+});

@@ -1,0 +1,163 @@
+/**
+ * Runs qemu-nbd for one disk, confined like the VM's QEMU. It has no network of its own, only the socket that it inherits,
+ * and ends when its last client has left.
+ */
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { chmod, chown, mkdir, open, writeFile } from "node:fs/promises";
+import { createServer, type Server } from "node:net";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { systemCodeOf } from "#base/system-error.ts";
+import type { DiskFormat } from "#model/image/image.ts";
+import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
+import { descriptorOf, listenInChild, tuneListener } from "#process/child-listener.ts";
+import { findTool, toolEnvironment } from "#process/find-tool.ts";
+import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import type { VmFiles } from "../disks/confined-qemu-img.ts";
+import { diskFileName } from "../disks/vm-disks.ts";
+import { diskTables } from "../plan/qemu-arguments.ts";
+import { KEY_IDENTITY } from "./secure-nbd.ts";
+
+export interface ServedDisk {
+  readonly name: string;
+  /** The image below an overlay. */
+  readonly base: { readonly path: string; readonly format: DiskFormat } | undefined;
+}
+
+/** Where the servers of copies listen. Each disk has a port of its own. */
+export interface CopyPorts {
+  readonly host: string;
+  readonly first: number;
+  readonly count: number;
+}
+
+export const identitySchema = z.object({ pid: z.int(), startTicks: z.number(), bootId: z.string() });
+export const serverSchema = z.object({ identity: identitySchema, port: z.int(), key: z.string() });
+export type DiskServer = z.output<typeof serverSchema>;
+
+/** The listener is the first one, as with systemd's socket activation. */
+const BASE_DESCRIPTOR = 4;
+/** The process waits for a line. So it never opens the disk if the daemon crashes before it has recorded it. */
+const GATE = ["/bin/sh", "-c", 'read -r _ && LISTEN_FDS=1 LISTEN_PID=$$ exec "$@"', "sh"];
+/** The relay, this node's daemon, and two that have not ended yet. */
+const MAXIMUM_CLIENTS = 4;
+
+/**
+ * Accepts writes from those who have the key. It syncs each one, because QEMU does not pass on when the guest does.
+ * It outlives the daemon.
+ * @param record must remember the process
+ * @throws BlixardError PORT_TAKEN, TOOL_MISSING; errors of `record`
+ */
+export async function startDiskServer(
+  files: VmFiles,
+  disk: ServedDisk,
+  ports: CopyPorts,
+  record: (server: DiskServer) => Promise<void>,
+): Promise<DiskServer> {
+  const key = randomBytes(32).toString("hex");
+  await using keyDirectory = await open(await writeKey(files, disk.name, key), "r");
+  await using base = disk.base && (await open(disk.base.path, "r"));
+  const descriptors = [...(base ? [base.fd] : []), keyDirectory.fd];
+  // qemu-nbd leaves its working directory before it reads the key.
+  const tls = [
+    `--object=tls-creds-psk,id=tls,endpoint=server,dir=/proc/self/fd/${descriptors.length + 3}`,
+    "--tls-creds=tls",
+  ];
+  const options = [...tls, "--cache=writethrough", "--discard=unmap", `--shared=${MAXIMUM_CLIENTS}`];
+  const { listener, port } = await listenOnFreePort(ports);
+  const starting = spawnServer(files, disk, options, [descriptorOf(listener), ...descriptors]);
+  listener.close();
+  const child = await starting;
+  const server = { identity: child.identity, port, key };
+  try {
+    await record(server);
+    child.stdin?.write("\n");
+    return server;
+  } finally {
+    child.stdin?.end();
+  }
+}
+
+/** Reads a snapshot, also while a guest uses the disk: its tables and data never change. */
+export async function openSnapshot(files: VmFiles, disk: ServedDisk, tag: string): Promise<NbdClient> {
+  await using base = disk.base && (await open(disk.base.path, "r"));
+  const options = ["--read-only", `--load-snapshot=snapshot.name=${tag}`];
+  const { started, listener } = listenInChild(files.directory.root, "snapshot.sock", (descriptor) =>
+    spawnServer(files, disk, options, [descriptor, ...(base ? [base.fd] : [])], { "force-share": true }),
+  );
+  try {
+    const child = await started;
+    const connection = await listener.connect();
+    if (connection === undefined) throw new BlixardError("TOOL_FAILED", "qemu-nbd has ended");
+    connection.once("close", () => child.kill("SIGKILL"));
+    child.stdin?.end("\n");
+    return await connectNbd(connection, "", [ALLOCATION]);
+  } finally {
+    listener.close();
+  }
+}
+
+/** Starts the process before it waits for anything. */
+async function spawnServer(
+  { vmId, directory, host: { confinement, tools } }: VmFiles,
+  { name, base }: ServedDisk,
+  options: readonly string[],
+  descriptors: readonly number[],
+  more: Readonly<Record<string, unknown>> = {},
+): Promise<ChildHandle> {
+  const program = findTool("qemu-nbd", tools);
+  const file = { driver: "file", filename: diskFileName(name) };
+  // Never open the backing file that the header of the disk names.
+  const node = { driver: "qcow2", file, backing: base ? baseNode(base.format) : null, ...diskTables, ...more };
+  const wrapper = confinement.wrapperFor(vmId, { needsHostNetwork: false, outlivesDaemon: true });
+  const argv: readonly string[] = [...wrapper, ...GATE, program, ...options, `json:${JSON.stringify(node)}`];
+  const [command = "", ...args] = argv;
+  const child = await spawnProcess({
+    command,
+    args,
+    cwd: directory.guest,
+    environment: toolEnvironment(program, tools),
+    stdin: "pipe",
+    stderr: "ignore",
+    extra: descriptors,
+    detached: true,
+  });
+  child.unref();
+  child.stdin?.on("error", () => undefined);
+  return child;
+}
+
+function baseNode(format: DiskFormat): unknown {
+  const file = { driver: "file", filename: `/proc/self/fd/${BASE_DESCRIPTOR}`, "read-only": true };
+  return { driver: format, "read-only": true, file, ...(format === "qcow2" ? { backing: null } : {}) };
+}
+
+/** @returns its directory */
+async function writeKey({ vmId, directory, host }: VmFiles, disk: string, key: string): Promise<string> {
+  const [folder, user] = [join(directory.root, `key-${disk}`), host.confinement.userOf(vmId)];
+  await mkdir(folder, { recursive: true });
+  await chmod(folder, 0o711);
+  await writeFile(join(folder, "keys.psk"), `${KEY_IDENTITY}:${key}\n`, { mode: 0o600 });
+  if (user !== undefined) await chown(join(folder, "keys.psk"), user.uid, user.gid);
+  return folder;
+}
+
+async function listenOnFreePort({ host, first, count }: CopyPorts): Promise<{ listener: Server; port: number }> {
+  for (let port = first; port < first + count; port++) {
+    const listener = createServer((socket) => socket.destroy());
+    try {
+      await once(listener.listen({ host, port }), "listening");
+      tuneListener(listener, KEEP_ALIVE.initialDelay);
+      return { listener, port };
+    } catch (error) {
+      listener.close();
+      if (systemCodeOf(error) !== "EADDRINUSE") throw error;
+    }
+  }
+  throw new BlixardError("PORT_TAKEN", `all ports for copies of disks are taken: ${first} to ${first + count - 1}`, {
+    hint: "Choose other ports with runtime.first_copy_port.",
+  });
+}

@@ -1,0 +1,98 @@
+/** What a daemon does for a relay: it starts it again, gets tickets for it, and finds out for how long writes wait. */
+import type { Clock } from "#base/clock.ts";
+import { causeChain } from "#base/errors.ts";
+import { backoffMs, succeeds } from "#base/waiting.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
+import type { CopyRoute } from "../../runtime.ts";
+import { openCopySession } from "./copy-session.ts";
+import type { RelayLink, RelayStatus } from "./relay-link.ts";
+
+export interface RelayFeed {
+  /** Since when writes have been waiting, or the relay has been away. 0: neither. */
+  readonly waitingMs: number;
+  /** It has a connection for each disk. */
+  readonly isConnected: boolean;
+  /** Why it has none. It may be empty. */
+  readonly problem: string;
+  /** The servers have just ended, so it is worth asking at once. */
+  hurry(): void;
+}
+
+export interface RelayFeedOptions {
+  readonly route: CopyRoute;
+  /** Connects to the relay, and starts it if necessary. */
+  readonly openRelay: () => Promise<RelayLink>;
+  readonly onWait: (wait: RelayStatus["waits"][number]) => void;
+  readonly clock: Clock;
+}
+
+const POLL_MS = 200;
+const CONNECTING_POLL_MS = 10;
+const TICKET_TIMEOUT_MS = 10_000;
+const RETRY = { initialMs: 50, maximumMs: 1_000 };
+
+/** Continues until the signal is aborted. */
+export function feedRelay({ route, openRelay, onWait, clock }: RelayFeedOptions, signal: AbortSignal): RelayFeed {
+  const wake = createWakeSignal(clock);
+  let status: RelayStatus | undefined;
+  /** When the relay last answered. */
+  let statusAtMs = clock.monotonicMs();
+  let problem = "";
+  let attempts = 0;
+  let retryAtMs = 0;
+  let isAsking = false;
+
+  async function getTickets(relay: RelayLink, disks: readonly string[]): Promise<void> {
+    isAsking = true;
+    using session = openCopySession(route, clock, signal);
+    try {
+      for (const disk of disks) {
+        const { ticket } = await session.ask({ kind: "ticket", disk }, { timeoutMs: TICKET_TIMEOUT_MS });
+        if (ticket !== undefined) await relay.connect(disk, { ...ticket, host: route.host });
+      }
+      problem = "";
+    } catch (error) {
+      problem = causeChain(error).at(-1) ?? "";
+    } finally {
+      retryAtMs = clock.monotonicMs() + backoffMs(attempts++, RETRY);
+      isAsking = false;
+      wake.wake();
+    }
+  }
+
+  async function follow(): Promise<void> {
+    const mayAsk = !isAsking && clock.monotonicMs() >= retryAtMs;
+    const relay = await openRelay();
+    status = await relay.status();
+    statusAtMs = clock.monotonicMs();
+    for (const wait of status.waits) onWait(wait);
+    if (status.isConnected && status.waitingMs < POLL_MS) attempts = 0;
+    // The other host may hang, and the waits must still be measured.
+    if (mayAsk && status.needTickets.length > 0) void getTickets(relay, status.needTickets);
+  }
+
+  void (async () => {
+    while (!signal.aborted) {
+      if (!(await succeeds(follow()))) status = undefined;
+      const isConnecting = status?.isConnected === false && attempts <= 1;
+      await wake.wait(signal, clock.monotonicMs() + (isConnecting ? CONNECTING_POLL_MS : POLL_MS));
+    }
+  })();
+
+  return {
+    get waitingMs() {
+      const silenceMs = clock.monotonicMs() - statusAtMs;
+      return status === undefined ? silenceMs : status.waitingMs;
+    },
+    get isConnected() {
+      return status?.isConnected === true;
+    },
+    get problem() {
+      return status === undefined ? "the process that sends them does not answer" : problem || status.problem;
+    },
+    hurry() {
+      attempts = retryAtMs = 0;
+      wake.wake();
+    },
+  };
+}

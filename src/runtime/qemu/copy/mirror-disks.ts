@@ -1,0 +1,354 @@
+/**
+ * Keeps a copy of a guest's disks on another host (`copy-server.ts` is the other half).
+ *
+ *   begin ─► the copy gets the snapshots ─► the guest's writes go to both hosts ─► the copy gets what else differs
+ *         ─► complete ─► end: the guest writes here alone
+ *
+ * QEMU's jobs and the relay outlive this daemon, so the guest's writes do not wait for it. A file says how far the copy is.
+ * Once it is complete, the guest never runs without the jobs until `end`, whatever crashes.
+ */
+import { readFile, rm } from "node:fs/promises";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
+import { createSlots } from "#base/slots.ts";
+import { NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
+import { replaceVolatileFile } from "#process/durable-file.ts";
+import type { ProcessIdentity } from "#process/identity.ts";
+import type { CopyRoute, MachineDiskCopy, MachineEvent } from "../../runtime.ts";
+import type { VmFiles } from "../disks/confined-qemu-img.ts";
+import { readSnapshotRecord } from "../disks/snapshot-record.ts";
+import { query } from "../monitor/qmp-query.ts";
+import { sendSnapshots, type SourceDisk } from "./catch-up.ts";
+import { type ComparedDisk, countDifferences, sendDifferences } from "./compare-disks.ts";
+import { type CopySession, openCopySession } from "./copy-session.ts";
+import type { RunningCopy } from "./copy-snapshots.ts";
+import type { ServedDisk } from "./disk-server.ts";
+import { feedRelay, type RelayFeed } from "./feed-relay.ts";
+import * as jobs from "./mirror-jobs.ts";
+import { connectRelay, endRelay, hasRelay, type RelayLink, startRelay } from "./relay-link.ts";
+
+export interface DiskMirror extends MachineDiskCopy, RunningCopy {
+  /** Call this each time before the guest runs. */
+  beforeRunning(): Promise<void>;
+}
+
+export interface DiskMirrorOptions extends jobs.MirrorHost {
+  readonly files: VmFiles;
+  readonly instanceId: string;
+  readonly hypervisor: ProcessIdentity | undefined;
+  /** They do not change while there is a copy. */
+  readonly disks: () => readonly (jobs.MirroredDisk & ServedDisk)[];
+  /** Does `work` while the guest is halted. */
+  readonly whileHalted: (work: () => Promise<void>) => Promise<void>;
+  /** Does `work`, which needs the disks without other filters. */
+  readonly exclusively: <T>(work: () => Promise<T>) => Promise<T>;
+  readonly report: (event: MachineEvent & { readonly kind: "copy_waited" }) => void;
+}
+
+/** `detached`: it is complete, the guest is halted, and jobs may be missing. */
+const stateSchema = z.object({
+  instanceId: z.string(),
+  epoch: z.int(),
+  phase: z.enum(["copying", "complete", "detached"]),
+});
+type CopyState = z.output<typeof stateSchema>;
+
+const STATE_FILE = "mirror.json";
+const POLL_MS = 200;
+const KEEP_POLL_MS = 1_000;
+/** The other host needs a few seconds to restart a server. */
+const MAXIMUM_WAIT_MS = 20_000;
+/** The other host may first have to download the image, and to clone its older disks. */
+const PREPARATION_MS = 2 * 3_600_000;
+const SETTLE_MS = 1_000;
+/** A scrub in the background rests this many times as long as it works. */
+const SCRUB_REST = 4;
+
+export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
+  const { files, disks, clock, lifetime } = options;
+  const { root } = files.directory;
+  const state = openState(options);
+  const relay = keepRelay(options);
+  /** Changes of the jobs, and checks of them. */
+  const turns = createSlots(1);
+  const inTurn = <T>(work: () => Promise<T>): Promise<T> => turns.run(lifetime, work);
+  let current: { readonly route: CopyRoute; readonly feed: RelayFeed; readonly over: AbortController } | undefined;
+
+  function startFeed(route: CopyRoute): RelayFeed {
+    current?.over.abort(NOT_NEEDED);
+    const over = new AbortController();
+    const signal = AbortSignal.any([over.signal, lifetime]);
+    const onWait = (wait: { startTimeMs: number; timeMs: number }): void =>
+      options.report({ kind: "copy_waited", ...wait, nodeId: route.nodeId });
+    current = { route, over, feed: feedRelay({ route, openRelay: () => relay.open(signal), onWait, clock }, signal) };
+    return current.feed;
+  }
+
+  function requireCurrent() {
+    if (current === undefined) throw hasEnded();
+    return current;
+  }
+
+  /** Calls `work` for one disk after the other. */
+  async function compareDisks(session: CopySession, work: (disk: ComparedDisk) => Promise<void>): Promise<void> {
+    const link = await relay.open(requireCurrent().over.signal);
+    for (const disk of disks()) {
+      const { name } = disk;
+      await using read = await jobs.readDisk(options, disk);
+      await work({ name, source: read.source, session, whileLocked: (...lock) => link.whileLocked(name, ...lock) });
+    }
+  }
+
+  async function catchUp(route: CopyRoute, isRepair: boolean, signal: AbortSignal): Promise<number> {
+    const { epoch } = route;
+    await end();
+    const { session, copied } = await awaitCopy(route, options, signal);
+    using _ = session;
+    const record = await readSnapshotRecord(files.directory);
+    await sendSnapshots({ files, session, disks: await inspectDisks(options), copied, record, isRepair });
+    await inTurn(async () => (signal.throwIfAborted(), state.write({ epoch, phase: "copying" })));
+    const feed = startFeed(route);
+    await awaitConnections(feed, options, signal);
+    const canCompare = await jobs.canReadDisks(options);
+    await limitWaits(feed, options, signal, async (either) => {
+      await inTurn(async () => {
+        either.throwIfAborted();
+        await options.exclusively(() => jobs.startJobs(options, disks(), epoch, canCompare ? "none" : "full"));
+      });
+      if (canCompare) await compareDisks(session, sendDifferences);
+      while (!(await jobs.checkJobs(options, disks().length, epoch))) await clock.delay(POLL_MS, either);
+      await inTurn(async () => {
+        either.throwIfAborted();
+        await state.write({ epoch, phase: "complete" });
+      });
+    });
+    return session.transferredBytes;
+  }
+
+  async function attach(): Promise<void> {
+    const known = await state.read();
+    if (known?.phase !== "detached") return;
+    await relay.open(lifetime);
+    // An earlier daemon may have stopped while it ended one.
+    await jobs.endJobs(options);
+    await jobs.startJobs(options, disks(), known.epoch);
+    await state.write({ ...known, phase: "complete" });
+  }
+
+  async function end(): Promise<void> {
+    current?.over.abort(NOT_NEEDED);
+    current = undefined;
+    await state.write(undefined);
+    // Until then, QEMU's monitor may wait for a write.
+    await relay.release();
+    await inTurn(async () => {
+      await state.write(undefined);
+      await jobs.endJobs(options);
+      await succeeds(jobs.removeExports(options));
+      await relay.end();
+    });
+  }
+
+  return {
+    async begin(route, { isComplete = false, isRepair = false }, signal) {
+      const known = await state.read();
+      if (known?.epoch === route.epoch && known.phase !== "copying") {
+        await inTurn(attach);
+        await awaitReturn(startFeed(route), options, signal);
+        return 0;
+      }
+      // An earlier release may have begun it, or an earlier daemon was ending it.
+      const isUnknown =
+        known === undefined && (await jobs.listJobs(options)).some(({ id }) => id.endsWith(`-${route.epoch}`));
+      if (isComplete || isUnknown) throw new BlixardError("HYPERVISOR_FAILED", "the copy cannot be continued");
+      return catchUp(route, isRepair, signal);
+    },
+    async keep(signal) {
+      const { route, feed } = requireCurrent();
+      return limitWaits(feed, options, signal, async (either) => {
+        for (;;) {
+          either.throwIfAborted();
+          await inTurn(() => jobs.checkJobs(options, disks().length, route.epoch));
+          await pause(clock, KEEP_POLL_MS, either);
+        }
+      });
+    },
+    async scrub({ isUrgent }, signal) {
+      using session = openCopySession(requireCurrent().route, clock, signal);
+      let restedAtMs = clock.monotonicMs();
+      async function rest(): Promise<void> {
+        if (!isUrgent) await clock.delay(SCRUB_REST * (clock.monotonicMs() - restedAtMs), signal);
+        restedAtMs = clock.monotonicMs();
+      }
+      const found: { disk: string; bytes: number }[] = [];
+      await compareDisks(session, async (disk) => {
+        const bytes = await countDifferences(disk, rest, () => clock.delay(SETTLE_MS, signal));
+        if (bytes > 0) found.push({ disk: disk.name, bytes });
+      });
+      return found;
+    },
+    prepare: async () => void (await relay.open(lifetime)),
+    async takeOver(epoch) {
+      await state.write({ epoch, phase: "detached" });
+      for (const disk of disks()) await (await jobs.readDisk(options, disk))[Symbol.asyncDispose]();
+    },
+    wasBegun: () => hasRelay(root),
+    end,
+    async whileDetached(work) {
+      const { route, feed } = requireCurrent();
+      const detached = async (): Promise<void> => {
+        if ((await state.read())?.phase !== "complete") throw hasEnded();
+        // Otherwise, new jobs would hide that writes have been left out.
+        await jobs.checkJobs(options, disks().length, route.epoch);
+        await state.write({ epoch: route.epoch, phase: "detached" });
+        try {
+          await jobs.endJobs(options);
+          await work();
+        } finally {
+          feed.hurry();
+          await attach();
+        }
+      };
+      await options.exclusively(() => options.whileHalted(() => inTurn(detached)));
+    },
+    beforeRunning: async () => ((await state.read())?.phase === "detached" ? inTurn(attach) : undefined),
+  };
+}
+
+/** The file is not durable: it describes a QEMU that runs. */
+function openState({ files, instanceId }: DiskMirrorOptions) {
+  const path = join(files.directory.root, STATE_FILE);
+  let known: Promise<CopyState | undefined> | undefined;
+  const load = async (): Promise<CopyState | undefined> => {
+    const found = matchJson(stateSchema, await readFile(path, "utf8").catch(ifMissing));
+    return found?.instanceId === instanceId ? found : undefined;
+  };
+  return {
+    read: () => known ?? load(),
+    async write(next: Omit<CopyState, "instanceId"> | undefined): Promise<void> {
+      const value = next && { ...next, instanceId };
+      await (value === undefined ? rm(path, { force: true }) : replaceVolatileFile(path, JSON.stringify(value)));
+      known = Promise.resolve(value);
+    },
+  };
+}
+
+/** A file that cannot be read may say that the guest must not run yet. */
+function ifMissing(error: NodeJS.ErrnoException): string {
+  if (error.code === "ENOENT") return "";
+  throw error;
+}
+
+/** The guest's one relay, and the connection to it. */
+function keepRelay(options: DiskMirrorOptions) {
+  const { files, hypervisor, place, clock, lifetime } = options;
+  const { root } = files.directory;
+  const turns = createSlots(1);
+  let link: RelayLink | undefined;
+  let sizes: readonly SourceDisk[] | undefined;
+  lifetime.addEventListener("abort", () => link?.[Symbol.dispose](), { once: true });
+
+  async function find(): Promise<RelayLink | undefined> {
+    if (link?.isOpen !== true) link = hypervisor && (await connectRelay(root, hypervisor, clock));
+    return link;
+  }
+
+  async function start(): Promise<RelayLink> {
+    if (hypervisor === undefined) throw new BlixardError("HYPERVISOR_FAILED", "the guest has ended");
+    // Not again for a relay that has crashed, because the monitor may then wait for a write.
+    sizes ??= await inspectDisks(options);
+    const disks = sizes.map(({ name, sizeBytes }) => ({ name, sizeBytes }));
+    return startRelay(root, { disks, hypervisor, user: place.user }, clock);
+  }
+
+  return {
+    open: (signal: AbortSignal) =>
+      turns.run(lifetime, async () => {
+        signal.throwIfAborted();
+        link = (await find()) ?? (await start());
+        if (lifetime.aborted) link[Symbol.dispose]();
+        return link;
+      }),
+    release: () => turns.run(lifetime, async () => (await find())?.release().catch(() => undefined)),
+    end: () =>
+      turns.run(lifetime, async () => {
+        link?.[Symbol.dispose]();
+        link = sizes = undefined;
+        await endRelay(root);
+      }),
+  };
+}
+
+async function inspectDisks({ execute, disks }: DiskMirrorOptions): Promise<readonly SourceDisk[]> {
+  const nodes = await query(execute, "query-named-block-nodes", { flat: true });
+  return disks().map((disk) => {
+    const { "virtual-size": sizeBytes, snapshots = [] } =
+      nodes.find((node) => node["node-name"] === disk.node)?.image ?? {};
+    if (sizeBytes === undefined) throw new BlixardError("HYPERVISOR_FAILED", `the guest has no disk ${disk.name}`);
+    return { ...disk, sizeBytes, tags: snapshots.map(({ name }) => name) };
+  });
+}
+
+/** Resolves when the other host has its files, and nobody else writes to them. */
+async function awaitCopy(route: CopyRoute, { clock }: DiskMirrorOptions, signal: AbortSignal) {
+  const untilMs = clock.monotonicMs() + PREPARATION_MS;
+  for (;;) {
+    const session = openCopySession(route, clock, signal);
+    try {
+      return { session, copied: (await session.ask({ kind: "reset" })).disks ?? [] };
+    } catch (error) {
+      session[Symbol.dispose]();
+      if (signal.aborted || clock.monotonicMs() > untilMs) throw error;
+    }
+    await pause(clock, POLL_MS, signal);
+  }
+}
+
+/** So the guest's writes never wait for a port that a firewall blocks. */
+async function awaitConnections(feed: RelayFeed, { clock }: DiskMirrorOptions, signal: AbortSignal): Promise<void> {
+  const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
+  while (!feed.isConnected) {
+    if (clock.monotonicMs() > untilMs) throw unreachable("the other node cannot be reached", feed);
+    await clock.delay(POLL_MS / 10, signal);
+  }
+}
+
+/** A complete copy is worth keeping while its host is away, as long as no write waits for it. */
+function awaitReturn(feed: RelayFeed, options: DiskMirrorOptions, signal: AbortSignal): Promise<void> {
+  return limitWaits(feed, options, signal, async (either) => {
+    while (!feed.isConnected) await options.clock.delay(POLL_MS, either);
+  });
+}
+
+/** Rejects when a write has waited too long, whatever `work` waits for: the other host, or a monitor that is blocked. */
+async function limitWaits<T>(
+  feed: RelayFeed,
+  { clock }: DiskMirrorOptions,
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const over = new AbortController();
+  const either = AbortSignal.any([signal, over.signal]);
+  async function watch(): Promise<void> {
+    while (await pause(clock, POLL_MS, either)) {
+      if (feed.waitingMs < MAXIMUM_WAIT_MS) continue;
+      over.abort(unreachable(`writes were not confirmed within ${MAXIMUM_WAIT_MS / 1000} s`, feed));
+    }
+  }
+  void watch();
+  try {
+    return await unlessAborted(work(either), either);
+  } finally {
+    over.abort(NOT_NEEDED);
+  }
+}
+
+function unreachable(message: string, { problem }: RelayFeed): BlixardError {
+  return new BlixardError("NODE_UNREACHABLE", problem === "" ? message : `${message}: ${problem}`);
+}
+
+function hasEnded(): BlixardError {
+  return new BlixardError("HYPERVISOR_FAILED", "the copy has ended");
+}

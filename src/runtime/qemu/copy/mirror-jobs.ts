@@ -1,0 +1,156 @@
+/** What QEMU does for a copy: one job for each disk that passes the guest's writes on, and exports by which disks are read. */
+import { once } from "node:events";
+import { connect } from "node:net";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { pause, succeeds } from "#base/waiting.ts";
+import { ALLOCATION, connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
+import { ensureNbdServer } from "../monitor/nbd-server.ts";
+import type { QemuDirectory } from "../monitor/qemu-socket.ts";
+import type { Execute } from "../monitor/qmp-client.ts";
+import { type QmpReply, query } from "../monitor/qmp-query.ts";
+import { QEMU_SOCKET } from "./relay-protocol.ts";
+
+export interface MirrorHost {
+  readonly execute: Execute;
+  readonly place: QemuDirectory;
+  readonly clock: Clock;
+  /** Aborted when the guest has ended, or when the daemon stops. */
+  readonly lifetime: AbortSignal;
+}
+
+export interface MirroredDisk {
+  readonly name: string;
+  /** Its block node. */
+  readonly node: string;
+}
+
+const JOB = /^copy\d+-\d+$/;
+const EXPORT_PREFIX = "copy-";
+const MONITOR_POLL_MS = 200;
+const END_POLL_MS = 5;
+const MAXIMUM_WAIT_MS = 20_000;
+/** Never: after that, QEMU would continue without the copy although others rely on it. */
+const RECONNECT_SECONDS = 2 ** 31 - 1;
+
+/** Job and block node of one disk. */
+const jobOf = (index: number, epoch: number): string => `copy${index}-${epoch}`;
+
+/** The monitor may be away for a moment, above all after a restart of the daemon. */
+export async function listJobs({ execute, clock, lifetime }: MirrorHost): Promise<QmpReply<"query-jobs">> {
+  const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
+  for (;;) {
+    try {
+      return (await query(execute, "query-jobs")).filter(({ id }) => JOB.test(id));
+    } catch (error) {
+      if (lifetime.aborted || clock.monotonicMs() > untilMs) throw error;
+    }
+    await pause(clock, MONITOR_POLL_MS, lifetime);
+  }
+}
+
+/**
+ * From then on, each write of the guest completes only when the relay has confirmed it.
+ * @param sync `none`: the jobs copy nothing else
+ */
+export async function startJobs(
+  host: MirrorHost,
+  disks: readonly MirroredDisk[],
+  epoch: number,
+  sync: "none" | "full" = "none",
+): Promise<void> {
+  const { execute } = host;
+  const known = (await listJobs(host)).map(({ id }) => id);
+  for (const [index, { name, node }] of disks.entries()) {
+    const target = jobOf(index, epoch);
+    if (known.includes(target)) continue;
+    // An earlier daemon may have stopped between the two commands.
+    await succeeds(execute("blockdev-del", { "node-name": target }));
+    await execute("blockdev-add", {
+      driver: "nbd",
+      "node-name": target,
+      server: { type: "unix", path: QEMU_SOCKET },
+      export: name,
+      "reconnect-delay": RECONNECT_SECONDS,
+      discard: "unmap",
+    });
+    await execute("blockdev-mirror", {
+      "job-id": target,
+      device: node,
+      target,
+      sync,
+      "filter-node-name": `${node}-copied`,
+      "copy-mode": "write-blocking",
+      "on-target-error": "report",
+      "auto-dismiss": false,
+    });
+  }
+}
+
+/** Whether they have nothing left to copy. @throws BlixardError HYPERVISOR_FAILED if QEMU has ended one */
+export async function checkJobs(host: MirrorHost, diskCount: number, epoch: number): Promise<boolean> {
+  const own = (await listJobs(host)).filter(({ id }) => id.endsWith(`-${epoch}`));
+  const broken = own.find(({ status }) => status === "concluded" || status === "aborting");
+  if (broken === undefined && own.length === diskCount) return own.every(({ status }) => status === "ready");
+  throw new BlixardError("HYPERVISOR_FAILED", `a disk could not be copied: ${broken?.error ?? "the copy ended"}`);
+}
+
+/** The guest writes here alone from then on. */
+export async function endJobs(host: MirrorHost): Promise<void> {
+  const { execute, clock } = host;
+  for (const { id } of await listJobs(host)) {
+    // In this order: otherwise, QEMU's monitor can hang.
+    await succeeds(execute("yank", { instances: [{ type: "block-node", "node-name": id }] }));
+    await succeeds(execute("block-job-cancel", { device: id, force: true }));
+    const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
+    while (!(await succeeds(execute("job-dismiss", { id }))) && (await listJobs(host)).some((job) => job.id === id)) {
+      if (clock.monotonicMs() > untilMs) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the copy does not end");
+      await pause(clock, END_POLL_MS);
+    }
+    await succeeds(execute("blockdev-del", { "node-name": id }));
+  }
+}
+
+/** False for a guest that an earlier release has started. */
+export async function canReadDisks({ execute, place }: MirrorHost): Promise<boolean> {
+  try {
+    await (await ensureNbdServer(execute, place))[Symbol.asyncDispose]();
+    return true;
+  } catch (error) {
+    if (toBlixardError(error).code === "VM_STATE_CONFLICT") return false;
+    throw error;
+  }
+}
+
+/** Reads what the guest sees. It also makes QEMU take over the file of a guest that has arrived. */
+export async function readDisk(
+  host: MirrorHost,
+  { node }: MirroredDisk,
+): Promise<{ readonly source: NbdClient } & AsyncDisposable> {
+  const { execute, place } = host;
+  const id = `${EXPORT_PREFIX}${node}`;
+  await using server = await ensureNbdServer(execute, place);
+  await removeExports(host);
+  await execute("block-export-add", { type: "nbd", id, name: id, "node-name": node });
+  const socket = connect(server.socketPath);
+  await once(socket, "connect");
+  const source = await connectNbd(socket, id, [ALLOCATION]);
+  return {
+    source,
+    async [Symbol.asyncDispose]() {
+      source[Symbol.dispose]();
+      await succeeds(removeExports(host));
+    },
+  };
+}
+
+/** Also those of an earlier daemon. QEMU keeps a disk open until they are gone. */
+export async function removeExports({ execute, clock }: MirrorHost): Promise<void> {
+  const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
+  while (clock.monotonicMs() < untilMs) {
+    const own = (await query(execute, "query-block-exports")).filter(({ id }) => id.startsWith(EXPORT_PREFIX));
+    if (own.length === 0) return;
+    for (const { id } of own) await succeeds(execute("block-export-del", { id, mode: "hard" }));
+    await pause(clock, END_POLL_MS);
+  }
+}

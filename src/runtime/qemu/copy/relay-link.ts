@@ -1,0 +1,147 @@
+/** The daemon's side of a guest's relay (`relay-main.ts`): starts it, finds that of an earlier daemon, and ends it. */
+import { readFile, rm } from "node:fs/promises";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
+import { atMost } from "#base/waiting.ts";
+import type { ByteRange } from "#nbd/nbd-client.ts";
+import { replaceVolatileFile } from "#process/durable-file.ts";
+import { isSameProcess, type ProcessIdentity } from "#process/identity.ts";
+import { endProcess } from "#process/kill-ladder.ts";
+import { createLineSplitter } from "#process/line-splitter.ts";
+import { COMPILER_GUARD } from "#process/node-flags.ts";
+import { spawnProcess } from "#process/spawn.ts";
+import { exists } from "../disks/vm-disks.ts";
+import { connectToQemu } from "../monitor/qemu-socket.ts";
+import { identitySchema } from "./disk-server.ts";
+import { CONTROL_SOCKET, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
+import type { Ticket } from "./secure-nbd.ts";
+
+/** Methods reject with BlixardError HYPERVISOR_FAILED if the relay has ended or hangs. Disposing of it leaves the relay running. */
+export interface RelayLink extends Disposable {
+  readonly isOpen: boolean;
+  status(): Promise<RelayStatus>;
+  connect(disk: string, ticket: Ticket): Promise<void>;
+  /**
+   * No new write of the guest to this range reaches the copy during `work`.
+   * @returns the writes that were under way or held back meanwhile
+   */
+  whileLocked(disk: string, range: ByteRange, work: () => Promise<void>): Promise<readonly ByteRange[]>;
+  /** The guest's writes no longer wait for the copy. */
+  release(): Promise<void>;
+}
+
+const statusSchema = z.object({
+  /** Of the oldest write that is not confirmed. */
+  waitingMs: z.number(),
+  sentBytes: z.number(),
+  isConnected: z.boolean(),
+  needTickets: z.array(z.string()),
+  /** Why the last connection or write has failed. Empty: a write has succeeded since. */
+  problem: z.string(),
+  /** Long waits that have ended since the last status. */
+  waits: z.array(z.object({ startTimeMs: z.number(), timeMs: z.number() })),
+});
+export type RelayStatus = z.output<typeof statusSchema>;
+const rangesSchema = z.array(z.object({ offset: z.number(), length: z.number() }));
+
+/** When run from source, it is in this folder; in a bundle, it is beside the entry point. */
+const ENTRY = join(import.meta.dirname, import.meta.filename.endsWith(".ts") ? "relay-main.ts" : "../copy-relay.js");
+const RECORD = "relay.json";
+const TIMEOUT_MS = 20_000;
+const MAXIMUM_LINE_BYTES = 2 ** 20;
+
+/** Ends the VM's previous relay first. @param root the VM's directory */
+export async function startRelay(root: string, settings: RelaySettings, clock: Clock): Promise<RelayLink> {
+  await endRelay(root);
+  const child = await spawnProcess({
+    command: process.execPath,
+    args: [COMPILER_GUARD, ENTRY, JSON.stringify(settings)],
+    cwd: root,
+    stdout: "pipe",
+    stderr: "ignore",
+    detached: true,
+  });
+  child.unref();
+  try {
+    await replaceVolatileFile(
+      join(root, RECORD),
+      JSON.stringify({ relay: child.identity, hypervisor: settings.hypervisor }),
+    );
+    const isReady = new Promise((resolve) => {
+      child.stdout?.once("data", () => resolve(true)).once("close", () => resolve(false));
+    });
+    if ((await atMost(clock, TIMEOUT_MS, isReady)) !== true) throw relayFailed("does not start");
+    return await openLink(root, clock);
+  } catch (error) {
+    child.kill("SIGKILL");
+    throw error;
+  } finally {
+    child.stdout?.destroy();
+  }
+}
+
+/** Whether a relay was started, and `endRelay` has not been called since. */
+export function hasRelay(root: string): Promise<boolean> {
+  return exists(join(root, RECORD));
+}
+
+export async function endRelay(root: string): Promise<void> {
+  const record = await readRecord(root);
+  if (record !== undefined) await endProcess(record.relay, { graceMs: 0 });
+  await rm(join(root, RECORD), { force: true });
+}
+
+/** Undefined: this QEMU has none. That of the VM's previous QEMU may not have ended yet. */
+export async function connectRelay(root: string, qemu: ProcessIdentity, clock: Clock): Promise<RelayLink | undefined> {
+  const record = await readRecord(root);
+  return record && isSameProcess(record.hypervisor, qemu) ? openLink(root, clock).catch(() => undefined) : undefined;
+}
+
+async function readRecord(root: string) {
+  const text = await readFile(join(root, RECORD), "utf8").catch(() => "");
+  return matchJson(z.object({ relay: identitySchema, hypervisor: identitySchema }), text);
+}
+
+async function openLink(root: string, clock: Clock): Promise<RelayLink> {
+  const socket = await connectToQemu(root, CONTROL_SOCKET);
+  const waiting: ((line: string | undefined) => void)[] = [];
+  const lines = createLineSplitter({ maximumBytes: MAXIMUM_LINE_BYTES, onLine: (line) => waiting.shift()?.(line) });
+  socket.on("data", (chunk: Buffer) => lines.push(chunk)).on("error", () => undefined);
+  socket.once("end", () => socket.destroy());
+  socket.once("close", () => waiting.splice(0).map((resolve) => resolve(undefined)));
+
+  async function ask<Schema extends z.ZodMiniType>(command: RelayCommand, schema: Schema): Promise<z.output<Schema>> {
+    if (socket.destroyed) throw relayFailed("has ended");
+    const line = new Promise<string | undefined>((resolve) => waiting.push(resolve));
+    socket.write(`${JSON.stringify(command)}\n`);
+    const answer = matchJson(schema, (await atMost(clock, TIMEOUT_MS, line)) ?? "");
+    if (answer !== undefined) return answer;
+    socket.destroy();
+    throw relayFailed("does not answer");
+  }
+
+  return {
+    get isOpen() {
+      return !socket.destroyed;
+    },
+    status: () => ask({ kind: "status" }, statusSchema),
+    connect: async (disk, ticket) => void (await ask({ kind: "connect", disk, ticket }, z.null())),
+    async whileLocked(disk, range, work) {
+      await ask({ kind: "lock", disk, range }, z.null());
+      const outcome = await Promise.allSettled([work()]);
+      // The answer also proves that this relay has held the lock all the time.
+      const touched = await ask({ kind: "unlock" }, rangesSchema);
+      if (outcome[0].status === "rejected") throw outcome[0].reason;
+      return touched;
+    },
+    release: async () => void (await ask({ kind: "release" }, z.null())),
+    [Symbol.dispose]: () => void socket.destroy(),
+  };
+}
+
+function relayFailed(what: string): BlixardError {
+  return new BlixardError("HYPERVISOR_FAILED", `the process that sends writes to the copy ${what}`);
+}

@@ -1,0 +1,169 @@
+/**
+ * Entry point of the relay of one guest: `relay-main.ts SETTINGS`, in the VM's directory. It prints one line when it is
+ * ready, outlives the daemon, and ends with the guest's QEMU.
+ *
+ *   QEMU ─► socket ─► relay ═══ TLS ═══► qemu-nbd on the other node ─► the copy
+ *
+ * It starts as root, because other users may not be allowed to read its code, and then becomes the user of the VM.
+ */
+import { once } from "node:events";
+import { chmodSync, chownSync, rmSync } from "node:fs";
+import { createServer, type Socket } from "node:net";
+import type { ByteRange } from "#nbd/nbd-client.ts";
+import { isAlive } from "#process/identity.ts";
+import { createLineSplitter } from "#process/line-splitter.ts";
+import { createRelayDisk, type RelayDisk } from "./relay-disk.ts";
+import { CONTROL_SOCKET, QEMU_SOCKET, type RelayCommand, type RelaySettings } from "./relay-protocol.ts";
+import { connectSecurely, NBD_GREETING, nbdOption, readExactly, type Ticket } from "./secure-nbd.ts";
+
+interface Disk {
+  readonly relay: RelayDisk;
+  readonly sizeBytes: number;
+  isConnecting: boolean;
+}
+
+const OPTION = { exportName: 1, go: 7 };
+const OPTION_REPLY = { magic: 0x3e889045565a9n, ack: 1, info: 3, unsupported: 2 ** 31 + 1 };
+/** It has flags, and accepts flush, forced writes, trim and zeros. */
+const EXPORT_FLAGS = 0b110_1101;
+const MAXIMUM_OPTION_BYTES = 4096;
+const REPORTED_WAIT_MS = 100;
+const MAXIMUM_WAITS = 64;
+const WATCH_INTERVAL_MS = 500;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
+
+const settings = JSON.parse(process.argv[2] ?? "") as RelaySettings;
+let problem = "";
+let waits: { startTimeMs: number; timeMs: number }[] = [];
+const relayOptions = {
+  clock: { monotonicMs: () => performance.now() },
+  onProblem: (text: string) => void (problem = text),
+  onConfirmed(waitedMs: number): void {
+    problem = "";
+    if (waitedMs < REPORTED_WAIT_MS) return;
+    const wait = { startTimeMs: Math.round(Date.now() - waitedMs), timeMs: Date.now() };
+    const last = waits.at(-1);
+    // Without a daemon, the last one grows.
+    const isSame = last !== undefined && (wait.startTimeMs <= last.timeMs || waits.length === MAXIMUM_WAITS);
+    if (isSame) last.timeMs = wait.timeMs;
+    else waits.push(wait);
+  },
+};
+const disks = new Map<string, Disk>(
+  settings.disks.map(({ name, sizeBytes }) => [
+    name,
+    { relay: createRelayDisk(relayOptions), sizeBytes, isConnecting: false },
+  ]),
+);
+
+/** The relay answers the handshake itself, so QEMU's monitor never waits for the other node. */
+async function greetQemu(socket: Socket): Promise<void> {
+  socket.write(NBD_GREETING);
+  await readExactly(socket, 4);
+  for (;;) {
+    const header = await readExactly(socket, 16);
+    const [option, length] = [header.readUInt32BE(8), header.readUInt32BE(12)];
+    if (length > MAXIMUM_OPTION_BYTES) throw new Error("an option is too long");
+    const data = await readExactly(socket, length);
+    const disk = option === OPTION.go ? disks.get(data.toString("utf8", 4, 4 + data.readUInt32BE())) : undefined;
+    if (disk === undefined) {
+      socket.write(optionReply(option, OPTION_REPLY.unsupported));
+      continue;
+    }
+    const info = Buffer.alloc(12);
+    info.writeBigUInt64BE(BigInt(disk.sizeBytes), 2);
+    info.writeUInt16BE(EXPORT_FLAGS, 10);
+    socket.write(Buffer.concat([optionReply(option, OPTION_REPLY.info, info), optionReply(option, OPTION_REPLY.ack)]));
+    return disk.relay.serve(socket);
+  }
+}
+
+function optionReply(option: number, type: number, data = Buffer.alloc(0)): Buffer {
+  const header = Buffer.alloc(20);
+  header.writeBigUInt64BE(OPTION_REPLY.magic);
+  header.writeUInt32BE(option, 8);
+  header.writeUInt32BE(type, 12);
+  header.writeUInt32BE(data.length, 16);
+  return Buffer.concat([header, data]);
+}
+
+async function connect(disk: Disk, ticket: Ticket): Promise<void> {
+  disk.isConnecting = true;
+  let server: Socket | undefined;
+  try {
+    server = await connectSecurely(ticket);
+    server.setTimeout(HANDSHAKE_TIMEOUT_MS, () => server?.destroy()).write(nbdOption(OPTION.exportName));
+    const sizeBytes = Number((await readExactly(server, 10)).readBigUInt64BE());
+    if (sizeBytes !== disk.sizeBytes) throw new Error("its disk has another size");
+    disk.relay.connect(server.setTimeout(0));
+  } catch (error) {
+    server?.destroy();
+    problem = `its TCP port ${ticket.port} cannot be used: ${error instanceof Error ? error.message : "unknown error"}`;
+  } finally {
+    disk.isConnecting = false;
+  }
+}
+
+function serveDaemon(socket: Socket): void {
+  let unlock: (() => readonly ByteRange[]) | undefined;
+
+  function answer(command: RelayCommand): unknown {
+    const disk = "disk" in command ? disks.get(command.disk) : undefined;
+    switch (command.kind) {
+      case "status":
+        return takeStatus();
+      case "connect":
+        return void (disk && connect(disk, command.ticket));
+      case "lock":
+        return void (unlock = disk?.relay.lock(command.range));
+      case "unlock": {
+        const touched = unlock?.();
+        unlock = undefined;
+        return touched;
+      }
+      case "release":
+        for (const { relay } of disks.values()) relay.release();
+        return undefined;
+    }
+  }
+
+  const lines = createLineSplitter({
+    maximumBytes: MAXIMUM_OPTION_BYTES,
+    onLine: (line) => void socket.write(`${JSON.stringify(answer(JSON.parse(line) as RelayCommand) ?? null)}\n`),
+  });
+  socket.on("data", (chunk: Buffer) => lines.push(chunk)).once("close", () => unlock?.());
+}
+
+function takeStatus(): unknown {
+  const all = [...disks];
+  const status = {
+    waitingMs: Math.max(0, ...all.map(([, { relay }]) => relay.waitingMs)),
+    sentBytes: all.reduce((sum, [, { relay }]) => sum + relay.sentBytes, 0),
+    isConnected: all.every(([, { relay }]) => relay.isConnected),
+    needTickets: all.filter(([, disk]) => !disk.relay.isConnected && !disk.isConnecting).map(([name]) => name),
+    problem,
+    waits,
+  };
+  waits = [];
+  return status;
+}
+
+async function listen(path: string, onConnection: (socket: Socket) => void): Promise<void> {
+  rmSync(path, { force: true });
+  const server = createServer((socket) => onConnection(socket.on("error", () => undefined)));
+  server.maxConnections = 2 * disks.size + 4;
+  await once(server.listen(path), "listening");
+  chmodSync(path, 0o600);
+}
+
+await listen(CONTROL_SOCKET, serveDaemon);
+await listen(`guest/${QEMU_SOCKET}`, (socket) => void greetQemu(socket).catch(() => socket.destroy()));
+if (settings.user !== undefined) {
+  const { uid, gid } = settings.user;
+  chownSync(`guest/${QEMU_SOCKET}`, uid, gid);
+  process.setgroups?.([]);
+  process.setgid?.(gid);
+  process.setuid?.(uid);
+}
+setInterval(() => isAlive(settings.hypervisor) || process.exit(0), WATCH_INTERVAL_MS);
+process.stdout.on("error", () => undefined).write("ready\n");

@@ -1,0 +1,25 @@
+/** What a daemon and a relay say to each other: lines of JSON, one answer for each command. */
+import type { ByteRange } from "#nbd/nbd-client.ts";
+import type { ProcessIdentity } from "#process/identity.ts";
+import type { Ticket } from "./secure-nbd.ts";
+
+/** The relay's argument. */
+export interface RelaySettings {
+  readonly disks: readonly { readonly name: string; readonly sizeBytes: number }[];
+  /** The relay ends with this process. */
+  readonly hypervisor: ProcessIdentity;
+  readonly user: { readonly uid: number; readonly gid: number } | undefined;
+}
+
+export type RelayCommand =
+  | { readonly kind: "status" }
+  | { readonly kind: "connect"; readonly disk: string; readonly ticket: Ticket }
+  /** One lock at a time. It ends with the daemon's connection. */
+  | { readonly kind: "lock"; readonly disk: string; readonly range: ByteRange }
+  | { readonly kind: "unlock" }
+  | { readonly kind: "release" };
+
+/** In QEMU's working directory. */
+export const QEMU_SOCKET = "copy.sock";
+/** In the VM's directory. */
+export const CONTROL_SOCKET = "relay.sock";

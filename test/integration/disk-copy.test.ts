@@ -1,0 +1,306 @@
+/**
+ * Copies of a disk with the real QEMU, relay and qemu-nbd, while a client writes like a guest. `BLIXARD_TEST_FAULTS=200`
+ * makes the test of faults a long one.
+ */
+import assert from "node:assert/strict";
+import { hash, randomBytes } from "node:crypto";
+import { open, readFile } from "node:fs/promises";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
+import { succeeds } from "#base/waiting.ts";
+import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
+import { signalProcess } from "#process/kill-ladder.ts";
+import { openCopySession } from "#runtime/qemu/copy/copy-session.ts";
+import { connectSecurely } from "#runtime/qemu/copy/secure-nbd.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { type CopyHost, createCopyScene } from "#test/support/copy-scene.ts";
+import { never } from "#test/support/qemu-scene.ts";
+import { createSeededRandom, type SeededRandom, testSeed } from "#test/support/seeded-random.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+const MEBIBYTE = 2 ** 20;
+const SIZE_BYTES = 16 * MEBIBYTE;
+const BLOCK_BYTES = 4096;
+const FAULTS = Number(process.env["BLIXARD_TEST_FAULTS"] ?? 8);
+const SEED = testSeed();
+
+const scrub = (host: CopyHost) => host.mirror.scrub({ isUrgent: true }, never);
+const fileOf = (root: string): string => join(root, "guest", "disk-data.qcow2");
+
+async function write(guest: NbdClient, offset: number, data: Buffer): Promise<void> {
+  await guest.write(offset, data);
+  await guest.flush();
+}
+
+async function signalHelper(host: CopyHost, signal: NodeJS.Signals): Promise<void> {
+  const identity = await host.helperProcess();
+  if (identity !== undefined) signalProcess(identity, signal);
+}
+
+test("a copy catches up by differences after a reboot and after a failover, and leaves the older disks as they are", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [first, second] = scene.hosts;
+  const expected = randomBytes(SIZE_BYTES);
+  async function change(guest: NbdClient, firstOffset: number): Promise<void> {
+    for (let offset = firstOffset; offset < SIZE_BYTES; offset += 100 * BLOCK_BYTES) {
+      const data = offset === firstOffset ? Buffer.alloc(BLOCK_BYTES) : randomBytes(BLOCK_BYTES);
+      data.copy(expected, offset);
+      await write(guest, offset, data);
+    }
+  }
+  await write(await first.startGuest(), 0, expected);
+  await second.keep(2);
+  assert.ok((await first.mirror.begin(second.route, {}, never)) > SIZE_BYTES);
+
+  await first.killGuest();
+  await change(await first.startGuest(), 0);
+  await second.keep(3);
+  const older = fileOf(join(second.files.directory.older, "2"));
+  const before = hash("sha256", await readFile(older));
+  const afterReboot = await first.mirror.begin(second.route, {}, never);
+  assert.ok(afterReboot < SIZE_BYTES / 20, `${afterReboot} bytes`);
+  assert.equal(hash("sha256", await readFile(older)), before);
+
+  await first.crash();
+  const moved = await second.startGuest();
+  assert.ok(expected.equals(await moved.read(0, SIZE_BYTES)));
+  await change(moved, 7 * BLOCK_BYTES);
+  await first.keep(4);
+  const afterFailover = await second.mirror.begin(first.route, {}, never);
+  assert.ok(afterFailover < SIZE_BYTES / 20, `${afterFailover} bytes`);
+  await second.crash();
+  assert.ok(expected.equals(await (await first.startGuest()).read(0, SIZE_BYTES)));
+});
+
+test("writes go on without both daemons, wait for a server that hangs, and continue when the copy ends", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [first, second] = scene.hosts;
+  const guest = await first.startGuest();
+  await second.keep(2);
+  await first.mirror.begin(second.route, {}, never);
+  first.stopDaemon();
+  second.stopDaemon();
+  await write(guest, 0, randomBytes(MEBIBYTE));
+
+  await Promise.all([first.startDaemon(), second.startDaemon()]);
+  assert.equal(await first.mirror.begin(second.route, { isComplete: true }, never), 0);
+  assert.deepEqual(await scrub(first), []);
+  await signalHelper(second, "SIGSTOP");
+  const waiting = write(guest, 0, randomBytes(BLOCK_BYTES));
+  assert.equal(await Promise.race([waiting, delay(300, "it waits")]), "it waits");
+  await signalHelper(second, "SIGKILL");
+  await waiting;
+  await waitFor("the wait to be reported", () => first.events.some(({ kind }) => kind === "copy_waited"));
+  assert.deepEqual(await scrub(first), []);
+
+  await signalHelper(second, "SIGSTOP");
+  const alone = write(guest, 0, randomBytes(BLOCK_BYTES));
+  await first.mirror.end();
+  await alone;
+  await assert.rejects(first.mirror.begin(second.route, { isComplete: true }, never), /cannot be continued/);
+});
+
+test("a scrub finds data that has changed by itself, and nothing else while the guest writes", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [first, second] = scene.hosts;
+  const guest = await first.startGuest();
+  const precious = randomBytes(BLOCK_BYTES);
+  await write(guest, 100 * BLOCK_BYTES, precious);
+  await second.keep(2);
+  await first.mirror.begin(second.route, {}, never);
+  const writer = new Writer(createSeededRandom(SEED), 64);
+  writer.start(guest);
+  assert.deepEqual(await scrub(first), []);
+  const path = fileOf(second.files.directory.root);
+  await using file = await open(path, "r+");
+  await file.write("rotten", (await readFile(path)).indexOf(precious));
+  assert.deepEqual(await scrub(first), [{ disk: "data", bytes: BLOCK_BYTES }]);
+  await writer.stop();
+});
+
+test("only the holder of the newest ticket reaches a copy, and only with encryption", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [, host] = scene.hosts;
+  await host.keep(2);
+  const clock = createSystemClock({ keepsAlive: true });
+  using session = openCopySession(host.route, clock, never);
+  const getTicket = async () => {
+    const { ticket = assert.fail() } = await session.ask({ kind: "ticket", disk: "data" });
+    return { ...ticket, host: host.route.host };
+  };
+  const [{ key }, ticket] = [await getTicket(), await getTicket()];
+  await assert.rejects(connectSecurely({ ...ticket, key }));
+  await assert.rejects(connectNbd(connect(ticket), ""));
+  (await connectSecurely(ticket)).destroy();
+
+  using stale = openCopySession({ ...host.route, epoch: 1 }, clock, never);
+  await assert.rejects(stale.ask({ kind: "reset" }), { code: "NODE_UNREACHABLE" });
+  using next = openCopySession(host.route, clock, never);
+  await next.ask({ kind: "reset" });
+  await assert.rejects(session.ask({ kind: "write", disk: "data", ranges: [] }), { code: "NODE_UNREACHABLE" });
+});
+
+test("wherever a daemon ends while the guest is halted for a snapshot, the guest does not run without its copy", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [first, second] = scene.hosts;
+  const guest = await first.startGuest();
+  await second.keep(2);
+  await first.mirror.begin(second.route, {}, never);
+  let steps = 0;
+  for (let isDone = false; !isDone; steps++) {
+    let commands = 0;
+    first.onCommand = () => commands++ === steps && first.stopDaemon();
+    isDone = await succeeds(first.mirror.whileDetached(async () => {}));
+    first.onCommand = () => {};
+    await first.startDaemon();
+    await first.mirror.beforeRunning();
+    const writing = write(guest, steps * BLOCK_BYTES, randomBytes(BLOCK_BYTES));
+    await Promise.all([writing, first.mirror.begin(second.route, { isComplete: true }, never)]);
+  }
+  assert.ok(steps > 8, `only ${steps} steps`);
+  assert.deepEqual(await scrub(first), []);
+});
+
+/** Writes numbered blocks, four at a time, and remembers which are acknowledged. */
+class Writer {
+  readonly #random: SeededRandom;
+  readonly #blockCount: number;
+  readonly #acknowledged = new Map<number, number>();
+  #number = 0;
+  #isRunning = false;
+  #loops: Promise<unknown> = Promise.resolve();
+
+  constructor(random: SeededRandom, blockCount: number) {
+    this.#random = random;
+    this.#blockCount = blockCount;
+  }
+
+  get count(): number {
+    return this.#number;
+  }
+
+  start(guest: NbdClient): void {
+    this.#isRunning = true;
+    this.#loops = Promise.allSettled([0, 1, 2, 3].map((lane) => this.#write(guest, lane)));
+  }
+
+  async #write(guest: NbdClient, lane: number): Promise<void> {
+    while (this.#isRunning) {
+      const [block, number] = [4 * Math.floor((this.#random.next() * this.#blockCount) / 4) + lane, ++this.#number];
+      await write(guest, block * BLOCK_BYTES, Buffer.from(new Uint32Array(BLOCK_BYTES / 4).fill(number).buffer));
+      this.#acknowledged.set(block, number);
+      await delay(5);
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#isRunning = false;
+    await this.#loops;
+  }
+
+  /** A later write may have arrived without its acknowledgement. */
+  async check(guest: NbdClient): Promise<void> {
+    const disk = await guest.read(0, SIZE_BYTES);
+    for (const [block, number] of this.#acknowledged) {
+      const found = Math.min(...[0, BLOCK_BYTES - 4].map((at) => disk.readUInt32LE(block * BLOCK_BYTES + at)));
+      assert.ok(found >= number, `block ${block} has write ${found}, but write ${number} was acknowledged`);
+    }
+  }
+}
+
+test(`no acknowledged write is lost in ${FAULTS} faults while copies catch up (seed ${SEED})`, async (t) => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const random = createSeededRandom(SEED);
+  const writer = new Writer(createSeededRandom(SEED + 1), SIZE_BYTES / BLOCK_BYTES);
+  let [owner, keeper] = scene.hosts;
+  let epoch = 1;
+  /** What the store says. */
+  let state: "copying" | "complete" | "ended" = "ended";
+  let copying = Promise.resolve();
+  let over = new AbortController();
+  const counts = new Map<string, number>();
+
+  /** As the agent does. */
+  function follow(): void {
+    over = new AbortController();
+    const signal = AbortSignal.any([over.signal, owner.lifetime]);
+    const { mirror } = owner;
+    copying = (async () => {
+      const isComplete = await succeeds(mirror.begin(keeper.route, { isComplete: state === "complete" }, signal));
+      if (signal.aborted) return;
+      state = isComplete ? "complete" : "ended";
+      if (!isComplete) await succeeds(mirror.end());
+    })();
+  }
+
+  async function interrupt(): Promise<void> {
+    over.abort();
+    await copying;
+  }
+
+  async function boot(): Promise<void> {
+    await Promise.all([interrupt(), writer.stop()]);
+    state = "ended";
+    const guest = await owner.startGuest();
+    await writer.check(guest);
+    writer.start(guest);
+  }
+
+  async function newCopy(): Promise<void> {
+    await interrupt();
+    await keeper.keep(++epoch);
+    for (const set of (await keeper.diskSets.list(keeper.files.vmId)).slice(0, -1)) {
+      await keeper.diskSets.remove(keeper.files.vmId, set.epoch);
+    }
+    state = "copying";
+    follow();
+  }
+
+  const faults: Readonly<Record<string, () => Promise<unknown>>> = {
+    "the guest crashes": () => owner.killGuest().then(boot),
+    async "the VM's node crashes"() {
+      await owner.crash();
+      await interrupt();
+      if (state === "complete") [owner, keeper] = [keeper, owner];
+      await boot();
+    },
+    "the copy's node crashes": () => keeper.crash().then(() => keeper.startDaemon()),
+    async "the copy is given up"() {
+      await interrupt();
+      state = "ended";
+      await owner.mirror.end();
+    },
+    async "the VM's daemon restarts"() {
+      owner.stopDaemon();
+      await copying;
+      await owner.startDaemon();
+      await (state === "ended" ? owner.mirror.end() : Promise.resolve(follow()));
+    },
+    "the copy's daemon restarts": () => keeper.startDaemon(),
+    "the relay is killed": () => signalHelper(owner, "SIGKILL"),
+    "the server is killed": () => signalHelper(keeper, "SIGKILL"),
+  };
+
+  await boot();
+  const names = Object.keys(faults);
+  for (let round = 0; round < FAULTS; round++) {
+    if (state === "ended") await newCopy();
+    await (random.chance(0.4) ? copying : delay(random.between(0, 500)));
+    const name = round < names.length ? (names[(SEED + round) % names.length] ?? "") : random.pick(names);
+    const moment = `${name} (${state})`;
+    counts.set(moment, (counts.get(moment) ?? 0) + 1);
+    await faults[name]?.();
+  }
+  await waitFor("a complete copy", async () => {
+    if (state === "ended") await newCopy();
+    await copying;
+    return state === "complete";
+  });
+  await writer.stop();
+  assert.deepEqual(await scrub(owner), []);
+  await owner.crash();
+  await writer.check(await keeper.startGuest());
+  t.diagnostic(`${writer.count} writes; ${[...counts].map(([moment, count]) => `${count} × ${moment}`).join(", ")}`);
+});

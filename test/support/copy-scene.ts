@@ -1,0 +1,201 @@
+/**
+ * Two hosts with real copies of one disk, but without a boot: QEMU has no machine, and an NBD client plays the guest. The
+ * daemons are objects in this process, which can end at any moment.
+ */
+import assert from "node:assert/strict";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { BlixardError } from "#base/errors.ts";
+import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
+import { findTool, toolEnvironment } from "#process/find-tool.ts";
+import type { ProcessIdentity } from "#process/identity.ts";
+import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
+import { type CopyServer, createCopyServer } from "#runtime/qemu/copy/copy-server.ts";
+import { createDiskMirror, type DiskMirror } from "#runtime/qemu/copy/mirror-disks.ts";
+import { endRelay } from "#runtime/qemu/copy/relay-link.ts";
+import type { VmFiles } from "#runtime/qemu/disks/confined-qemu-img.ts";
+import { createDiskSets } from "#runtime/qemu/disks/disk-sets.ts";
+import { createConfinement } from "#runtime/qemu/host/confinement.ts";
+import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
+import { ensureNbdServer } from "#runtime/qemu/monitor/nbd-server.ts";
+import { connectQmp, type Execute } from "#runtime/qemu/monitor/qmp-client.ts";
+import type { CopyRequest, CopyRoute, MachineEvent } from "#runtime/runtime.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { launchRequest, never, testCopyPorts, testTools } from "./qemu-scene.ts";
+
+export interface CopyScene extends AsyncDisposable {
+  readonly hosts: readonly [CopyHost, CopyHost];
+}
+
+const clock = createSystemClock({ keepsAlive: true });
+const tools = {
+  confinement: createConfinement({ tools: testTools, isRoot: false, user: undefined }),
+  tools: testTools,
+};
+export const DISK = { name: "data", node: "disk0", base: undefined };
+
+export async function createCopyScene(sizeBytes: number): Promise<CopyScene> {
+  const root = await mkdtemp(join(tmpdir(), "blixard-copy-"));
+  const image = {
+    digest: "sha256:none",
+    kernelPath: "",
+    initrdPath: "",
+    disk: undefined,
+    commandLine: "",
+    guestAgent: false,
+  };
+  const request = launchRequest(image, { diskCopies: 2, disks: [{ name: DISK.name, sizeBytes, kind: "persistent" }] });
+  const hosts = [new CopyHost(join(root, "a"), request), new CopyHost(join(root, "b"), request)] as const;
+  // That is the shortest way to an empty disk.
+  await hosts[0].keep(1);
+  return {
+    hosts,
+    async [Symbol.asyncDispose]() {
+      for (const host of hosts) await host.crash();
+      await rm(root, { recursive: true, force: true });
+    },
+  };
+}
+
+export class CopyHost {
+  readonly files: VmFiles;
+  readonly events: MachineEvent[] = [];
+  /** Called before each command of the daemon to QEMU, which is left out if the daemon has ended then. */
+  onCommand: (command: string) => void = () => {};
+  /** Stands for halting the guest. */
+  whileHalted = (work: () => Promise<void>): Promise<void> => work();
+  readonly #vmsDir: string;
+  readonly #request: Omit<CopyRequest, "epoch">;
+  #server: CopyServer;
+  #epoch = 0;
+  #lifetime = new AbortController();
+  #qemu: { readonly process: ChildHandle; readonly execute: Execute; readonly guest: NbdClient } | undefined;
+  #mirror: DiskMirror | undefined;
+
+  constructor(vmsDir: string, request: Omit<CopyRequest, "epoch">) {
+    this.#vmsDir = vmsDir;
+    this.#request = request;
+    this.files = { vmId: request.vmId, directory: vmDirectoryOf(vmsDir, request.vmId), host: tools };
+    this.#server = createCopyServer(vmsDir, tools, testCopyPorts);
+  }
+
+  get qemu() {
+    return this.#qemu ?? assert.fail("no guest runs on this host");
+  }
+
+  get mirror(): DiskMirror {
+    return this.#mirror ?? assert.fail("no guest runs on this host");
+  }
+
+  /** Aborted when the daemon or the guest ends. */
+  get lifetime(): AbortSignal {
+    return this.#lifetime.signal;
+  }
+
+  get route(): CopyRoute {
+    return {
+      epoch: this.#epoch,
+      nodeId: "other",
+      host: testCopyPorts.host,
+      connect: () => this.#server.open(this.files.vmId),
+    };
+  }
+
+  get diskSets() {
+    return createDiskSets(this.#vmsDir, (vmId) => this.#server.end(vmId));
+  }
+
+  /** Sets its disks aside, and keeps a new copy. */
+  async keep(epoch: number): Promise<void> {
+    const { vmId } = this.files;
+    if (await this.diskSets.hasDisks(vmId)) await this.diskSets.setAside(vmId, this.#epoch);
+    this.#epoch = epoch;
+    await this.#server.keep({ ...this.#request, epoch }, never);
+  }
+
+  async startGuest(): Promise<NbdClient> {
+    const { vmId, directory } = this.files;
+    await this.#server.close(vmId);
+    const program = findTool("qemu-system-x86_64", testTools);
+    const file = { driver: "file", filename: `disk-${DISK.name}.qcow2` };
+    const disk = JSON.stringify({ driver: "qcow2", "node-name": DISK.node, discard: "unmap", file });
+    const monitor = ["-chardev", "socket,id=qmp,fd=3", "-qmp", "chardev:qmp"];
+    const process = await spawnProcess({
+      command: program,
+      args: ["-nodefaults", "-machine", "none", "-display", "none", "-blockdev", disk, ...monitor],
+      cwd: directory.guest,
+      environment: toolEnvironment(program, testTools),
+      extra: ["pipe"],
+      parentDeathSignal: "KILL",
+    });
+    const { execute } = await connectQmp({ stream: process.extra[0] ?? assert.fail(), session: "test", onEvent() {} });
+    await using server = await ensureNbdServer(execute, { directory: directory.guest, user: undefined });
+    await execute("block-export-add", {
+      type: "nbd",
+      id: "guest",
+      name: "guest",
+      "node-name": DISK.node,
+      writable: true,
+    });
+    this.#qemu = { process, execute, guest: await connectNbd(connect(server.socketPath), "guest") };
+    await this.startDaemon();
+    return this.#qemu.guest;
+  }
+
+  async killGuest(): Promise<void> {
+    this.#lifetime.abort();
+    this.#qemu?.process.kill("SIGKILL");
+    await this.#qemu?.process.ended;
+    this.#qemu = this.#mirror = undefined;
+  }
+
+  stopDaemon(): void {
+    this.#lifetime.abort();
+    this.#server.stop();
+  }
+
+  async startDaemon(): Promise<void> {
+    this.stopDaemon();
+    this.#server = createCopyServer(this.#vmsDir, tools, testCopyPorts);
+    if (this.#qemu === undefined)
+      return this.#server.keep({ ...this.#request, epoch: this.#epoch, hasDisks: true }, never);
+    const { process, execute } = this.#qemu;
+    this.#lifetime = new AbortController();
+    const { lifetime } = this;
+    this.#mirror = createDiskMirror({
+      files: this.files,
+      place: { directory: this.files.directory.guest, user: undefined },
+      instanceId: String(process.pid),
+      hypervisor: process.identity,
+      execute: async (command, args) => {
+        if (!lifetime.aborted) this.onCommand(command);
+        if (lifetime.aborted) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the daemon has ended");
+        return execute(command, args);
+      },
+      disks: () => [DISK],
+      whileHalted: (work) => this.whileHalted(work),
+      exclusively: (work) => work(),
+      report: (event) => this.events.push(event),
+      clock,
+      lifetime,
+    });
+  }
+
+  /** The relay of its guest, or the server of its copy. Undefined: there was none yet. */
+  async helperProcess(): Promise<ProcessIdentity | undefined> {
+    const path = join(this.files.directory.root, this.#qemu === undefined ? "copy-servers.json" : "relay.json");
+    const record = JSON.parse(await readFile(path, "utf8").catch(() => "{}")) as {
+      relay?: ProcessIdentity;
+      data?: { identity: ProcessIdentity };
+    };
+    return record.relay ?? record.data?.identity;
+  }
+
+  /** Ends all its processes. */
+  async crash(): Promise<void> {
+    await this.killGuest();
+    await Promise.all([endRelay(this.files.directory.root), this.#server.end(this.files.vmId)]);
+  }
+}

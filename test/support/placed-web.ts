@@ -1,0 +1,67 @@
+/** Gives an API without control loops a VM named web in the state that a request needs. */
+import assert from "node:assert/strict";
+import type { DescService } from "@bufbuild/protobuf";
+import type { Client } from "@connectrpc/connect";
+import { planAssignment } from "#control/scheduler/plan-assignment.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { OlderDisks, VmState, VmStatus } from "#model/vm/vm.ts";
+import { assignmentKey, placementKey } from "#store/kv/keys.ts";
+import { assignmentCodec, placementCodec } from "#store/records/placement-codec.ts";
+import { createNodeRepository } from "#store/repositories/node-repository.ts";
+import { createStatusRepository } from "#store/repositories/status-repository.ts";
+import type { ApiFixture } from "./api-server.ts";
+import { aRegistration, aReportOrder, aStatus } from "./store-fixtures.ts";
+
+export interface Caller {
+  readonly api: ApiFixture;
+  client<S extends DescService>(service: S): Client<S>;
+}
+
+export function webWithOlderDisks(caller: Caller, state: VmState): Promise<void> {
+  const older = { nodeId: "node-1", epoch: 7, timeMs: 0, reason: "", isUnknown: true };
+  return placeWeb(caller, { state, observedGeneration: 1 }, [older]);
+}
+
+export function runningWeb(caller: Caller): Promise<void> {
+  return placeWeb(caller, { state: "running" }, []);
+}
+
+async function placeWeb(
+  { api, client }: Caller,
+  reported: Partial<Pick<VmStatus, "state" | "observedGeneration">>,
+  older: readonly OlderDisks[],
+): Promise<void> {
+  const { vm } = await client(VmService).createVm({ name: "web", spec: { image: "demo" } });
+  const vmId = vm?.id ?? "";
+  const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
+  const value = placementCodec.encode({ ...placed, epoch: 1, move: undefined, olderDisks: older });
+  await api.store.transact({ compare: [], success: [{ kind: "put", key: placementKey(vmId), value }] });
+  const status = aStatus({ vmId, ...reported });
+  const revision = await createStatusRepository(api.store).report(status, aReportOrder());
+  await api.cache.waitForRevision(revision ?? 0n);
+}
+
+export async function copiedWeb(caller: Caller): Promise<void> {
+  await movableWeb(caller);
+  const { cache, store } = caller.api;
+  const { placement = assert.fail() } = cache.snapshot().findVm("web") ?? {};
+  const diskCopy = { fromNodeId: "node-1", toNodeId: "node-2", toAddress: "", epoch: 2, timeMs: 0, reason: "" };
+  const value = placementCodec.encode({ ...placement, diskCopy: { ...diskCopy, state: "complete" } });
+  const put = { kind: "put", key: placementKey(placement.vmId), value } as const;
+  await cache.waitForRevision((await store.transact({ compare: [], success: [put] })).revision);
+}
+
+/** There is another node. */
+export async function movableWeb(caller: Caller): Promise<void> {
+  await runningWeb(caller);
+  const { cache, store } = caller.api;
+  for (const id of ["node-1", "node-2"]) {
+    const registration = { ...aRegistration({ id, apiAddress: `${id}:7100` }), fenced: true };
+    await createNodeRepository(store).register({ registration, instanceId: id, leaseTtlMs: 600_000 });
+  }
+  const { intent } = cache.snapshot().findVm("web") ?? assert.fail("the VM exists");
+  const value = assignmentCodec.encode(planAssignment(intent, undefined, 1));
+  const put = { kind: "put", key: assignmentKey("node-1", intent.id), value } as const;
+  const { revision } = await store.transact({ compare: [], success: [put] });
+  await cache.waitForRevision(revision);
+}
