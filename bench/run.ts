@@ -13,6 +13,7 @@ import { benchDiskCopies } from "./disk-copies.ts";
 import { benchFailover } from "./failover.ts";
 import { benchForwardSpans } from "./forward-spans.ts";
 import { benchFreedMemory } from "./freed-memory.ts";
+import { benchGuestCommands } from "./guest-commands.ts";
 import { benchHostileCalls } from "./hostile-calls.ts";
 import { benchLargeCluster } from "./large-cluster.ts";
 import { benchPrivateNetworks } from "./private-networks.ts";
@@ -36,6 +37,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   "daemon-memory": benchDaemonMemory,
   templates: benchTemplates,
   "template-network": benchTemplateNetwork,
+  "guest-commands": benchGuestCommands,
   "freed-memory": benchFreedMemory,
   backups: benchBackups,
   failover: benchFailover,

@@ -118,6 +118,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "process/storage-error.ts",
     "gen/api",
   ],
+  sdk: ["trace", "wire", "view", "peer/call-pool.ts", "cli/client", "cli/vm/judge-state.ts", "gen/api"],
 };
 
 /** These commands load the daemon, and only when they run. */

@@ -19,6 +19,7 @@ import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
+import { type CallPool, type CallSession, createCallPool } from "./call-pool.ts";
 
 export interface PeerConnectionsOptions {
   readonly clusterId: string;
@@ -53,38 +54,35 @@ const CONNECT_TIMEOUT_MS = 2_000;
 const PING_INTERVAL_MS = 2_000;
 const UNARY_TIMEOUT_MS = 10_000;
 const MAXIMUM_MESSAGE_BYTES = 64 * 1024 * 1024;
-/** A node accepts 128 on one connection. The others would wait without an error. */
-const CALLS_PER_CONNECTION = 64;
+const BASE_URL = `https://${COMMON_SERVER_NAME}`;
 const WINDOW_BYTES = 4 * 1024 * 1024;
 
 export function createPeerConnections(options: PeerConnectionsOptions): PeerConnections {
   const peers = new Map<string, { readonly transport: Transport; readonly session: PeerSession }>();
-  const pools = new Map<string, (ReturnType<typeof open> & { calls: number })[]>();
+  const pools = new Map<string, CallPool>();
+  const openSession = (address: string): PeerSession => new PeerSession(BASE_URL, requireAddress(address), options);
 
-  function open(text: string) {
-    const address = requireAddress(text);
-    const baseUrl = `https://${COMMON_SERVER_NAME}`;
-    const session = new PeerSession(baseUrl, address, options);
-    const transport = createGrpcTransport({
-      baseUrl,
-      sessionManager: session,
+  function transportOn(sessionManager: CallSession, address: string): Transport {
+    return createGrpcTransport({
+      baseUrl: BASE_URL,
+      sessionManager,
       readMaxBytes: MAXIMUM_MESSAGE_BYTES,
       // Nodes are usually near each other, so compression costs more than it saves.
       acceptCompression: [],
-      interceptors: [traceCalls(options.telemetry, address)],
+      interceptors: [traceCalls(options.telemetry, requireAddress(address))],
       defaultTimeoutMs: UNARY_TIMEOUT_MS,
     });
-    return { transport, session };
+  }
+
+  function open(address: string) {
+    const session = openSession(address);
+    return { transport: transportOn(session, address), session };
   }
 
   function transportTo(address: string, until: AbortSignal | undefined): Transport {
-    if (until === undefined || until.aborted) return peers.getOrInsertComputed(address, open).transport;
-    const pool = pools.getOrInsert(address, []);
-    const connection = pool.find(({ calls }) => calls < CALLS_PER_CONNECTION) ?? { ...open(address), calls: 0 };
-    if (!pool.includes(connection)) pool.push(connection);
-    connection.calls++;
-    until.addEventListener("abort", () => connection.calls--, { once: true });
-    return connection.transport;
+    if (until === undefined) return peers.getOrInsertComputed(address, open).transport;
+    const pool = pools.getOrInsertComputed(address, () => createCallPool(() => openSession(address)));
+    return transportOn(pool.take(until), address);
   }
 
   return {
@@ -99,7 +97,8 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       return { encrypted, raw };
     },
     close() {
-      for (const { session } of [...peers.values(), ...[...pools.values()].flat()]) session.abort();
+      for (const { session } of peers.values()) session.abort();
+      for (const pool of pools.values()) pool.close();
       peers.clear();
       pools.clear();
     },

@@ -49,15 +49,17 @@ export function isIssuedBy(certificate: X509Certificate, authority: X509Certific
 }
 
 function checkDates(certificate: X509Certificate, nowMs: number): void {
-  if (nowMs > certificate.validToDate.getTime()) {
+  // Not `validToDate`: the client for programs also runs on Node.js 20.
+  const [validFromMs, validToMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
+  if (nowMs > validToMs) {
     throw refuse(
-      describeExpiry("the certificate", certificate.validToDate.getTime(), nowMs),
+      describeExpiry("the certificate", validToMs, nowMs),
       "If that clock is right, get a new one with a token: `blixard login` for people, `blixard node run --join` for nodes.",
     );
   }
-  if (nowMs < certificate.validFromDate.getTime()) {
+  if (nowMs < validFromMs) {
     throw refuse(
-      `the certificate is not valid before ${certificate.validFromDate.toISOString()}`,
+      `the certificate is not valid before ${new Date(validFromMs).toISOString()}`,
       "Compare the clocks of both machines.",
     );
   }

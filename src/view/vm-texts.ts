@@ -1,5 +1,5 @@
 /** What people read about a VM, in the terminal and in the browser. */
-import { durationMs } from "@bufbuild/protobuf/wkt";
+import { durationMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
 import {
   type PublishedPort,
   ReadinessSource,
@@ -18,9 +18,9 @@ import { requestFieldName, vmFieldEntries, type VmFieldName, vmFields } from "#m
 import type { VmNetwork } from "#model/vm/vm-network.ts";
 import { vmSpecFromMessage } from "#wire/vm-spec-codec.ts";
 import { enumText } from "./enum-text.ts";
-import { shortDuration, timestampText } from "./time.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { ownDisksOf, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { secondText, shortDuration, timestampMs, timestampText } from "./time.ts";
 
 /** `running` */
 export function stateName(state: VmState | undefined): string {
@@ -145,7 +145,7 @@ export function pendingText({ name: vm, pending }: Vm): string {
 }
 
 /** Settings whose effect depends on the image, the node or other settings. */
-function appliedTexts({ imageDiskBytes, status }: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>> {
+function appliedTexts({ imageDiskBytes, status, createTime }: Vm, spec: VmSpec): Partial<Record<VmFieldName, string>> {
   const guest = { spec, imageDiskBytes: Number(imageDiskBytes) };
   const defaultText = (timeoutOf: typeof stopTimeoutOf): string => {
     const [usual, emulated] = [formatDuration(timeoutOf(guest, "kvm")), formatDuration(timeoutOf(guest, "tcg"))];
@@ -156,10 +156,18 @@ function appliedTexts({ imageDiskBytes, status }: Vm, spec: VmSpec): Partial<Rec
   const { machine } = status ?? {};
   return {
     ...(machine && { machine: machine.machineType, cpu: cpuText(spec.cpu, machine.cpu) }),
+    ...(spec.lifetimeMs > 0 && { lifetimeMs: lifetimeText(timestampMs(createTime) ?? 0, spec) }),
     ...(spec.bootTimeoutMs === 0 && { bootTimeoutMs: defaultText(bootTimeoutOf) }),
     ...(spec.stopTimeoutMs === 0 && { stopTimeoutMs: defaultText(stopTimeoutOf) }),
     ...(spec.diskCopies > 1 && { onNodeLoss: "restart on the node with the complete disk copy" }),
   };
+}
+
+function lifetimeText(createTimeMs: number, { lifetimeMs, protect }: VmSpec): string {
+  const end = secondText(timestampFromMs(createTimeMs + lifetimeMs));
+  const then =
+    protect === true ? `it ends at ${end}, but the VM is kept while it is protected` : `it is deleted at ${end}`;
+  return `${formatDuration(lifetimeMs)}: ${then}`;
 }
 
 function cpuText(wanted: string, given: string): string {

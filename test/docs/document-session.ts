@@ -50,7 +50,7 @@ export class DocumentSession implements AsyncDisposable {
     });
     // A checkout with the files that documents use. The others are links to ours.
     await mkdir(join(node.directory, "bin"));
-    for (const name of ["bin/blixard", "images", "node_modules"]) {
+    for (const name of ["bin/blixard", "images", "node_modules", "package.json", "dist"]) {
       await symlink(join(repositoryDir, name), join(node.directory, name));
     }
     return new DocumentSession(node, receiver, isIsolated ? 8080 : await freePort(), network);

@@ -3,6 +3,7 @@
  *
  *   toml config[=FILE]  a configuration: it loads; with FILE, the document's node uses it
  *   toml objects[=FILE] a file for `apply`: it parses, and follows the JSON Schema; with FILE, later commands find it
+ *   ts program=FILE     a program that imports "blixard": later commands find it
  *   sh start            starts the document's own node (again); documents without it share one
  *   sh node             runs against the document's node, a real one with real guests
  *   sh cloud            the same, with a small guest as the cloud image debian-13
@@ -81,7 +82,7 @@ test("a block without a known word after its fence is refused", async () => {
 });
 
 async function follow({ info, text }: Snippet, session: DocumentSession | undefined): Promise<void> {
-  const [, kind = "", , file] = /^(toml config|toml objects)(=(\S+))?$/.exec(info) ?? [undefined, info];
+  const [, kind = "", , file] = /^(toml config|toml objects|ts program)(=(\S+))?$/.exec(info) ?? [undefined, info];
   switch (kind) {
     case "toml config":
       parseConfig({
@@ -96,6 +97,9 @@ async function follow({ info, text }: Snippet, session: DocumentSession | undefi
       assert.deepEqual(parseFile(file ?? "vm.toml", text, secretsIn(text)).problems, []);
       assert.ok(followsFileSchema(text));
       if (file !== undefined) await session?.write(file, text);
+      return;
+    case "ts program":
+      await session?.write(file ?? assert.fail("the program has no name"), text);
       return;
     case "sh start":
       await session?.start(text);

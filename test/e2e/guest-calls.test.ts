@@ -143,11 +143,11 @@ describe("a command", () => {
     }
   });
 
-  test("is one of 64 in a VM, delays no other call between the nodes, and ends with its call", async () => {
+  test("is one of 128 in a VM, delays no other call between the nodes, and ends with its call", async () => {
     const ended = new AbortController();
     const commands = [];
     // More than fit in one connection between two nodes.
-    for (const vm of ["far", "wide", "deep"]) {
+    for (const vm of ["far", "far", "deep"]) {
       const guests = await clientOf(agent, GuestService);
       commands.push(...(await Promise.all(Array.from({ length: 64 }, () => start(guests, vm, "cat", ended.signal)))));
     }
@@ -219,6 +219,24 @@ describe("usage", () => {
       "INVALID_ARGUMENT",
     );
   });
+});
+
+test("a VM is deleted when its lifetime is over, unless it is protected, and a lifetime can be extended", async () => {
+  for (const name of ["brief", "extended"])
+    await blixard(agent, `vm create ${name} --image demo --stopped --lifetime 1h`);
+  assert.match((await blixard(agent, "vm get brief")).stdout, /^Lifetime +1h: it is deleted at 2\S+Z$/m);
+  assert.match((await blixard(agent, "explain vm brief")).stdout, /Its lifetime ends at 2\S+Z, when it is deleted/);
+  assert.equal((await blixard(agent, "vm update extended --lifetime 2h")).exitCode, 0);
+  await blixard(agent, "vm create guarded --image demo --lifetime 1s --protect");
+  await blixard(agent, "vm create forgotten --image demo --lifetime 1s");
+  await waitFor("the deletion", async () => (await blixard(agent, "vm get forgotten")).stderr.includes("VM_NOT_FOUND"));
+  assert.match(server.output, /VM forgotten is deleted, because its lifetime of 1s is over/);
+  assert.match((await blixard(agent, "vm update brief --lifetime 1s")).stderr, /counts from the creation/);
+  assert.match((await blixard(agent, "vm get extended")).stdout, /^Lifetime +2h: /m);
+  assert.match((await blixard(agent, "vm get guarded")).stdout, /^Wanted +running$[^]*kept while it is protected/m);
+  await blixard(agent, "vm update guarded --unprotect");
+  await waitFor("its deletion", async () => (await blixard(agent, "vm get guarded")).stderr.includes("VM_NOT_FOUND"));
+  await blixard(agent, "vm delete brief extended --wait");
 });
 
 test("when a node stops, its commands end with an error, and lists name it", async (context) => {

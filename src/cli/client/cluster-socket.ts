@@ -26,10 +26,10 @@ const NEXT_SERVER_MS = 1_000;
  * @returns an open connection for HTTP/1.1, and a function that connects to the same server again
  * @throws BlixardError NODE_UNREACHABLE; CERTIFICATE_INVALID if our own certificate has expired
  */
-export async function connectToCluster(cluster: ClusterServers, nowMs: number, signal: AbortSignal) {
-  if ("certificatePem" in cluster.trust) checkOwnCertificate(cluster.trust.certificatePem, nowMs);
+export async function connectToCluster(cluster: ClusterServers, now: () => number, signal: AbortSignal) {
+  if ("certificatePem" in cluster.trust) checkOwnCertificate(cluster.trust.certificatePem, now());
   const options: ConnectionOptions = {
-    ...clientTlsOptions(cluster.trust, { clusterId: cluster.clusterId, now: () => nowMs }),
+    ...clientTlsOptions(cluster.trust, { clusterId: cluster.clusterId, now }),
   };
   const failures: string[] = [];
   const connected = new AbortController();
@@ -89,7 +89,7 @@ function secured(socket: TLSSocket, signal: AbortSignal): Promise<TLSSocket> {
 }
 
 function checkOwnCertificate(certificatePem: string, nowMs: number): void {
-  const expireTimeMs = new X509Certificate(certificatePem).validToDate.getTime();
+  const expireTimeMs = Date.parse(new X509Certificate(certificatePem).validTo);
   if (nowMs <= expireTimeMs) return;
   throw new BlixardError("CERTIFICATE_INVALID", describeExpiry("your certificate", expireTimeMs, nowMs), {
     hint: "Log in again with a new token: `blixard login TOKEN@HOST:PORT`.",

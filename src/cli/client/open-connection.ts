@@ -149,7 +149,7 @@ async function openAddress(address: NodeAddress, signal: AbortSignal): Promise<O
     }
     case "cluster": {
       const { connectToCluster } = await import("./cluster-socket.ts");
-      const { address: server, ...opened } = await connectToCluster(address, Date.now(), signal);
+      const { address: server, ...opened } = await connectToCluster(address, Date.now, signal);
       return { server: { transport: "tcp", address: server.host, port: server.port }, ...opened };
     }
   }

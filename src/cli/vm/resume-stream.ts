@@ -1,8 +1,7 @@
 /** Continues a stream that follows VMs through another server, when its server restarts or is lost. */
 import { setTimeout as delay } from "node:timers/promises";
-import { fromRpcError } from "#wire/rpc-error.ts";
+import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
-import { isPassing } from "./wait-for-vm.ts";
 
 /** Enough for the restart of the only server. */
 const ATTEMPTS = 30;

@@ -6,16 +6,16 @@ import { setTimeout as delay } from "node:timers/promises";
 import { create } from "@bufbuild/protobuf";
 import { DesiredVmState, type Vm, VmService, VmState, WatchVmsRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
-import { BlixardError, type ErrorCode } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { SUSPENDED, type VmExitCause } from "#model/vm/vm.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
+import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
 import { diskCopyText, scrubText, roomHint, stateName, waitsForRoom } from "#view/vm-texts.ts";
 import type { CommandContext } from "../context.ts";
 import { InterruptedError, WaitTimeoutError } from "../failure.ts";
 import { createProgress } from "../output/progress.ts";
 import { timestampMs } from "#view/time.ts";
+import { failed, GOAL_STATES, judgeState, type Verdict } from "./judge-state.ts";
 
 /** `restarted`: running again after the requested restart. */
 export type WaitGoal =
@@ -39,33 +39,8 @@ export interface WaitOptions {
   readonly leftMs?: number;
 }
 
-export type Verdict =
-  | { readonly kind: "reached" }
-  | { readonly kind: "waiting"; readonly detail: string }
-  | { readonly kind: "failed"; readonly error: BlixardError };
-
 const RETRY_DELAY_MS = 500;
 const LAST_CHECK_MS = 2_000;
-const PASSING_TROUBLES: ReadonlySet<ErrorCode> = new Set([
-  "NODE_UNREACHABLE",
-  "SHUTTING_DOWN",
-  "NOT_LEADER",
-  "STORE_UNAVAILABLE",
-  "QUORUM_LOST",
-]);
-
-/** The node keeps trying after these exits, but their causes rarely disappear by themselves. */
-const LASTING_FAILURES: ReadonlySet<string> = new Set<VmExitCause>([
-  "start_failed",
-  "reboot_loop",
-  "program_failed",
-  "out_of_memory",
-]);
-
-/** Whether the call may succeed soon: a node starts again, or the servers choose another leader. */
-export function isPassing({ code }: BlixardError): boolean {
-  return PASSING_TROUBLES.has(code);
-}
 
 /** Returns the VM's final state, or undefined after a deletion. @throws WaitTimeoutError, BlixardError VM_FAILED */
 export async function waitForVm(context: CommandContext, options: WaitOptions): Promise<Vm | undefined> {
@@ -179,41 +154,7 @@ function deletedMeanwhile({ name }: Vm): BlixardError {
 export function judgeVm(goal: WaitGoal, vm: Vm, asked: Vm): Verdict {
   if (goal === "migrated") return judgeMigration(vm, asked);
   if (goal === "scrubbed" || goal === "repaired") return judgeScrub(goal, vm, asked);
-  const { generation } = asked;
-  const { status } = vm;
-  const state = status?.state ?? VmState.UNSPECIFIED;
-  const detail = status?.message || status?.reason || "";
-  if (goal === "deleted") return { kind: "waiting", detail };
-  if (vm.generation > generation && vm.desiredState !== DESIRED_STATES[goal]) {
-    return failed(`another request changed ${vm.name}`, "VM_STATE_CONFLICT", vm.name);
-  }
-  if (status === undefined || status.observedGeneration < generation) return { kind: "waiting", detail };
-  // During a restart, a VM is stopped for a moment, which is not a failure.
-  const restartPending =
-    goal === "restarted" && status.observedRestartGeneration <= (asked.status?.observedRestartGeneration ?? 0n);
-  if (restartPending) return { kind: "waiting", detail };
-  if (goal === "suspended" && state === VmState.STOPPED && status.reason !== SUSPENDED) {
-    return failed(`${vm.name} stopped before its memory was saved`, "VM_FAILED", vm.name);
-  }
-  if (state === GOAL_STATES[goal]) return { kind: "reached" };
-  // A failed VM with a scheduled restart has not finally failed.
-  if (state === VmState.FAILED && status.nextRestartTime === undefined) {
-    return failed(`${vm.name} failed${detail === "" ? "" : `: ${detail}`}`, "VM_FAILED", vm.name);
-  }
-  const exitTimeMs = timestampMs(status.lastExit?.time);
-  const askedTimeMs = timestampMs(asked.operations[0]?.time ?? asked.createTime) ?? 0;
-  const hasEnded = GOAL_STATES[goal] === VmState.RUNNING && exitTimeMs !== undefined && exitTimeMs >= askedTimeMs;
-  const cause = hasEnded ? status.lastExit?.cause : undefined;
-  const why = detail === "" ? "" : `: ${detail}`;
-  // A short job may end before it counts as running.
-  if (cause === "completed") return { kind: "reached" };
-  if (cause !== undefined && LASTING_FAILURES.has(cause) && status.nextRestartTime !== undefined) {
-    return failed(`${vm.name} cannot be started${why}`, "VM_FAILED", vm.name);
-  }
-  if (hasEnded && state === VmState.STOPPED) {
-    return failed(`${vm.name} stopped before it was ready${why}`, "VM_FAILED", vm.name);
-  }
-  return { kind: "waiting", detail };
+  return judgeState(goal, vm, asked);
 }
 
 function judgeScrub(goal: "scrubbed" | "repaired", vm: Vm, asked: Vm): Verdict {
@@ -268,29 +209,6 @@ function failureOfMigration({ status, migration, lastMove }: Vm, asked: Vm): str
   }
   const hasEnded = (timestampMs(status.lastExit?.time) ?? 0) > (timestampMs(asked.status?.lastExit?.time) ?? 0);
   return hasEnded ? "its guest ended when it had arrived there" : undefined;
-}
-
-const GOAL_STATES = {
-  running: VmState.RUNNING,
-  restarted: VmState.RUNNING,
-  stopped: VmState.STOPPED,
-  paused: VmState.PAUSED,
-  suspended: VmState.STOPPED,
-} as const;
-const DESIRED_STATES = {
-  running: DesiredVmState.RUNNING,
-  restarted: DesiredVmState.RUNNING,
-  stopped: DesiredVmState.STOPPED,
-  paused: DesiredVmState.PAUSED,
-  suspended: DesiredVmState.STOPPED,
-} as const;
-
-function failed(message: string, code: "VM_FAILED" | "VM_STATE_CONFLICT", name: string): Verdict {
-  const hint =
-    code === "VM_FAILED"
-      ? `See \`blixard vm get ${name}\` for details, and \`blixard vm logs ${name}\` for the output of the guest.`
-      : `\`blixard vm get ${name}\` shows the latest request.`;
-  return { kind: "failed", error: new BlixardError(code, message, { hint }) };
 }
 
 function timedOut({ goal, vm, timeoutMs }: WaitOptions, latest: Vm): WaitTimeoutError {

@@ -7,6 +7,7 @@ import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { planRestart } from "#model/vm/restart-policy.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
 import { creationOf, exitsOf } from "#model/vm/vm-history.ts";
+import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
@@ -21,7 +22,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
   const { intent } = vm;
   const placements = placementsOf(vm).toReversed();
   return {
-    summary: summarize(vm, placements),
+    summary: summarize(vm, placements) + lifetimeSentence(vm),
     entries: inOrder([
       ...operationsOf(vm).map(operationEntry),
       ...nodeEntriesDuring(view, placements),
@@ -217,6 +218,12 @@ function currentState(view: VmHistoryView, { intent, status }: Vm): readonly Tim
   const reasons = message === "" ? [] : [message];
   const text = `${intent.name} is ${state}`;
   return [{ timeMs: stateTimeMs, kind: state, actor: `node ${nodeId}`, message: text, reasons, trace: undefined }];
+}
+
+function lifetimeSentence({ intent }: Vm): string {
+  const timeMs = expireTimeOf(intent);
+  if (timeMs === undefined) return "";
+  return `. Its lifetime ends at ${new Date(timeMs).toISOString().replace(/\.\d+Z$/, "Z")}, when it is deleted`;
 }
 
 function summarize({ intent, status }: Vm, placements: readonly PlacementEvent[]): string {

@@ -24,6 +24,7 @@ import {
 } from "#model/vm/vm-update.ts";
 import { requestFieldName, vmFieldEntries, vmFields, type VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { Vm, VmIntent, VmSettings } from "#model/vm/vm.ts";
+import { refusePastLifetime } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import {
   isBeingDeleted,
@@ -76,11 +77,13 @@ export function planVmUpdate(view: StoreView, vm: Vm, wanted: WantedSpec): Updat
     const hint = "Use an image, or create another VM from the template.";
     throw invalid("spec.image", `${image.name} is a template, whose guest only a new VM can continue`, hint);
   }
+  refusePastLifetime(intent, values.lifetimeMs, wanted.timeMs);
   const next = planSettings(intent, fitToImage(values, image), wanted);
   // A VM without a node does not run, and is placed with its new settings.
   if (placement?.nodeId === undefined) return { ...next, pending: undefined };
   const changed = differingFields(wantedSettings(intent).spec, next.spec);
-  if (changed.some((name) => name !== "labels" && name !== "protect")) requirePossibleOnNode(view, vm, next);
+  if (changed.some((name) => !["labels", "protect", "lifetimeMs"].includes(name)))
+    requirePossibleOnNode(view, vm, next);
   const waits = differingFields(intent.spec, next.spec).some((name) => !immediateFields.includes(name));
   if (!waits) return { ...next, pending: undefined };
   // Pending settings stay pending, because the start checks them again.

@@ -48,6 +48,8 @@ export interface ChangeVmInput extends Request {
   readonly purge?: boolean | undefined;
   /** For resume: only if the VM is suspended. Default false. */
   readonly fromDisk?: boolean | undefined;
+  /** Checks the stored VM. If it returns false, the request fails with VM_STATE_CONFLICT. */
+  readonly onlyIf?: (current: VmIntent) => boolean;
 }
 
 export interface UpdateVmInput extends Request, VmChanges, Pick<VmIntent, "secretReferences"> {
@@ -126,6 +128,8 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
   async function changeVm(kind: ChangeKind, input: ChangeVmInput, signal?: AbortSignal): Promise<Vm> {
     const accept = (current: VmIntent, next: VmIntent): VmIntent => {
       const vm = viewOf(current);
+      if (input.onlyIf?.(current) === false)
+        throw new BlixardError("VM_STATE_CONFLICT", `VM ${current.name} has changed`);
       checkOperation(kind, vm, input.fromDisk);
       return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
     };

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { type ApiServicesOptions, createApiServices } from "#api/api-services.ts";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { createVmAdmission } from "#control/vm/vm-admission.ts";
+import { createLifetimeReconciler } from "#control/vm/lifetime-reconciler.ts";
 import { createNodeAdmission } from "#control/cluster/node-admission.ts";
 import { createControlLoop } from "#control/loop/control-loop.ts";
 import type { Reconciler } from "#control/loop/reconciler.ts";
@@ -307,6 +308,12 @@ function startControl(
   const { clock, random, telemetry, config, identity, instanceId, runDirectory } = environment;
   const { nodeId } = identity;
   const member = { cache, maintenance, nodeId, peers, directory: join(runDirectory, "store") };
+  const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
+  const admission = createVmAdmission({
+    ...{ cache, clock, telemetry, newOperationId: randomUUID },
+    vms: createVmRepository(store, createVmWriter({ store, cache, clock, withinQuota })),
+    images: createImageRepository(store),
+  });
   const loop = createControlLoop({
     cache,
     clock,
@@ -314,6 +321,7 @@ function startControl(
     reconcilers: [
       ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode: config.node.maxVms }),
       backups,
+      createLifetimeReconciler({ admission, clock, logger: telemetry.logger }),
       ...(consensus === undefined
         ? []
         : [

@@ -249,6 +249,18 @@ export const vmAdopted = {
   },
 } as const;
 
+/** The leader deletes a VM, because its lifetime is over. */
+export const vmExpired = {
+  name: "blixard.vm.expired",
+  severity: "info",
+  brief: "The leader deletes a VM, because its lifetime is over.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
 /** A call to the store failed with an exception. */
 export const dbClientOperationException = {
   name: "db.client.operation.exception",

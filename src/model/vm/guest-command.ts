@@ -15,9 +15,6 @@ const encoder = new TextEncoder();
 
 export function checkGuestCommand(words: readonly string[], environment: Readonly<Record<string, string>>): void {
   const variables = Object.entries(environment);
-  if (words.length === 0 || words[0] === "") {
-    throw invalid("command.arguments", "there is no command to run", "Name a program.");
-  }
   if (
     variables.length > MAXIMUM_VARIABLES ||
     variables.some(([name, value]) => !VARIABLE.test(name) || value.includes("\0"))

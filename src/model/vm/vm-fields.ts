@@ -292,6 +292,15 @@ export const vmFields = {
     change: "at-once",
     summary: "Keep the VM off nodes that run VMs with this label, for example app=web",
   }),
+  lifetimeMs: durationField({
+    title: "Lifetime",
+    change: "at-once",
+    summary:
+      "Time after its creation at which the cluster deletes the VM with its disks, in any state, unless it is protected",
+    otherwise: "it is kept",
+    minimum: 1000,
+    maximum: 3650 * 86_400_000,
+  }),
   bootTimeoutMs: durationField({
     title: "Boot timeout",
     change: "next-start",

@@ -124,3 +124,15 @@ groups:
       - ref: blixard.node.id
       - ref: blixard.vm.instance_id
       - ref: process.pid
+
+  - id: event.blixard.vm.expired
+    type: event
+    name: blixard.vm.expired
+    stability: development
+    brief: The leader deletes a VM, because its lifetime is over.
+    annotations:
+      blixard: { severity: info }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name

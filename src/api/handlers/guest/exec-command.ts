@@ -27,7 +27,6 @@ import {
 import type { GuestCommand, GuestProcess } from "#runtime/guest-channel.ts";
 import { limitData, outOfOrder, readStart } from "./guest-requests.ts";
 
-const LOGIN_SHELL = ["sh", "-c", 'exec "${SHELL:-sh}" -l'];
 /** Hosts and guests run Linux, so their numbers are the same. */
 const signalNumbers: ReadonlyMap<string, number> = new Map(Object.entries(constants.signals));
 
@@ -60,7 +59,11 @@ export async function* execCommand(
 }
 
 function parseCommand({ command = create(CommandSchema), terminal }: ExecStart): GuestCommand {
-  const argv = command.arguments.length === 0 && terminal !== undefined ? LOGIN_SHELL : command.arguments;
+  const argv = command.arguments;
+  // With a terminal and without a command, the guest runs the user's shell.
+  if (argv[0] === "" || (argv.length === 0 && terminal === undefined)) {
+    throw invalid("command.arguments", "there is no command to run", "Name a program.");
+  }
   checkGuestCommand(argv, command.environment);
   return {
     argv,

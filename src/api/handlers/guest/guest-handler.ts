@@ -7,8 +7,10 @@ import type { ServiceImpl } from "@connectrpc/connect";
 import type { Guests } from "#agent/machines.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
 import {
+  type CommandExit,
   type ExecRequest,
   ExecRequestSchema,
   type ExecResponse,
@@ -102,37 +104,20 @@ async function* requestsOf({ vm, project, command, stdin }: RunCommandRequest): 
 }
 
 async function collectOutput(responses: AsyncIterable<ExecResponse>) {
-  const outputs = { stdout: new LimitedOutput(), stderr: new LimitedOutput() };
+  const outputs = {
+    stdout: new LimitedBuffer(MAXIMUM_GUEST_DATA_BYTES),
+    stderr: new LimitedBuffer(MAXIMUM_GUEST_DATA_BYTES),
+  };
+  let exit: CommandExit | undefined;
   for await (const { event } of responses) {
     if (event.case === "stdout" || event.case === "stderr") outputs[event.case].add(event.value);
-    if (event.case !== "exit") continue;
-    const { stdout, stderr } = outputs;
-    const truncated = stdout.isTruncated || stderr.isTruncated;
-    return { exit: event.value, stdout: stdout.bytes, stderr: stderr.bytes, truncated };
+    // The loop goes on to the end, because a node closes connections on which many calls are cancelled.
+    if (event.case === "exit") exit = event.value;
   }
-  throw new BlixardError("INTERNAL", "the node of the VM did not say how the command has ended");
-}
-
-/** One buffer, because a million pieces of one byte would need a hundred times their size. */
-class LimitedOutput {
-  isTruncated = false;
-  #buffer = Buffer.alloc(0);
-  #length = 0;
-
-  get bytes(): Uint8Array {
-    return this.#buffer.subarray(0, this.#length);
-  }
-
-  add(data: Uint8Array): void {
-    const kept = data.subarray(0, MAXIMUM_GUEST_DATA_BYTES - this.#length);
-    this.isTruncated ||= kept.length < data.length;
-    const length = this.#length + kept.length;
-    if (length > this.#buffer.length) {
-      this.#buffer = Buffer.concat([this.#buffer], Math.min(2 * length, MAXIMUM_GUEST_DATA_BYTES));
-    }
-    this.#buffer.set(kept, this.#length);
-    this.#length = length;
-  }
+  if (exit === undefined)
+    throw new BlixardError("INTERNAL", "the node of the VM did not say how the command has ended");
+  const { stdout, stderr } = outputs;
+  return { exit, stdout: stdout.bytes, stderr: stderr.bytes, truncated: stdout.isTruncated || stderr.isTruncated };
 }
 
 async function* prepend<T>(first: T, rest: AsyncIterable<T>): AsyncGenerator<T> {

@@ -6,12 +6,11 @@ import { formatDuration } from "#base/quantity.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import { hasEnded } from "#kinds/backup-view.ts";
 import { jobStateText, jobText } from "#view/backup-texts.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
+import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { InterruptedError, WaitTimeoutError } from "../../failure.ts";
 import { createProgress } from "../../output/progress.ts";
 import { printable } from "../../output/text.ts";
-import { isPassing } from "../../vm/wait-for-vm.ts";
 
 export interface JobWait {
   readonly wait: boolean;

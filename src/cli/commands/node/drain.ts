@@ -12,14 +12,13 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { obstacleText } from "#view/node-texts.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
+import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
 import { defineCommand, flag, option } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { WaitTimeoutError } from "../../failure.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
 import { durationMs } from "../../values.ts";
-import { isPassing } from "../../vm/wait-for-vm.ts";
 import { nodeArgument } from "./node-argument.ts";
 import { switchOffLines } from "./node-view.ts";
 

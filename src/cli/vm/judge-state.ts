@@ -1,0 +1,80 @@
+/** Decides whether a VM has reached the state that was asked for, or has failed to. Pure. */
+import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { SUSPENDED, type VmExitCause } from "#model/vm/vm.ts";
+import { timestampMs } from "#view/time.ts";
+
+export type Verdict =
+  | { readonly kind: "reached" }
+  | { readonly kind: "waiting"; readonly detail: string }
+  | { readonly kind: "failed"; readonly error: BlixardError };
+
+/** The node keeps trying after these exits, but their causes rarely disappear by themselves. */
+const LASTING_FAILURES: ReadonlySet<string> = new Set<VmExitCause>([
+  "start_failed",
+  "reboot_loop",
+  "program_failed",
+  "out_of_memory",
+]);
+
+/** @param asked the VM in the response of the call */
+export function judgeState(goal: keyof typeof GOAL_STATES | "deleted", vm: Vm, asked: Vm): Verdict {
+  const { generation } = asked;
+  const { status } = vm;
+  const state = status?.state ?? VmState.UNSPECIFIED;
+  const detail = status?.message || status?.reason || "";
+  if (goal === "deleted") return { kind: "waiting", detail };
+  if (vm.generation > generation && vm.desiredState !== DESIRED_STATES[goal]) {
+    return failed(`another request changed ${vm.name}`, "VM_STATE_CONFLICT", vm.name);
+  }
+  if (status === undefined || status.observedGeneration < generation) return { kind: "waiting", detail };
+  // During a restart, a VM is stopped for a moment, which is not a failure.
+  const restartPending =
+    goal === "restarted" && status.observedRestartGeneration <= (asked.status?.observedRestartGeneration ?? 0n);
+  if (restartPending) return { kind: "waiting", detail };
+  if (goal === "suspended" && state === VmState.STOPPED && status.reason !== SUSPENDED) {
+    return failed(`${vm.name} stopped before its memory was saved`, "VM_FAILED", vm.name);
+  }
+  if (state === GOAL_STATES[goal]) return { kind: "reached" };
+  // A failed VM with a scheduled restart has not finally failed.
+  if (state === VmState.FAILED && status.nextRestartTime === undefined) {
+    return failed(`${vm.name} failed${detail === "" ? "" : `: ${detail}`}`, "VM_FAILED", vm.name);
+  }
+  const exitTimeMs = timestampMs(status.lastExit?.time);
+  const askedTimeMs = timestampMs(asked.operations[0]?.time ?? asked.createTime) ?? 0;
+  const hasEnded = GOAL_STATES[goal] === VmState.RUNNING && exitTimeMs !== undefined && exitTimeMs >= askedTimeMs;
+  const cause = hasEnded ? status.lastExit?.cause : undefined;
+  const why = detail === "" ? "" : `: ${detail}`;
+  // A short job may end before it counts as running.
+  if (cause === "completed") return { kind: "reached" };
+  if (cause !== undefined && LASTING_FAILURES.has(cause) && status.nextRestartTime !== undefined) {
+    return failed(`${vm.name} cannot be started${why}`, "VM_FAILED", vm.name);
+  }
+  if (hasEnded && state === VmState.STOPPED) {
+    return failed(`${vm.name} stopped before it was ready${why}`, "VM_FAILED", vm.name);
+  }
+  return { kind: "waiting", detail };
+}
+
+export const GOAL_STATES = {
+  running: VmState.RUNNING,
+  restarted: VmState.RUNNING,
+  stopped: VmState.STOPPED,
+  paused: VmState.PAUSED,
+  suspended: VmState.STOPPED,
+} as const;
+const DESIRED_STATES = {
+  running: DesiredVmState.RUNNING,
+  restarted: DesiredVmState.RUNNING,
+  stopped: DesiredVmState.STOPPED,
+  paused: DesiredVmState.PAUSED,
+  suspended: DesiredVmState.STOPPED,
+} as const;
+
+export function failed(message: string, code: "VM_FAILED" | "VM_STATE_CONFLICT", name: string): Verdict {
+  const hint =
+    code === "VM_FAILED"
+      ? `See \`blixard vm get ${name}\` for details, and \`blixard vm logs ${name}\` for the output of the guest.`
+      : `\`blixard vm get ${name}\` shows the latest request.`;
+  return { kind: "failed", error: new BlixardError(code, message, { hint }) };
+}

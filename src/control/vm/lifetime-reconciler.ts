@@ -1,0 +1,66 @@
+/**
+ * Deletes VMs whose lifetime is over. It asks like a user, so the same rules apply. It needs no term: the transaction
+ * holds only if the VM's record is unchanged, and that record decides, not the cache.
+ */
+import type { Clock } from "#base/clock.ts";
+import { forEachConcurrently } from "#base/concurrency.ts";
+import { BlixardError } from "#base/errors.ts";
+import { formatDuration } from "#base/quantity.ts";
+import { flatMapInTurns } from "#base/turns.ts";
+import { vmExpired } from "#gen/telemetry/events.ts";
+import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { expireTimeOf, LIFETIME_CALLER } from "#model/vm/vm-lifetime.ts";
+import type { Logger } from "#telemetry/port.ts";
+import { outcomeOf, type Reconciler } from "../loop/reconciler.ts";
+import type { VmAdmission } from "./vm-admission.ts";
+
+export interface LifetimeReconcilerOptions {
+  readonly admission: Pick<VmAdmission, "changeVm">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const CONCURRENT_DELETIONS = 16;
+/** Each look reads all VMs. The longest pause also limits the effect of a clock that was set. */
+const PAUSE = { minimumMs: 1000, maximumMs: 15_000 };
+
+export function createLifetimeReconciler({ admission, clock, logger }: LifetimeReconcilerOptions): Reconciler {
+  let nextTimeMs = Infinity;
+  const isOver = (intent: VmIntent): boolean => (expireTimeOf(intent) ?? Infinity) <= clock.now();
+
+  /** False if the VM has changed meanwhile. */
+  async function expire({ id, name, project, spec }: VmIntent, signal: AbortSignal): Promise<boolean> {
+    try {
+      await admission.changeVm("delete", { vm: id, project, caller: LIFETIME_CALLER, onlyIf: isOver }, signal);
+    } catch (error) {
+      if (error instanceof BlixardError && error.fault === "user") return false;
+      throw error;
+    }
+    const message = `VM ${name} is deleted, because its lifetime of ${formatDuration(spec.lifetimeMs)} is over`;
+    logger.event(vmExpired, message, vmAttributes({ vmId: id, vmName: name, project }));
+    return true;
+  }
+
+  return {
+    name: "lifetime",
+    async reconcile({ term, view, vmIds, turns }) {
+      if (vmIds === undefined) nextTimeMs = Infinity;
+      const due = await flatMapInTurns([...(vmIds ?? view().intents.keys())], turns, (vmId) => {
+        const intent = view().intents.get(vmId)?.value;
+        const timeMs = intent && expireTimeOf(intent);
+        if (intent === undefined || timeMs === undefined) return [];
+        if (timeMs <= clock.now()) return intent;
+        nextTimeMs = Math.min(nextTimeMs, timeMs);
+        return [];
+      });
+      let expired = 0;
+      await forEachConcurrently(due, CONCURRENT_DELETIONS, async (intent) => {
+        if (await expire(intent, term.signal)) expired++;
+      });
+      // Admission has waited for the cache.
+      return outcomeOf(undefined, { expired });
+    },
+    lookAgainAfterMs: () => Math.min(Math.max(nextTimeMs - clock.now(), PAUSE.minimumMs), PAUSE.maximumMs),
+  };
+}

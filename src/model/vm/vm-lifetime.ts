@@ -1,0 +1,25 @@
+/** When the cluster deletes a VM by itself. */
+import { formatDuration } from "#base/quantity.ts";
+import { invalid } from "../names.ts";
+import { isBeingDeleted } from "./vm-intent.ts";
+import type { VmIntent } from "./vm.ts";
+
+/** The caller of such a deletion, in the VM's history. */
+export const LIFETIME_CALLER = "the end of its lifetime";
+
+/** Unix time in ms. Undefined: it has no lifetime, is protected, or is being deleted. */
+export function expireTimeOf(intent: VmIntent): number | undefined {
+  const { lifetimeMs, protect } = intent.spec;
+  return lifetimeMs === 0 || protect === true || isBeingDeleted(intent) ? undefined : intent.createTimeMs + lifetimeMs;
+}
+
+/** A user who means "from now on" must not lose the VM at once. @throws BlixardError INVALID_ARGUMENT */
+export function refusePastLifetime({ name, spec, createTimeMs }: VmIntent, lifetimeMs: number, nowMs: number): void {
+  if (lifetimeMs === 0 || lifetimeMs === spec.lifetimeMs || createTimeMs + lifetimeMs > nowMs) return;
+  const age = formatDuration(Math.ceil((nowMs - createTimeMs) / 1000) * 1000);
+  throw invalid(
+    "spec.lifetime",
+    `a lifetime counts from the creation, and ${name} was created ${age} ago`,
+    `Use more than ${age}, or delete the VM.`,
+  );
+}

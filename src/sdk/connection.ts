@@ -1,0 +1,158 @@
+/**
+ * The client's connections, by gRPC. A program may run for weeks, so after a broken call, the next one finds the node
+ * again: it may have restarted, or another server may answer.
+ */
+import { connect, type Socket } from "node:net";
+import { setTimeout as delay } from "node:timers/promises";
+import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
+import type { Transport } from "@connectrpc/connect";
+import { BlixardError } from "#base/errors.ts";
+import { backoffMs, unlessAborted } from "#base/waiting.ts";
+import { connectToCluster } from "#cli/client/cluster-socket.ts";
+import { findNode } from "#cli/client/find-node.ts";
+import { type CallPool, createCallPool } from "#peer/call-pool.ts";
+import { fillProject } from "#view/project-field.ts";
+import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
+import { traceHeaders } from "./caller-trace.ts";
+import type { CallOptions, ConnectOptions } from "./types.ts";
+
+export interface Connection {
+  /** The caller must end it. */
+  begin(options: CallOptions): Promise<Call>;
+  /** Runs `work` as one call. @throws BlixardError; the signal's reason */
+  once<T>(options: CallOptions, work: (call: Call) => Promise<T>): Promise<T>;
+  /** The same for work that can be repeated, while a node restarts or the servers choose a leader. */
+  repeating<T>(options: CallOptions, work: (call: Call) => Promise<T>): Promise<T>;
+  close(): void;
+}
+
+export interface VmConnection {
+  readonly connection: Connection;
+  /** Its ID. */
+  readonly vm: string;
+}
+
+export interface Call {
+  readonly transport: Transport;
+  /** For Connect. The signal is aborted when the call has ended. */
+  readonly options: { readonly signal: AbortSignal; readonly headers: Record<string, string> };
+  /** What to throw for an error of this call. */
+  explain(error: unknown): unknown;
+  end(): void;
+}
+
+interface Route {
+  readonly baseUrl: string;
+  readonly pool: CallPool;
+}
+
+/** Less than a node allows, so that no call begins on a connection that is just being closed. */
+const IDLE_TIMEOUT_MS = 60_000;
+const MAXIMUM_MESSAGE_BYTES = 64 * 2 ** 20;
+const WINDOW_BYTES = 2 ** 20;
+const MAXIMUM_ATTEMPTS = 7;
+const RETRY = { initialMs: 200, maximumMs: 5000 };
+
+export async function openConnection(settings: ConnectOptions): Promise<Connection> {
+  const { endpoint, dataDir, tokenFile, context, project } = settings;
+  // Fixed now, so that a later `blixard context use` or `chdir` does not lead the program to another cluster.
+  const host = { environment: { ...process.env }, workingDirectory: process.cwd() };
+  const first = await findNode({ endpoint, dataDir, tokenFile, context, project }, host);
+  const closed = new AbortController();
+  const calls = new Set<AbortController>();
+  let route: Promise<Route> | undefined;
+
+  async function findRoute(): Promise<Route> {
+    if (first.kind === "unix") return routeTo("http://localhost", () => connect(first.path));
+    if (first.kind === "tcp") {
+      const { hostname, port } = new URL(first.url);
+      const open = (): Socket =>
+        connect({ host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || 80), noDelay: true });
+      return routeTo(first.url, open);
+    }
+    // The CLI may have renewed the certificate, or learned of other servers.
+    const now = await findNode({ endpoint, dataDir, tokenFile, context: first.context }, host);
+    const cluster = now.kind === "cluster" && now.clusterId === first.clusterId ? now : first;
+    const { baseUrl, socket, open } = await connectToCluster(cluster, Date.now, closed.signal);
+    socket.destroy();
+    return routeTo(baseUrl, () => open("h2").setNoDelay());
+  }
+
+  async function begin({ signal, traceparent = settings.traceparent }: CallOptions): Promise<Call> {
+    const headers = traceHeaders(traceparent, host.environment);
+    if (first.kind === "tcp" && first.token !== undefined) headers["authorization"] = `Bearer ${first.token.reveal()}`;
+    const used = (route ??= findRoute());
+    const forget = (): void => void (route === used && (route = undefined));
+    used.catch(forget);
+    const { baseUrl, pool } = await unlessAborted(used, signal);
+    for (const each of [signal, closed.signal]) each?.throwIfAborted();
+    const ended = new AbortController();
+    const end = (): void => ended.abort();
+    calls.add(ended);
+    signal?.addEventListener("abort", end);
+    ended.signal.addEventListener("abort", () => {
+      calls.delete(ended);
+      signal?.removeEventListener("abort", end);
+    });
+    function explain(error: unknown): unknown {
+      const cause = [signal, closed.signal].find((each) => each?.aborted);
+      if (cause !== undefined) return cause.reason;
+      if (ended.signal.aborted) return new BlixardError("CANCELLED", "the call was ended");
+      const failure = fromRpcError(error);
+      if (isPassing(failure) || failure.code === "CERTIFICATE_INVALID") forget();
+      return failure;
+    }
+    const transport = createGrpcTransport({
+      baseUrl,
+      sessionManager: pool.take(ended.signal),
+      readMaxBytes: MAXIMUM_MESSAGE_BYTES,
+      // Nodes are usually near, so compression costs more than it saves.
+      acceptCompression: [],
+      interceptors: first.project === undefined ? [] : [fillProject(first.project)],
+    });
+    return { transport, options: { signal: ended.signal, headers }, explain, end };
+  }
+
+  async function once<T>(options: CallOptions, work: (call: Call) => Promise<T>): Promise<T> {
+    const call = await begin(options);
+    try {
+      return await work(call);
+    } catch (error) {
+      throw call.explain(error);
+    } finally {
+      call.end();
+    }
+  }
+
+  return {
+    begin,
+    once,
+    async repeating(options, work) {
+      for (let failures = 0; ; failures++) {
+        try {
+          return await once(options, work);
+        } catch (error) {
+          const mayPass = error instanceof BlixardError && (isPassing(error) || error.code === "STORE_OUTCOME_UNKNOWN");
+          if (!mayPass || failures + 1 === MAXIMUM_ATTEMPTS) throw error;
+          await unlessAborted(delay(backoffMs(failures, RETRY, Math.random)), options.signal);
+        }
+      }
+    },
+    close() {
+      closed.abort(new BlixardError("CANCELLED", "the client was closed", { hint: "Call `connect` again." }));
+      for (const call of calls) call.abort();
+      void route?.then(
+        ({ pool }) => pool.close(),
+        () => undefined,
+      );
+    },
+  };
+}
+
+function routeTo(baseUrl: string, createConnection: () => Socket): Route {
+  const http2 = { createConnection, settings: { initialWindowSize: WINDOW_BYTES } };
+  const pool = createCallPool(
+    () => new Http2SessionManager(baseUrl, { idleConnectionTimeoutMs: IDLE_TIMEOUT_MS }, http2),
+  );
+  return { baseUrl, pool };
+}

@@ -1,0 +1,22 @@
+/**
+ * The client for programs: `import { connect } from "blixard"`. `types.ts` describes it.
+ *
+ * It runs inside other people's programs, on Node.js 20 and later. So this folder, and all that it imports, uses no newer
+ * library functions, changes nothing global, and writes to no stream. test/e2e/sdk.test.ts runs it on the machine's own version.
+ */
+import { BlixardError as ErrorClass } from "#base/errors.ts";
+import { openConnection } from "./connection.ts";
+import { createSandbox, getVm } from "./sandbox.ts";
+import type { Exports } from "./types.ts";
+
+export const BlixardError: Exports["BlixardError"] = ErrorClass;
+
+export const connect: Exports["connect"] = async (options = {}) => {
+  const connection = await openConnection(options);
+  return {
+    createSandbox: (settings) => createSandbox(connection, settings),
+    getVm: (vm, call = {}) => getVm(connection, vm, call),
+    close: () => connection.close(),
+    [Symbol.asyncDispose]: async () => connection.close(),
+  };
+};

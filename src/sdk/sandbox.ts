@@ -1,0 +1,115 @@
+/** Creates, finds and deletes the client's VMs. */
+import { randomBytes, randomUUID } from "node:crypto";
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { createClient } from "@connectrpc/connect";
+import { BlixardError } from "#base/errors.ts";
+import { formatDuration } from "#base/quantity.ts";
+import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
+import { judgeState } from "#cli/vm/judge-state.ts";
+import { type Vm as VmMessage, VmService, type VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { runCommand, startCommand } from "./commands.ts";
+import type { Connection } from "./connection.ts";
+import { listFiles, makeDirectory, readFile, writeFile } from "./files.ts";
+import type { CallOptions, Sandbox, SandboxOptions, Vm } from "./types.ts";
+
+const DEFAULT_LIFETIME_MS = 3_600_000;
+const DEFAULT_TIMEOUT_MS = 600_000;
+const UNARY_TIMEOUT_MS = 30_000;
+
+export async function createSandbox(connection: Connection, options: SandboxOptions): Promise<Sandbox> {
+  const { name = `sandbox-${randomBytes(6).toString("hex")}`, template = "", traceparent } = options;
+  const request = { name, template, spec: specOf(options), operationId: randomUUID() };
+  options.signal?.throwIfAborted();
+  // Without the signal: an aborted request may still create the VM, and nobody would delete it.
+  const created = await connection.repeating({ traceparent }, async (call) =>
+    vmOf(
+      await createClient(VmService, call.transport).createVm(request, { ...call.options, timeoutMs: UNARY_TIMEOUT_MS }),
+    ),
+  );
+  const vm = toVm(connection, created);
+  try {
+    await waitUntilRunning(connection, created, options);
+  } catch (error) {
+    // If this fails too, its lifetime remains.
+    await vm.delete({ traceparent }).catch(() => undefined);
+    throw error;
+  }
+  return { ...vm, [Symbol.asyncDispose]: () => vm.delete({ traceparent }) };
+}
+
+export async function getVm(connection: Connection, vm: string, options: CallOptions): Promise<Vm> {
+  const response = await connection.repeating(options, (call) =>
+    createClient(VmService, call.transport).getVm({ vm }, { ...call.options, timeoutMs: UNARY_TIMEOUT_MS }),
+  );
+  return toVm(connection, vmOf(response));
+}
+
+function specOf(options: SandboxOptions): MessageInitShape<typeof VmSpecSchema> {
+  const { image = "", vcpus = 0, memoryBytes = 0, labels, network, lifetimeMs = DEFAULT_LIFETIME_MS } = options;
+  return {
+    image,
+    vcpus,
+    memoryBytes: BigInt(memoryBytes),
+    labels: { ...labels },
+    ...(image !== "" && { guestAgent: true }),
+    ...(lifetimeMs !== Infinity && { lifetime: durationFromMs(lifetimeMs) }),
+    ...(network === "egress" && { network: { kind: { case: "user", value: { egress: true } } } }),
+    ...(typeof network === "object" && { network: { kind: { case: "private", value: { network: network.private } } } }),
+  };
+}
+
+async function waitUntilRunning(connection: Connection, asked: VmMessage, options: SandboxOptions): Promise<void> {
+  const { timeoutMs = DEFAULT_TIMEOUT_MS, traceparent } = options;
+  // Not Connect's timeout, whose timer would outlive a watch that is left, and keep the program alive.
+  const late = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs), MAXIMUM_TIMER_MS));
+  const signal = options.signal === undefined ? late : AbortSignal.any([late, options.signal]);
+  const hint = "The sandbox was deleted. To look into it, create one with `blixard vm create --wait`.";
+  let detail = "";
+  try {
+    await connection.repeating({ signal, traceparent }, async (call) => {
+      for await (const { event } of createClient(VmService, call.transport).watchVms({ vm: asked.id }, call.options)) {
+        if (event.case !== "changed") continue;
+        const verdict = judgeState("running", event.value, asked);
+        if (verdict.kind === "reached") return;
+        if (verdict.kind === "failed") throw new BlixardError(verdict.error.code, verdict.error.message, { hint });
+        ({ detail } = verdict);
+      }
+      throw new BlixardError("VM_NOT_FOUND", `${asked.name} was deleted before it was ready`);
+    });
+  } catch (error) {
+    if (!late.aborted) throw error;
+    const message = `${asked.name} was not ready within ${formatDuration(timeoutMs)}${detail && `: ${detail}`}`;
+    throw new BlixardError("DEADLINE_EXCEEDED", message, { hint });
+  }
+}
+
+function toVm(connection: Connection, { id, name }: VmMessage): Vm {
+  const target = { connection, vm: id };
+  return {
+    id,
+    name,
+    run: (command, options = {}) => runCommand(target, command, options),
+    start: (command, options = {}) => startCommand(target, command, options),
+    readFile: (path, options = {}) => readFile(target, path, options),
+    readTextFile: async (path, options = {}) => (await readFile(target, path, options)).toString(),
+    writeFile: (path, content, options = {}) => writeFile(target, path, content, options),
+    makeDirectory: (path, options = {}) => makeDirectory(target, path, options),
+    listFiles: (path, options = {}) => listFiles(target, path, options),
+    async delete(options = {}) {
+      const request = { vm: id, force: true, purge: true, operationId: randomUUID() };
+      try {
+        await connection.repeating(options, (call) =>
+          createClient(VmService, call.transport).deleteVm(request, { ...call.options, timeoutMs: UNARY_TIMEOUT_MS }),
+        );
+      } catch (error) {
+        if (!(error instanceof BlixardError) || error.code !== "VM_NOT_FOUND") throw error;
+      }
+    },
+  };
+}
+
+function vmOf({ vm }: { readonly vm?: VmMessage | undefined }): VmMessage {
+  if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
+  return vm;
+}

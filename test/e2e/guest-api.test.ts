@@ -1,0 +1,117 @@
+/** Commands, files and usage with a real guest. guest-calls.test.ts has the ways between nodes. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { mkdir, readFile, readlink, symlink, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { promisify } from "node:util";
+import { connect } from "#sdk/main.ts";
+import type { Blixard, Vm } from "#sdk/types.ts";
+import { importDemoImage } from "#test/support/demo-image.ts";
+import { TestNode } from "#test/support/test-node.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+let node: TestNode;
+let blixard: Blixard;
+let vm: Vm;
+
+before(async () => {
+  node = await TestNode.start();
+  await importDemoImage(node);
+  await node.json([
+    "vm",
+    "create",
+    "box",
+    "--image",
+    "demo",
+    "--publish",
+    "0:80",
+    "--disk",
+    "name=data,size=16MiB",
+    "--wait",
+  ]);
+  blixard = await connect({ dataDir: node.dataDirectory });
+  vm = await blixard.getVm("box");
+});
+
+after(async () => {
+  blixard.close();
+  await node[Symbol.asyncDispose]();
+});
+
+const untilEnded = (program: string) =>
+  waitFor(`the end of ${program}`, async () => (await vm.run(["pidof", program])).exitCode === 1);
+
+test("vm exec ends like a program of this machine when nobody reads its output, and so does its command", async () => {
+  const launcher = join(import.meta.dirname, "../../bin/blixard");
+  const script = '"$0" --data-dir "$1" vm exec box -- yes | head -1; echo "${PIPESTATUS[0]}"';
+  const { stdout, stderr } = await promisify(execFile)("bash", ["-c", script, launcher, node.dataDirectory]);
+  assert.deepEqual([stdout, stderr], ["y\n141\n", ""]);
+  await untilEnded("yes");
+});
+
+test("a command that is left or too late ends with all that it has started", async () => {
+  {
+    await using command = await vm.start("setsid tail -f /dev/null & echo started; wait");
+    for await (const { data } of command.output) if (data.length > 0) break;
+  }
+  await untilEnded("tail");
+  await assert.rejects(vm.run("tail -f /dev/null", { timeoutMs: 500 }), { code: "DEADLINE_EXCEEDED" });
+  await untilEnded("tail");
+});
+
+test("64 commands run at once, each with its own input and output, beside one whose output nobody reads", async () => {
+  await using _flood = await vm.start(["cat", "/dev/zero"]);
+  const commands = await Promise.all(Array.from({ length: 64 }, () => vm.start(["cat"])));
+  const outputs = commands.map(async (command, index) => {
+    await command.write(`from ${index}`);
+    command.closeStdin();
+    return Buffer.concat(await Array.fromAsync(command.output, ({ data }) => data)).toString();
+  });
+  assert.deepEqual(
+    await Promise.all(outputs),
+    commands.map((_, index) => `from ${index}`),
+  );
+});
+
+test("a terminal has its size, and gets a new one", async () => {
+  await using shell = await vm.start("stty size; read line; stty size", { terminal: { columns: 90, rows: 30 } });
+  let text = "";
+  for await (const { data } of shell.output) {
+    text += Buffer.from(data).toString();
+    if (text !== "30 90\r\n") continue;
+    shell.resize({ columns: 120, rows: 40 });
+    await shell.write("\n");
+  }
+  assert.match(text, /^30 90\s+40 120\s+$/);
+});
+
+test("vm cp copies a folder in and out", async () => {
+  const [site, back, content] = [join(node.directory, "site"), join(node.directory, "back"), randomBytes(3_000_000)];
+  await mkdir(join(site, "deep"), { recursive: true });
+  await writeFile(join(site, "deep", "data"), content);
+  await symlink("deep/data", join(site, "link"));
+  for (const paths of [
+    [site, "box:/tmp"],
+    ["box:/tmp/site", back],
+    ["box:/tmp/site/link", `${back}.file`],
+  ]) {
+    assert.deepEqual(await node.cli(["vm", "cp", ...paths]), { exitCode: 0, stdout: "", stderr: "" });
+  }
+  assert.equal(await readlink(join(back, "link")), "deep/data");
+  for (const path of [join(back, "link"), `${back}.file`]) assert.ok(content.equals(await readFile(path)));
+});
+
+test("its load, disk latency, network bytes and waits are on the metrics page and in vm get", async () => {
+  await vm.run("dd if=/dev/zero of=/dev/vda bs=64k count=16 conv=fsync");
+  const { metrics } = await node.endpoints();
+  const names = ["cpu_wait_time", "cpu_load_1m", "disk_operation_time"];
+  await waitFor("the metrics", async () => {
+    const page = await (await fetch(metrics)).text();
+    return names.every((name) => new RegExp(`^blixard_vm_${name}.*"box".*\\} [\\d.e-]+`, "m").test(page));
+  });
+  const { stdout } = await node.cli(["vm", "get", "box"]);
+  assert.match(stdout, /^CPU in use +[\d.]+% of one CPU, [\d.]+% waiting, load [\d.]+$/m);
+  assert.match(stdout, /^Memory in use +[\d.]+ MiB on the host, [\d.]+ MiB in the guest$/m);
+});
