@@ -1,7 +1,7 @@
 /** Backups of a real guest that writes all the time, and a new VM from them. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { readdir, readFile, writeFile } from "node:fs/promises";
+import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { createArchive } from "#backup/worker-archive.ts";
@@ -57,7 +57,7 @@ function read(runtime: Runtime, { vmId, image }: LaunchRequest, backupId: string
 const numberOn = (disk: Buffer): number => Number(disk.toString("latin1", 0, 8));
 
 describe("a backup", () => {
-  it("has all disks at one moment although the guest writes, and becomes another VM", async () => {
+  it("has all disks at one moment although the guest writes, has frozen file systems, and becomes another VM", async () => {
     const { request, target, runtime, partOf } = await prepare();
     const { vmId } = request;
     const machine = await boot(runtime, request);
@@ -100,7 +100,7 @@ describe("a backup", () => {
     }
     const { summary, number } = await backUp("second");
     assert.equal(summary.readBytes, 4 * MEBIBYTE, "only the changed chunk of each disk is read");
-    await using _left = await read(runtime, request, "left");
+    await using left = await read(runtime, request, "left");
     await machine.shutdown({ timeoutMs: 0, force: true });
 
     const copy = { ...request, vmId: randomUUID(), vmName: "restored", hasDisks: true };
@@ -128,10 +128,27 @@ describe("a backup", () => {
     await qemuImg("convert", "-f", "qcow2", "-O", "raw", exported, raw);
     assert.ok((await readFile(raw)).equals(await partOf("second", "root")), "an export has the whole disk");
 
-    const output = await runInGuest(runtime, await boot(runtime, copy), "echo; head -c 8 /dev/vdb; echo");
+    const restored = await boot(runtime, copy);
+    const output = await runInGuest(runtime, restored, "echo; head -c 8 /dev/vdb; echo");
     assert.equal(Number(/^(\d{8})\r$/m.exec(output)?.[1]), number);
     assert.match(String(await reading.explain(new Error("closed"))), /gave way to a start/);
     assert.ok(!(await readdir(join(scenes.scene.vmsDir, copy.vmId, "guest"))).includes("backup"));
+
+    // The file is only in the guest's memory until the agent freezes its file system.
+    const format = "busybox mke2fs /dev/vdb && mkdir /data && mount /dev/vdb /data";
+    await runInGuest(runtime, restored, `${format} && echo unsynced-$((6 * 7)) >/data/file`);
+    await using frozen = await read(runtime, copy, "frozen");
+    assert.match(
+      await runInGuest(runtime, restored, "echo later-$((6 * 7)) >/data/file; sync; cat /data/file"),
+      /later-42/,
+    );
+    assert.equal((await backUpReading(archive, target, "frozen", frozen)).guest, "frozen");
+    const fileSystem = await partOf("frozen", "data");
+    assert.deepEqual([fileSystem.includes("unsynced-42"), fileSystem.includes("later-42")], [true, false]);
+
+    await rm(join(scenes.scene.vmsDir, vmId, "guest", "disk-data.qcow2"));
+    await left[Symbol.asyncDispose]();
+    await assert.rejects(read(runtime, request, "incomplete"), { code: "DISK_MISSING" });
     assert.deepEqual(await filesIn(join(scenes.scene.root, "target", "locks")), []);
   });
 });

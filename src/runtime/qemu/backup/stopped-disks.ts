@@ -8,7 +8,7 @@ import type { MaterializedImage } from "#model/image/image.ts";
 import type { VmDescription } from "#model/vm/vm.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { readLastDescription } from "../disks/vm-description.ts";
-import { diskFileName, diskNameOf, exists, OVERLAY_NAME, readVirtualSize } from "../disks/vm-disks.ts";
+import { diskFileName, diskMissing, diskNameOf, exists, OVERLAY_NAME, readVirtualSize } from "../disks/vm-disks.ts";
 import { serveDisks, type ServedDisks } from "./disk-server.ts";
 import type { HeldDisks } from "./held-disks.ts";
 import { copyFirmwareVariables, makeScratchFolder } from "./scratch-space.ts";
@@ -22,9 +22,11 @@ export async function holdStoppedDisks(files: VmFiles, image: MaterializedImage,
   }
   const found = (await readdir(guest)).flatMap((file) => diskNameOf(file) ?? []).toSorted();
   const names = [...found.filter((name) => name === OVERLAY_NAME), ...found.filter((name) => name !== OVERLAY_NAME)];
-  if (image.disk !== undefined && !names.includes(OVERLAY_NAME)) {
-    throw new BlixardError("DISK_MISSING", `the root disk of VM ${description.vmName} is missing`);
-  }
+  // Volumes may have left since the last start.
+  const own = description.spec.disks.filter(({ kind, volume }) => kind === "persistent" && volume === undefined);
+  const expected = [...(image.disk === undefined ? [] : [OVERLAY_NAME]), ...own.map(({ name }) => name)];
+  const missing = expected.find((name) => !names.includes(name));
+  if (missing !== undefined) throw diskMissing(missing, join(guest, diskFileName(missing)));
   const base = names.includes(OVERLAY_NAME) ? await findBase(files, description, image) : undefined;
   await makeScratchFolder(guest);
   await using opening = new AsyncDisposableStack();
