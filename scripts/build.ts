@@ -42,7 +42,10 @@ for (const name of ${JSON.stringify(Object.keys(builtin))})
   },
 };
 
-const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", plugins: [builtinsWhenUsed] };
+/** `ws` tries to load these native additions, and works without them. */
+const external = ["bufferutil", "utf-8-validate"];
+
+const OPTIONS: InputOptions = { cwd: repositoryDir, platform: "node", external, plugins: [builtinsWhenUsed] };
 
 /**
  * Writes the bundle into `outDir`, completely or not at all:

@@ -24,7 +24,7 @@ import { gzipSync } from "node:zlib";
 import { completionScripts } from "#cli/completion/scripts.ts";
 import { version } from "#cli/version.ts";
 import { buildBundle } from "../build.ts";
-import { bundleScript } from "../bundle-pages.ts";
+import { bundleScripts } from "../bundle-pages.ts";
 import { runCommand, tryCommand } from "../setup/run-command.mjs";
 import { renderCopyright } from "./copyright.ts";
 import { renderManualPage } from "./manual-page.ts";
@@ -78,7 +78,10 @@ export async function buildPackage({ outDir, revision = 1, compression = "xz" }:
     cpSync(join(repositoryDir, source), join(tree.path, path), { recursive: true });
   await runCommand(["strip", join(tree.path, HOME, NODE)]);
   const bundle = await buildBundle(join(tree.path, HOME, "dist"));
-  const sources = [...bundle.flatMap((file) => file.sources), ...(await bundleScript()).moduleIds];
+  const sources = [
+    ...bundle.flatMap((file) => file.sources),
+    ...(await bundleScripts()).values().flatMap(({ moduleIds }) => moduleIds),
+  ];
   mkdirSync(join(tree.path, "usr/bin"));
   symlinkSync("../lib/blixard/bin/blixard", join(tree.path, "usr/bin/blixard"));
   put("usr/share/bash-completion/completions/blixard", completionScripts.bash);

@@ -17,9 +17,13 @@ const TIMEOUT_MS = 150_000;
 /** @throws BlixardError NODE_UNREACHABLE; errors of the node */
 export async function diagnosePeer(peers: PeerConnections, node: Node, signal: AbortSignal): Promise<NodeDiagnosis> {
   if (!node.alive || node.apiAddress === undefined) {
-    throw new BlixardError("NODE_UNREACHABLE", `${node.id} does not respond`, {
-      hint: "Run `blixard node doctor` on its machine. The command needs no running node.",
-    });
+    throw new BlixardError(
+      "NODE_UNREACHABLE",
+      `${node.id} ${node.alive ? "has no address for other nodes" : "does not respond"}`,
+      {
+        hint: "Run `blixard node doctor` on its machine. The command needs no running node.",
+      },
+    );
   }
   const client = peers.client(MachineService, node.apiAddress);
   const { hostChecks, telemetryChecks } = await translateRpcErrors(() =>

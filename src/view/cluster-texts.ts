@@ -1,5 +1,5 @@
 /** What people read about the cluster, in the terminal and in the browser. */
-import type { ClusterMember, GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
+import type { ClusterMember, ControlLoop, GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 
 /** A new server that has not reported yet. Undefined if another one is missing, too. */
 export function joiningServer({ members }: GetClusterStatusResponse): ClusterMember | undefined {
@@ -26,4 +26,30 @@ export function toleranceText(status: GetClusterStatusResponse): string {
   if (nodeCount < 3)
     return `no loss: ${nodeCount === 2 ? "two nodes are" : "one node is"} not fault tolerant; three are`;
   return "no loss yet: three servers are needed. Nodes become servers by themselves, unless they are down, cordoned, drained or removed by `blixard cluster remove`";
+}
+
+/** The store elects its own leader, which the table of servers shows. Often, both are the same node. */
+export function leaderText({ leaderNodeId, members }: GetClusterStatusResponse): string {
+  if (leaderNodeId === "") return "none";
+  const storeLeader = members.find(({ leader }) => leader)?.nodeId || leaderNodeId;
+  if (storeLeader === leaderNodeId) return leaderNodeId;
+  return `${leaderNodeId} for VMs and nodes, ${storeLeader} for the store`;
+}
+
+export function changesText(changes: ControlLoop["changes"]): string {
+  const texts = Object.entries(changes).map(([what, count]) => `${count} ${what}`);
+  return texts.length === 0 ? "nothing to do" : texts.join(", ");
+}
+
+/** The members of an external etcd belong to no node. */
+export function memberName({ nodeId, name, memberId }: ClusterMember): string {
+  return nodeId || name || memberId;
+}
+
+export function memberRole({ leader, learner }: ClusterMember): string {
+  return leader ? "leader" : learner ? "learner" : "follower";
+}
+
+export function memberHealth({ healthy, alarms }: ClusterMember): string {
+  return healthy ? "healthy" : ["unhealthy", ...alarms].join(" ");
 }

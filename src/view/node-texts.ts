@@ -1,11 +1,11 @@
 /** What people read about a node, in the terminal and in the browser. */
-import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
+import type { Duration } from "@bufbuild/protobuf/wkt";
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { type Node, NodeState, type SwitchOff, type SwitchOffObstacle } from "#gen/api/blixard/v1/node_pb.ts";
 import { WRONG_CLOCK_MS } from "#model/cluster/node-link.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { enumText } from "./enum-text.ts";
-import { shortDuration } from "./time.ts";
+import { shortDuration, timestampMs } from "./time.ts";
 
 export function isUp({ state }: Node): boolean {
   return state === NodeState.READY;
@@ -45,8 +45,9 @@ export function clockText({ clockOffset }: Node): string {
   return `${offsetMs < 0 ? "-" : "+"}${shortDuration(Math.abs(offsetMs))}`;
 }
 
+/** With fractions: nodes in one LAN are less than a millisecond apart. */
 function milliseconds(duration: Duration | undefined): number {
-  return duration === undefined ? 0 : durationMs(duration);
+  return timestampMs(duration) ?? 0;
 }
 
 export function labelsText({ labels }: Node): string {

@@ -1,7 +1,7 @@
 /** What people read about an object of any kind, in the terminal and in the browser. Pure. */
 import { formatDuration, formatSize } from "#base/quantity.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import type { Kind, ObjectOf, SpecField } from "#kinds/kind.ts";
+import { type Kind, nounOf, type ObjectOf, type SpecField } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
 import { changeText } from "./time.ts";
 
@@ -40,4 +40,9 @@ function fieldText({ spec }: ObjectOf, specField: SpecField): string {
   if (typeof value !== "number") return typeof value === "string" ? value : value.join(" ");
   if (field.kind === "size") return formatSize(value);
   return field.kind === "duration" ? formatDuration(value) : String(value);
+}
+
+/** `Networks` */
+export function kindTitle({ plural }: Kind): string {
+  return `${plural.charAt(0).toUpperCase()}${nounOf(plural).slice(1)}`;
 }

@@ -5,7 +5,9 @@ import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { scrubText } from "./vm-texts.ts";
 import { CANCELLED } from "#model/vm/vm-migration.ts";
 import { joiningServer, toleranceText } from "./cluster-texts.ts";
+import { someNames } from "./counts.ts";
 import { clockText, hasWrongClock, healthOf } from "./node-texts.ts";
+import { nodePath, vmPath } from "./paths.ts";
 import { timestampMs } from "./time.ts";
 import { stateName } from "./vm-texts.ts";
 
@@ -103,13 +105,12 @@ function vmProblems(vms: Iterable<Vm>): readonly Problem[] {
         },
       ];
     const names = group.map(({ name }) => name).toSorted();
-    const others = names.length > SHOWN_NAMES ? ` and ${names.length - SHOWN_NAMES} more` : "";
     return [
       {
         id: `vms/${key}`,
         severity,
         title: `${group.length} VMs ${title.many}`,
-        reason: `${names.slice(0, SHOWN_NAMES).join(", ")}${others}. ${first.name}: ${reason}`,
+        reason: `${someNames(names, SHOWN_NAMES)}. ${first.name}: ${reason}`,
         path: `/vms?state=${stateName(first.status?.state)}`,
         sinceMs,
       },
@@ -146,12 +147,4 @@ function troubleOf({ status, migration, olderDisks, diskCopy }: Vm): Trouble | u
   if (unknown !== undefined)
     return trouble("warning", `has other disks on ${unknown.nodeId}`, "have other disks", unknown.reason);
   return undefined;
-}
-
-export function vmPath(name: string): string {
-  return `/vms/${encodeURIComponent(name)}`;
-}
-
-export function nodePath(id: string): string {
-  return `/nodes/${encodeURIComponent(id)}`;
 }

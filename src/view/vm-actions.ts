@@ -31,7 +31,8 @@ const actions: Readonly<Record<VmActionName, VmAction>> = {
   delete: {
     name: "delete",
     title: "Delete",
-    consequence: "The guest is stopped and its disks are deleted. This cannot be undone.",
+    consequence:
+      "The guest is stopped. Its volumes are detached, and its own persistent disks stay in the trash for a day. Other disks are lost.",
   },
 };
 
@@ -53,4 +54,11 @@ export function vmActions({ status }: Vm): readonly VmAction[] {
     default:
       return [remove];
   }
+}
+
+/** What can be done with some of the VMs, and with which. The others are left as they are. */
+export function actionsOfSeveral(vms: readonly Vm[]): readonly (readonly [VmAction, readonly Vm[]])[] {
+  const targets = new Map(Object.values(actions).map((action): [VmAction, Vm[]] => [action, []]));
+  for (const vm of vms) for (const action of vmActions(vm)) targets.get(action)?.push(vm);
+  return [...targets].filter(([, { length }]) => length > 0);
 }

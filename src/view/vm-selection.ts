@@ -52,9 +52,10 @@ export function formatSelection({ text, state, node, sort, descending, page }: V
 export function selectVms(vms: Iterable<Vm>, selection: VmSelection): readonly Vm[] {
   const { state, node, sort, descending } = selection;
   const text = selection.text.trim().toLowerCase();
+  const wanted = STATE_ORDER.find((known) => stateName(known) === state);
   const selected = [...vms].filter(
     (vm) =>
-      (state === "" || stateName(vm.status?.state) === state) &&
+      (state === "" || (wanted !== undefined && vm.status?.state === wanted)) &&
       (node === "" || vm.status?.nodeId === node) &&
       (text === "" || contains(vm, text)),
   );

@@ -1,16 +1,16 @@
 // The web console in a real browser, with a real node and simulated guests.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { resolve } from "node:path";
 import { after, afterEach, before, test } from "node:test";
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { allKinds } from "#kinds/all-kinds.ts";
+import { freePort } from "#test/support/free-port.ts";
 import { TestNode } from "#test/support/test-node.ts";
+import { objectPath } from "#view/paths.ts";
 import { launchBrowser, openProfile } from "./browser.ts";
+import { collectErrors } from "./page-checks.ts";
+import { runConsole } from "./run-console.ts";
 
-const LAUNCHER = resolve(import.meta.dirname, "../../bin/blixard");
 const TOML = `
 [node]
 id = "node-1"
@@ -24,7 +24,7 @@ bind = "127.0.0.1:0"
 `;
 
 const resources = new AsyncDisposableStack();
-const errors: string[] = [];
+let errors: string[] = [];
 let node: TestNode;
 let browser: Browser;
 let context: BrowserContext;
@@ -37,39 +37,25 @@ before(async () => {
   await node.json(["vm", "create", "web", "--image", "demo", "--publish", "0:80", "--label", "tier=front", "--wait"]);
   await node.json(["vm", "create", "old", "--image", "demo", "--wait"]);
   await node.json(["vm", "create", "giant", "--image", "demo", "--memory", "2TiB"]);
-  const link = await startConsole();
+  const link = await runConsole(node, resources);
   ({ origin } = new URL(link));
   browser = await launchBrowser();
   resources.defer(() => browser.close());
   context = await openProfile(browser);
   page = await context.newPage();
-  page.on("console", (message) => {
-    // Chromium also reports each call that the node refuses, such as one for a VM that is being deleted.
-    const isRefusal = message.location().url.startsWith(`${origin}/api/`);
-    if (message.type() === "error" && !isRefusal) errors.push(message.text());
-  });
-  page.on("pageerror", (error) => errors.push(String(error)));
+  errors = collectErrors(page);
   await page.goto(link);
 });
 after(() => resources.disposeAsync());
 afterEach(() => assert.deepEqual(errors.splice(0), []));
 
-async function startConsole(): Promise<string> {
-  const console = spawn(LAUNCHER, ["ui", "--port", "0", "--data-dir", node.dataDirectory], {
-    stdio: ["ignore", "pipe", "inherit"],
-  });
-  resources.defer(async () => {
-    const ended = once(console, "exit");
-    console.kill("SIGINT");
-    assert.deepEqual(await ended, [0, null]);
-  });
-  const [text] = await once(console.stdout, "data");
-  return /http:\S+/.exec(String(text))?.[0] ?? assert.fail(String(text));
-}
-
 /** Waits until the page shows it. */
 async function see(text: string | RegExp): Promise<void> {
   await page.getByText(text).first().waitFor();
+}
+
+function press(name: string): Promise<void> {
+  return page.getByRole("button", { name, exact: true }).click();
 }
 
 test("the overview begins with problems and their reasons", async () => {
@@ -97,12 +83,12 @@ test("a VM is stopped in the browser, and its trace begins there", async () => {
   await page.getByRole("button", { name: "Stop", exact: true }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Stop", exact: true }).click();
   await page.getByRole("button", { name: "Start", exact: true }).waitFor();
-  await page.getByRole("combobox", { name: "Operation" }).selectOption({ index: 0 });
+  await page.getByRole("main").getByRole("link", { name: "Traces" }).click();
   await see("blixard ui");
   await see("VmService/StopVm");
 });
 
-test("a VM is deleted only after a confirmation", async () => {
+test("a VM is deleted only after a confirmation, and stays in the trash until it is purged", async () => {
   await page.goto(`${origin}/vms/old`);
   const dialog = page.getByRole("dialog");
   await page.getByRole("button", { name: "Delete", exact: true }).click();
@@ -112,6 +98,10 @@ test("a VM is deleted only after a confirmation", async () => {
   await page.getByRole("button", { name: "Delete", exact: true }).click();
   await dialog.getByRole("button", { name: "Delete", exact: true }).click();
   await see("There is no VM old");
+  await page.getByRole("main").getByRole("link", { name: "trash" }).click();
+  await press("Purge old");
+  await dialog.getByRole("button", { name: "Purge" }).click();
+  await see("The trash is empty.");
 });
 
 test("a node is cordoned, and its history says by whom", async () => {
@@ -131,34 +121,103 @@ test("the navigation has no projects while there is only the default one", async
 });
 
 test("every kind has a list and a page for each object, which follow changes", async () => {
-  for (const { name: kind, plural, example } of allKinds) {
-    const [name] = example;
-    await page.goto(`${origin}/${plural}`);
-    await node.json([
-      ...kind.split("-"),
-      "create",
-      ...example.map((word) => word.replace(/^\//, `${node.directory}/`)),
-    ]);
+  for (const kind of allKinds) {
+    const [name] = kind.example;
+    const noun = kind.name.split("-");
+    await page.goto(`${origin}${objectPath(kind)}`);
+    // An example may name a folder.
+    await node.json([...noun, "create", ...kind.example.map((word) => word.replace(/^\//, `${node.directory}/`))]);
     await page.getByRole("row").getByRole("link", { name, exact: true }).click();
     await page.getByRole("heading", { name, level: 1 }).waitFor();
-    await node.json([...kind.split("-"), "update", name, "--label", "team=web"]);
+    await node.json([...noun, "update", name, "--label", "team=web"]);
     await see("team=web");
   }
 });
 
-test("every page fits on a phone", async () => {
-  await page.setViewportSize({ width: 360, height: 740 });
-  const ofKinds = allKinds.flatMap(({ plural, example }) => [`/${plural}`, `/${plural}/${example[0]}`]);
-  for (const path of [...ofKinds, "/", "/vms", "/vms/web", "/vms/giant", "/nodes/node-1", "/nothing/here"]) {
+test("an object is deleted on its page, unless something uses it", async () => {
+  const dialog = page.getByRole("dialog");
+  async function remove(path: string): Promise<void> {
     await page.goto(`${origin}${path}`);
-    await page.getByRole("heading", { level: 1 }).waitFor();
-    const overflow = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
-    assert.ok(Number(overflow) <= 0, `${path} is ${String(overflow)} px too wide`);
+    await press("Delete");
+    await dialog.getByRole("button", { name: "Delete" }).click();
   }
-  for (const link of await page.getByRole("navigation", { name: "Pages", exact: true }).getByRole("link").all()) {
-    const { x = 0, width = 0 } = (await link.boundingBox()) ?? {};
-    assert.ok(x + width <= 360, `the link ${await link.innerText()} is outside the screen`);
+  await remove("/networks/shop");
+  await dialog.getByRole("alert").waitFor();
+  await remove("/services/web");
+  await see("There are no services.");
+});
+
+test("a VM is created with the keyboard alone, and the form shows the same as a command", async () => {
+  await page.goto(`${origin}/images`);
+  await page.getByRole("link", { name: "Create a VM from demo" }).press("Enter");
+  await page.getByLabel("Name", { exact: true }).waitFor();
+  for (const text of ["made", "tier=back", "", "", "2", "1", ""]) {
+    await page.keyboard.press("Tab");
+    await page.keyboard.type(text);
   }
+  await see("Use 64MiB to 4TiB.");
+  await page.keyboard.press("Shift+Tab");
+  await page.keyboard.type("128MiB");
+  await see("blixard vm create made --image demo --vcpus 2 --memory 128MiB --label tier=back");
+  await page.keyboard.press("Enter");
+  await page.getByRole("heading", { name: "made", level: 1 }).waitFor();
+  const { vm } = await node.json<{ vm: { spec: object } }>(["vm", "get", "made"]);
+  assert.partialDeepStrictEqual(vm.spec, { vcpus: 2, memoryBytes: String(128 * 2 ** 20), labels: { tier: "back" } });
+});
+
+test("a running VM and its node have charts", async () => {
+  for (const path of ["/vms/made", "/nodes/node-1"]) {
+    await page.goto(`${origin}${path}`);
+    await page.getByRole("slider", { name: "CPU over time" }).waitFor();
+  }
+});
+
+test("a snapshot is created, found on the page of snapshots, and deleted", async () => {
+  await page.goto(`${origin}/vms/made/storage`);
+  await press("Create a snapshot");
+  await page.getByLabel("Name of the snapshot").fill("first");
+  await page.keyboard.press("Enter");
+  await page.getByRole("rowheader", { name: "first" }).waitFor();
+  await page.getByRole("link", { name: "Snapshots" }).click();
+  await page
+    .getByRole("row", { name: /made first/ })
+    .getByRole("link")
+    .click();
+  await press("Delete first");
+  await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
+  await see("made has no snapshots.");
+});
+
+test("a VM's page leads to its volumes", async () => {
+  await node.json(["volume", "create", "data", "--size", "64MiB"]);
+  await node.json(["vm", "update", "made", "--volume", "data"]);
+  await page.goto(`${origin}/vms/made/storage`);
+  await page
+    .getByRole("row", { name: /data attached 64 MiB/ })
+    .getByRole("link")
+    .click();
+  await page.getByRole("heading", { name: "Settings of the volume" }).waitFor();
+});
+
+test("traces are found by the name of a step", async () => {
+  await page.goto(`${origin}/traces`);
+  await page.getByRole("searchbox").fill("StopVm");
+  await page.getByRole("row").nth(2).waitFor({ state: "detached" });
+  await page.getByRole("link", { name: "VmService/StopVm" }).click();
+  await see("blixard ui");
+});
+
+test("several VMs are changed together, but not one that the filter hides", async () => {
+  await page.goto(`${origin}/vms`);
+  await page.getByLabel("Select all on this page").check();
+  await page.getByRole("searchbox").fill("tier=");
+  await press("Delete 2");
+  await page.getByRole("dialog").getByText("blixard vm delete made web").waitFor();
+  await page.keyboard.press("Escape");
+  await page.getByLabel("Select web").press("Enter");
+  await page.locator("button:focus", { hasText: "Start 1" }).press("Enter");
+  await see("the cluster has accepted 1 of 1 request.");
+  await page.getByRole("button", { name: "Stop 2" }).waitFor();
 });
 
 test("another browser needs another link", async () => {
@@ -184,4 +243,25 @@ test("pages and links stay in the project that the switcher has chosen", async (
   await page.goto(`${origin}/nodes/node-1?project=store`);
   await page.getByRole("link", { name: "default/web" }).click();
   await page.getByRole("heading", { name: "web" }).waitFor();
+});
+
+test("the doctor checks the machine and the telemetry of every node", async () => {
+  await using other = await TestNode.prepare({
+    toml: TOML.replace("node-1", "node-2").replace(":0", `:${await freePort()}`),
+  });
+  await other.startDaemon(["--join", await node.invite()]);
+  await page.goto(`${origin}/doctor`);
+  await press("Run the checks");
+  for (const [name, { dataDirectory }] of [
+    ["node-1", node],
+    ["node-2", other],
+  ] as const) {
+    const result = page.getByRole("region", { name });
+    await result.getByText("All checks").click();
+    await result.getByRole("row", { name: dataDirectory }).first().waitFor();
+    await result
+      .getByRole("row", { name: /cardinality/ })
+      .first()
+      .waitFor();
+  }
 });

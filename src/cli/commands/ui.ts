@@ -6,6 +6,7 @@ import { defineCommand, option } from "../command.ts";
 import { connectionOptions } from "../node-options.ts";
 import { usageError } from "../usage-error.ts";
 import { wholeNumber } from "../values.ts";
+import { withKnownImage } from "./vm/create.ts";
 
 /** The same every time, so that bookmarks work. */
 const DEFAULT_PORT = 7_099;
@@ -24,11 +25,13 @@ export const ui = defineCommand({
   ],
   readOnly: true,
   runsUntilSignal: true,
-  run: async ({ node, io, signal }, _arguments, { port }) => {
-    const [{ startConsoleServer }, { readPages }, { callAsCommand }] = await Promise.all([
+  run: async (context, _arguments, { port }) => {
+    const { node, io, signal } = context;
+    const [{ startConsoleServer }, { readPages }, { callAsCommand }, { readVmForm }] = await Promise.all([
       import("#web/server/console-server.ts"),
       import("../console/read-pages.ts"),
       import("../console/call-as-command.ts"),
+      import("../console/read-vm-form.ts"),
     ]);
     // Fails now if there is no node, or if the user may not call it.
     await (await node.client(ProjectService)).listProjects({ pageSize: 1 }, { signal });
@@ -36,10 +39,11 @@ export const ui = defineCommand({
     const inProject = (link: string): string =>
       project === undefined ? link : link.replace("#", `?${new URLSearchParams({ project }).toString()}#`);
 
-    await using calls = callAsCommand(node, io);
+    await using calls = callAsCommand(context, withKnownImage);
     const options = {
       files: await readPages(),
       node: calls,
+      readVmForm,
       sources: io,
       onSession: (nextLink: string) =>
         void io.stdout.write(`A browser is connected. For another one: ${inProject(nextLink)}\n`),

@@ -2,21 +2,25 @@
 import { type DescMethod, getOption, type Message } from "@bufbuild/protobuf";
 import { type CallOptions, createContextValues } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { type CreateVmRequest, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import type { CalledNode } from "#web/server/forwarded-calls.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import type { NodeConnection } from "../client/node-connection.ts";
 import { traceOfCall } from "../client/trace-of-call.ts";
 import { exitCodeOf, exitCodes } from "../failure.ts";
-import type { CliIo } from "../io.ts";
+import type { CommandContext } from "../context.ts";
 import { CommandTrace } from "../trace/command-trace.ts";
 import { handInSpans } from "../client/hand-in-spans.ts";
 
 /** A method of any client. The console has checked that it exists. */
-type Call<R> = (request: Message, options: CallOptions) => R;
+type Call<R> = (request: Message | AsyncIterable<object>, options: CallOptions) => R;
+
+/** Creates a VM as `vm create` does, which imports the demo image when it is needed. */
+type WithImage = <T>(context: CommandContext, image: string, create: () => Promise<T>) => Promise<T>;
 
 /** Dispose of the result before the connection. */
-export function callAsCommand(node: NodeConnection, io: CliIo): CalledNode & AsyncDisposable {
+export function callAsCommand(context: CommandContext, withImage: WithImage): CalledNode & AsyncDisposable {
+  const { node, io } = context;
   const unsent = new Set<Promise<void>>();
 
   async function methodOf<R>({ parent, localName }: DescMethod): Promise<Call<R>> {
@@ -52,11 +56,20 @@ export function callAsCommand(node: NodeConnection, io: CliIo): CalledNode & Asy
     }
   }
 
+  async function createVm(request: CreateVmRequest, options: CallOptions): Promise<Message> {
+    await using own = request.project === "" ? undefined : node.inProject(request.project);
+    return await withImage({ ...context, node: own ?? node }, request.spec?.image ?? "", () =>
+      change(VmService.method.createVm, request, options),
+    );
+  }
+
   return {
-    unary: async (method, request, options) =>
-      getOption(method, rules).audited
-        ? change(method, request, options)
-        : (await methodOf<Promise<Message>>(method))(request, options),
+    async unary(method, request, given) {
+      const { audited, slow } = getOption(method, rules);
+      const options = slow ? { ...given, timeoutMs: 0 } : given;
+      if (method === VmService.method.createVm) return createVm(request as CreateVmRequest, options);
+      return audited ? change(method, request, options) : (await methodOf<Promise<Message>>(method))(request, options);
+    },
     stream: async function* (method, request, signal) {
       const call = await methodOf<AsyncIterable<Message>>(method);
       yield* call(request, { signal, timeoutMs: 0 });

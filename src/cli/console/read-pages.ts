@@ -8,6 +8,9 @@ const types: Readonly<Record<string, string>> = {
   "index.html": "text/html; charset=utf-8",
   "console.js": "text/javascript; charset=utf-8",
   "console.css": "text/css; charset=utf-8",
+  "terminal.html": "text/html; charset=utf-8",
+  "terminal.js": "text/javascript; charset=utf-8",
+  "terminal.css": "text/css; charset=utf-8",
   "icon.svg": "image/svg+xml",
 };
 

@@ -54,7 +54,7 @@ export const containerCommand = {
 } as const;
 const commandWords: FieldOptions = { options: {}, read: ({ command }) => nonEmpty(command) };
 
-const fieldOptions: readonly (readonly [VmFieldName, FieldOptions])[] = vmFieldEntries.map(([name, field]) => [
+export const fieldOptions: readonly (readonly [VmFieldName, FieldOptions])[] = vmFieldEntries.map(([name, field]) => [
   name,
   field.kind === "network" ? networkOptions : name === "command" ? commandWords : optionsOf(name, field),
 ]);

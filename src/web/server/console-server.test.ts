@@ -28,6 +28,7 @@ before(async () => {
     port: 0,
     files: new Map([["/", page]]),
     node: { unary: (...call) => answer.unary(...call), stream: (...call) => answer.stream(...call) },
+    readVmForm: () => ({ inputs: [], command: "", problems: {} }),
     sources: { now: () => nowMs, randomHex: (bytes) => (++seed).toString(16).padStart(bytes * 2, "0") },
     onSession: (link) => links.push(link),
   });
@@ -94,6 +95,7 @@ describe("the web console", () => {
       [401, {}],
       [401, { headers: { authorization: "Bearer 1" } }],
       [401, { headers: { authorization: "Bearer " } }],
+      [401, { path: "/api/vm-form" }],
       [405, { method: "GET", headers: { authorization } }],
       [405, { method: "PUT", headers: { authorization } }],
       [405, { path: "/", headers: { authorization } }],
@@ -115,6 +117,7 @@ describe("the web console", () => {
       "/api/blixard.v1.ClusterService/SaveSnapshot",
       "/api/blixard.v1.AccessService/CreateUser",
       "/api/blixard.v1.VmService/ConnectVmSsh",
+      "/api/blixard.v1.GuestService/RunCommand",
       "/api/../blixard.v1.NodeService/ListNodes",
     ])
       assert.equal((await send({ path, headers: { authorization } })).status, path.includes("..") ? 405 : 404, path);
@@ -125,7 +128,16 @@ describe("the web console", () => {
       const { headers, status, text } = await send({ method: "GET", path });
       assert.deepEqual([status, text], [200, "<!doctype html>"]);
       assert.match(String(headers["content-security-policy"]), /^default-src 'none'; script-src 'self';/);
+      assert.doesNotMatch(String(headers["content-security-policy"]), /unsafe/);
     }
+  });
+
+  test("serves the terminal only in a sandbox that cannot connect anywhere", async () => {
+    const policy = String(
+      (await send({ method: "GET", path: "/terminal.html?reader" })).headers["content-security-policy"],
+    );
+    assert.match(policy, /^default-src 'none';.* sandbox allow-scripts;/);
+    assert.doesNotMatch(policy, /connect-src/);
   });
 });
 

@@ -2,11 +2,20 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import type { Duplex } from "node:stream";
+import { text } from "node:stream/consumers";
+import { WebSocketServer } from "ws";
+import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import { type CalledNode, createForwarder } from "./forwarded-calls.ts";
-import { API_PATH, bearerKey, refuseRequest, SESSION_PATH } from "./request-check.ts";
+import { MAXIMUM_INPUT_BYTES, TERMINAL_PROTOCOL } from "../terminal-protocol.ts";
+import { type FormReading, type FormValues, VM_FORM_PATH } from "../vm-form.ts";
+import { type CalledNode, createForwarder, MAXIMUM_REQUEST_BYTES } from "./forwarded-calls.ts";
+import { API_PATH, bearerKey, refuseRequest, refuseTerminal, SESSION_PATH, terminalKey } from "./request-check.ts";
+import { headersOf } from "./response-headers.ts";
 import { Sessions, type SessionSources } from "./sessions.ts";
+import { bridgeTerminal } from "./terminal-bridge.ts";
 
 export interface ConsoleOptions {
   /** 0: a free port. */
@@ -14,6 +23,7 @@ export interface ConsoleOptions {
   /** By path. `/` is the page for all paths without a file. */
   readonly files: ReadonlyMap<string, PageFile>;
   readonly node: CalledNode;
+  readonly readVmForm: (values: FormValues) => FormReading;
   readonly sources: SessionSources;
   /** A browser has used the link. It does not work again; this one does. */
   readonly onSession: (nextLink: string) => void;
@@ -30,26 +40,22 @@ export interface ConsoleServer extends AsyncDisposable {
 }
 
 const MAXIMUM_CONNECTIONS = 64;
+const MAXIMUM_TERMINALS = 16;
 const MAXIMUM_HEADER_BYTES = 16 * 1024;
 const REQUEST_TIMEOUT_MS = 10_000;
 
-const headers = {
-  // Nothing from elsewhere, nothing inline, and no text that becomes code.
-  "content-security-policy":
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
-    "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
-  "cross-origin-opener-policy": "same-origin",
-  "cross-origin-resource-policy": "same-origin",
-  "referrer-policy": "no-referrer",
-  "x-content-type-options": "nosniff",
-  "cache-control": "no-store",
-};
+const formValues = z.record(z.string(), z.string());
 
 /** @throws BlixardError PORT_TAKEN */
 export async function startConsoleServer(options: ConsoleOptions): Promise<ConsoleServer> {
   const { files, node, onSession, sources } = options;
   const sessions = new Sessions(sources);
   const forward = createForwarder(node);
+  const terminals = new WebSocketServer({
+    noServer: true,
+    maxPayload: MAXIMUM_INPUT_BYTES,
+    handleProtocols: () => TERMINAL_PROTOCOL,
+  });
 
   function beginSession(request: IncomingMessage, response: ServerResponse): void {
     const key = sessions.begin(bearerKey(request.headers));
@@ -58,15 +64,35 @@ export async function startConsoleServer(options: ConsoleOptions): Promise<Conso
     onSession(link());
   }
 
+  async function readForm(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const isSmall = Number(request.headers["content-length"]) <= MAXIMUM_REQUEST_BYTES;
+    const values = isSmall ? matchJson(formValues, await text(request)) : undefined;
+    if (values !== undefined) return sendJson(response, 200, options.readVmForm(values));
+    sendJson(response, 400, { code: "invalid_argument", message: "the form is too large, or not valid" });
+  }
+
+  function openTerminal(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    socket.on("error", () => socket.destroy());
+    const isFull = terminals.clients.size >= MAXIMUM_TERMINALS;
+    const status = refuseTerminal(request, sessions)?.status ?? (isFull ? 429 : undefined);
+    if (status !== undefined)
+      return void socket.end(`HTTP/1.1 ${status} Refused\r\nconnection: close\r\n\r\n`, () => socket.destroy());
+    const key = terminalKey(request.headers);
+    terminals.handleUpgrade(request, socket, head, (opened) =>
+      bridgeTerminal(opened, node, () => sessions.isOpen(key)),
+    );
+  }
+
   function respond(request: IncomingMessage, response: ServerResponse): void {
-    for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
+    const [path = ""] = (request.url ?? "").split("?", 1);
+    for (const [name, value] of Object.entries(headersOf(path))) response.setHeader(name, value);
     const refusal = refuseRequest(request, sessions);
     if (refusal !== undefined) {
       const { status, ...error } = refusal;
       return sendJson(response, status, error);
     }
-    const [path = ""] = (request.url ?? "").split("?", 1);
     if (path === SESSION_PATH) return beginSession(request, response);
+    if (path === `${API_PATH}${VM_FORM_PATH}`) return void readForm(request, response).catch(() => response.destroy());
     if (path.startsWith(`${API_PATH}/`)) return void forward(path.slice(API_PATH.length), request, response);
     const file = files.get(path) ?? files.get("/");
     response.setHeader("content-type", file?.type ?? "text/plain");
@@ -75,6 +101,7 @@ export async function startConsoleServer(options: ConsoleOptions): Promise<Conso
 
   const limits = { maxHeaderSize: MAXIMUM_HEADER_BYTES, requestTimeout: REQUEST_TIMEOUT_MS };
   const server = createServer({ ...limits, headersTimeout: REQUEST_TIMEOUT_MS }, respond);
+  server.on("upgrade", openTerminal);
   server.maxConnections = MAXIMUM_CONNECTIONS;
   server.listen(options.port, "127.0.0.1");
   await once(server, "listening").catch((error: unknown) => {
@@ -91,6 +118,7 @@ export async function startConsoleServer(options: ConsoleOptions): Promise<Conso
       const closed = once(server, "close");
       server.close();
       server.closeAllConnections();
+      for (const terminal of terminals.clients) terminal.terminate();
       await closed;
     },
   };

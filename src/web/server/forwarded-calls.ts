@@ -1,14 +1,20 @@
 /** Calls of the pages that reach the node. All others end here. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { DescMethodServerStreaming, DescMethodUnary, Message } from "@bufbuild/protobuf";
+import type { DescMethod, DescMethodServerStreaming, DescMethodUnary, Message } from "@bufbuild/protobuf";
 import { type CallOptions, type ConnectRouter, createConnectRouter } from "@connectrpc/connect";
 import { universalRequestFromNodeRequest } from "@connectrpc/connect-node";
 import { toConnectError } from "#api/call/errors.ts";
 import { writeResponse } from "#api/call/write-response.ts";
+import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
+import { ConnectionService } from "#gen/api/blixard/v1/connection_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
+import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
+import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
+import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { readDataTime, writeDataTime } from "#wire/data-time.ts";
@@ -19,20 +25,48 @@ type UnaryOptions = Required<Pick<CallOptions, "signal" | "onHeader">>;
 /** The node, called with the user's own credentials. */
 export interface CalledNode {
   unary(method: DescMethodUnary, request: Message, options: UnaryOptions): Promise<Message>;
-  stream(method: DescMethodServerStreaming, request: Message, signal: AbortSignal): AsyncIterable<Message>;
+  /** @param request several, if the method takes a stream */
+  stream(method: DescMethod, request: Message | AsyncIterable<object>, signal: AbortSignal): AsyncIterable<Message>;
 }
 
-const MAXIMUM_REQUEST_BYTES = 64 * 1024;
+/** Enough for a VM with user data and variables. */
+export const MAXIMUM_REQUEST_BYTES = 256 * 1024;
 const STALL_TIMEOUT_MS = 60_000;
 
 const unaryMethods: readonly DescMethodUnary[] = [
+  VmService.method.getVm,
+  VmService.method.createVm,
   VmService.method.startVm,
   VmService.method.stopVm,
   VmService.method.restartVm,
   VmService.method.resumeVm,
   VmService.method.migrateVm,
   VmService.method.deleteVm,
+  VmService.method.listVmSnapshots,
+  VmService.method.createVmSnapshot,
+  VmService.method.restoreVmSnapshot,
+  VmService.method.deleteVmSnapshot,
+  BackupService.method.listBackups,
+  BackupService.method.listBackupJobs,
+  BackupService.method.createBackup,
+  BackupService.method.verifyBackup,
+  BackupService.method.restoreBackup,
+  TrashService.method.listTrash,
+  TrashService.method.restoreFromTrash,
+  TrashService.method.purgeFromTrash,
+  ImageService.method.listImages,
+  ImageService.method.listCatalogImages,
+  ImageService.method.deleteImage,
+  TemplateService.method.listTemplates,
+  TemplateService.method.createTemplate,
+  UsageService.method.getVmUsage,
+  UsageService.method.listVmUsage,
+  UsageService.method.getNodeUsage,
+  UsageService.method.listNodeUsage,
+  ConnectionService.method.inspectNetwork,
+  ConnectionService.method.explainConnection,
   NodeService.method.listNodes,
+  NodeService.method.diagnoseNode,
   NodeService.method.cordonNode,
   NodeService.method.uncordonNode,
   NodeService.method.drainNode,
@@ -41,7 +75,8 @@ const unaryMethods: readonly DescMethodUnary[] = [
   ExplainService.method.explainVm,
   ExplainService.method.explainNode,
   TelemetryService.method.getTrace,
-  ...allKinds.flatMap(({ methods }) => [methods.get, methods.list] as DescMethodUnary[]),
+  TelemetryService.method.searchTraces,
+  ...allKinds.flatMap(({ methods }) => [methods.get, methods.list, methods.delete] as DescMethodUnary[]),
 ];
 const streamMethods: readonly DescMethodServerStreaming[] = [VmService.method.watchVms, VmService.method.readVmLog];
 

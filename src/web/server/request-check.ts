@@ -8,6 +8,7 @@
  *                    user's program may listen there
  */
 import type { IncomingMessage } from "node:http";
+import { TERMINAL_PATH, TERMINAL_PROTOCOL } from "../terminal-protocol.ts";
 import type { Sessions } from "./sessions.ts";
 
 export const API_PATH = "/api";
@@ -26,13 +27,27 @@ type CheckedRequest = Pick<IncomingMessage, "method" | "url" | "headers">;
 /** Undefined if the request is allowed. */
 export function refuseRequest({ method, url = "", headers }: CheckedRequest, sessions: Sessions): Refusal | undefined {
   const { host = "", origin } = headers;
-  if (!OWN_HOST.test(host)) return forbidden("the console only answers at the address of this machine");
+  if (!OWN_HOST.test(host)) return wrongHost;
   const isCall = url.startsWith(`${API_PATH}/`);
   if (!isCall && url !== SESSION_PATH) return method === "GET" || method === "HEAD" ? undefined : wrongMethod;
   if (method !== "POST") return wrongMethod;
-  if (origin !== `http://${host}`) return forbidden("only the console's own pages may call it");
+  if (origin !== `http://${host}`) return wrongOrigin;
   if (!isCall || sessions.isOpen(bearerKey(headers))) return undefined;
-  return { status: 401, code: "unauthenticated", message: "the session has ended" };
+  return noSession;
+}
+
+/** The same for a WebSocket, which browsers let any site open. */
+export function refuseTerminal({ url, headers }: CheckedRequest, sessions: Sessions): Refusal | undefined {
+  const { host = "", origin } = headers;
+  if (!OWN_HOST.test(host)) return wrongHost;
+  if (url !== TERMINAL_PATH) return wrongMethod;
+  if (origin !== `http://${host}`) return wrongOrigin;
+  return sessions.isOpen(terminalKey(headers)) ? undefined : noSession;
+}
+
+export function terminalKey(headers: CheckedRequest["headers"]): string {
+  const [protocol, key = ""] = (headers["sec-websocket-protocol"] ?? "").split(",").map((part) => part.trim());
+  return protocol === TERMINAL_PROTOCOL ? key : "";
 }
 
 /** Key of a session, or of a link. */
@@ -41,6 +56,9 @@ export function bearerKey({ authorization = "" }: CheckedRequest["headers"]): st
 }
 
 const wrongMethod: Refusal = { status: 405, code: "unimplemented", message: "this method is not allowed here" };
+const wrongHost = forbidden("the console only answers at the address of this machine");
+const wrongOrigin = forbidden("only the console's own pages may call it");
+const noSession: Refusal = { status: 401, code: "unauthenticated", message: "the session has ended" };
 
 function forbidden(message: string): Refusal {
   return { status: 403, code: "permission_denied", message };

@@ -2,17 +2,17 @@
 import type { ClusterMember } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { renderTable, type TableLayout } from "../../output/table.ts";
+import { memberHealth, memberName, memberRole } from "#view/cluster-texts.ts";
 import { ageText } from "#view/time.ts";
 
 export function memberTable(members: readonly ClusterMember[], nowMs: number, layout: TableLayout): readonly string[] {
   return renderTable<ClusterMember>(
     [
-      // The members of an external etcd belong to no node.
-      { title: "SERVER", value: ({ nodeId, name, memberId }) => nodeId || name || memberId },
-      { title: "ROLE", value: ({ leader, learner }) => (leader ? "leader" : learner ? "learner" : "follower") },
+      { title: "SERVER", value: memberName },
+      { title: "ROLE", value: memberRole },
       {
         title: "HEALTH",
-        value: ({ healthy, alarms }) => (healthy ? "healthy" : ["unhealthy", ...alarms].join(" ")),
+        value: memberHealth,
         style: ({ healthy }) => (healthy ? "green" : "red"),
       },
       { title: "VERSION", value: ({ version }) => version },

@@ -9,7 +9,7 @@ import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderProperties, renderTable, type TableLayout } from "../../output/table.ts";
 import { memberTable } from "./member-table.ts";
-import { toleranceText } from "#view/cluster-texts.ts";
+import { changesText, leaderText, toleranceText } from "#view/cluster-texts.ts";
 import { ageText, shortDuration, timestampMs } from "#view/time.ts";
 
 export const clusterStatus = defineCommand({
@@ -27,14 +27,6 @@ export const clusterStatus = defineCommand({
     );
   },
 });
-
-/** The store elects its own leader, which the table of servers shows. Often, both are the same node. */
-function leaderText({ leaderNodeId, members }: GetClusterStatusResponse): string {
-  if (leaderNodeId === "") return "none";
-  const storeLeader = members.find(({ leader }) => leader)?.nodeId || leaderNodeId;
-  if (storeLeader === leaderNodeId) return leaderNodeId;
-  return `${leaderNodeId} for VMs and nodes, ${storeLeader} for the store`;
-}
 
 function statusLines(status: GetClusterStatusResponse, nowMs: number, layout: TableLayout): readonly string[] {
   const properties: readonly (readonly [string, string])[] = [
@@ -65,9 +57,4 @@ function statusLines(status: GetClusterStatusResponse, nowMs: number, layout: Ta
     ...(status.members.length === 0 ? [] : ["", ...members]),
     ...(status.controlLoops.length === 0 ? [] : ["", ...loops]),
   ];
-}
-
-function changesText(changes: ControlLoop["changes"]): string {
-  const texts = Object.entries(changes).map(([what, count]) => `${count} ${what}`);
-  return texts.length === 0 ? "nothing to do" : texts.join(", ");
 }

@@ -1,11 +1,11 @@
 /** `blixard image list` */
 import { pagesOf } from "../../client/node-connection.ts";
 import { create } from "@bufbuild/protobuf";
-import { ImageFileRole, ImageService, ListImagesResponseSchema, type Image } from "#gen/api/blixard/v1/image_pb.ts";
+import { ImageService, ListImagesResponseSchema, type Image } from "#gen/api/blixard/v1/image_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { defineCommand } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
-import { enumText } from "#view/enum-text.ts";
+import { digestText, filesText } from "#view/image-texts.ts";
 import { renderTable, type TableLayout, withProjectColumn } from "../../output/table.ts";
 import { ageText } from "#view/time.ts";
 
@@ -36,8 +36,8 @@ function imageTable(
     withProjectColumn<Image>(
       [
         { title: "NAME", value: (image) => image.name },
-        { title: "DIGEST", value: (image) => image.digest.replace(/^sha256:/, "").slice(0, 12) },
-        { title: "FILES", value: (image) => image.files.map(({ role }) => enumText(ImageFileRole, role)).join(" ") },
+        { title: "DIGEST", value: digestText },
+        { title: "FILES", value: filesText },
         { title: "SIZE", align: "right", value: (image) => approximateSize(Number(image.sizeBytes)) },
         { title: "AGENT", value: (image) => (image.guestAgent ? "yes" : "no") },
         { title: "SHARED", value: ({ shared }) => (shared ? "yes" : "") },

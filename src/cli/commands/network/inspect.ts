@@ -6,6 +6,7 @@ import {
   InspectNetworkResponseSchema,
 } from "#gen/api/blixard/v1/connection_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { flowPortText } from "#view/network-map.ts";
 import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { nodeOptions } from "../../node-options.ts";
@@ -16,7 +17,7 @@ import { networkArgument } from "./network-argument.ts";
 const flowColumns: readonly Column<Flow>[] = [
   { title: "FROM", value: ({ source }) => source },
   { title: "TO", value: ({ target }) => target },
-  { title: "PORT", value: ({ protocol, port }) => (protocol === "icmp" ? protocol : `${port}/${protocol}`) },
+  { title: "PORT", value: flowPortText },
   {
     title: "VERDICT",
     value: ({ refused }) => (refused ? "refused" : "allowed"),

@@ -12,7 +12,7 @@ import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs } from "../../values.ts";
 import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
-import { bootText } from "./template-view.ts";
+import { bootText } from "#view/image-texts.ts";
 
 /** Of `vm create`: what matters for a VM that only exists until it is saved. */
 const sourceOptions = pick(vmSpecOptions, [

@@ -5,7 +5,7 @@ import { defineCommand } from "../../command.ts";
 import { nodeOptions } from "../../node-options.ts";
 import { renderProperties, type TableLayout } from "../../output/table.ts";
 import { timestampText } from "#view/time.ts";
-import { bootText, machineText } from "./template-view.ts";
+import { bootText, machineText } from "#view/image-texts.ts";
 
 export const templateGet = defineCommand({
   description:

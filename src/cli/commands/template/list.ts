@@ -7,7 +7,7 @@ import { defineCommand } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
 import { renderTable, type TableLayout, withProjectColumn } from "../../output/table.ts";
 import { ageText } from "#view/time.ts";
-import { bootText, machineText } from "./template-view.ts";
+import { bootText, machineText } from "#view/image-texts.ts";
 
 export const templateList = defineCommand({
   arguments: {},

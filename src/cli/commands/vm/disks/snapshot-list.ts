@@ -1,5 +1,6 @@
 /** `blixard vm snapshot list` */
-import { ListVmSnapshotsResponseSchema, SnapshotGuest, type VmSnapshot, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { ListVmSnapshotsResponseSchema, type VmSnapshot, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { snapshotGuestText } from "#view/image-texts.ts";
 import { ageText } from "#view/time.ts";
 import { defineCommand } from "../../../command.ts";
 import { nodeOptions } from "../../../node-options.ts";
@@ -22,19 +23,12 @@ export const vmSnapshotList = defineCommand({
   },
 });
 
-const guests: Readonly<Record<SnapshotGuest, string>> = {
-  [SnapshotGuest.UNSPECIFIED]: "",
-  [SnapshotGuest.STOPPED]: "stopped",
-  [SnapshotGuest.RUNNING]: "running",
-  [SnapshotGuest.FROZEN]: "running, file systems complete",
-};
-
 function snapshotTable(snapshots: readonly VmSnapshot[], nowMs: number, layout: TableLayout): readonly string[] {
   return renderTable(
     [
       { title: "NAME", value: ({ name }) => name },
       { title: "DISKS", value: ({ disks }) => disks.join(" ") },
-      { title: "GUEST", value: ({ guest }) => guests[guest] ?? "" },
+      { title: "GUEST", value: snapshotGuestText },
       { title: "AGE", align: "right", value: ({ createTime }) => ageText(createTime, nowMs) },
     ],
     snapshots,

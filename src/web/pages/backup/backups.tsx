@@ -1,0 +1,216 @@
+/** Backups of one VM or of all, also of VMs that no longer exist, and the jobs that work on them. */
+import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { backupsText, checksText, jobStateText, jobText } from "#view/backup-texts.ts";
+import { objectPath, vmPath } from "#view/paths.ts";
+import { secondText, timestampMs } from "#view/time.ts";
+import { commandInProject } from "../data/address.ts";
+import { type Polled, usePolled } from "../data/live-data.ts";
+import { listAll, type Listed } from "../data/node-calls.ts";
+import { type Change, ChangeButton, type Changes, useChanges } from "../parts/changes.tsx";
+import { Loaded, PageHeader, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
+import { type Column, Incomplete, Table } from "../parts/table.tsx";
+
+const SHOWN_JOBS = 5;
+
+interface Known {
+  readonly backups: Listed<Backup>;
+  /** Why targets could not be read. */
+  readonly problems: readonly string[];
+  readonly jobs: readonly BackupJob[];
+}
+
+/** @param vm its name, or "" for all */
+function useBackups(vm: string): Polled<Known> {
+  return usePolled(async (calls, call) => {
+    const problems = new Set<string>();
+    const backups = await listAll(
+      (pageToken) => calls.backups.listBackups({ vm, pageToken }, call),
+      (page) => {
+        for (const problem of page.problems) problems.add(problem);
+        return page.backups;
+      },
+    );
+    const jobs = await listAll(
+      (pageToken) => calls.backups.listBackupJobs({ vm, pageToken }, call),
+      (page) => page.jobs,
+    );
+    return { backups, problems: [...problems], jobs: jobs.items };
+  });
+}
+
+export function BackupsPage() {
+  const known = useBackups("");
+  const changes = useChanges(known.reload);
+  return (
+    <>
+      <PageHeader title="Backups">
+        <p class="muted">
+          A backup has a VM's settings and all its disks. Create one on the VM's tab Storage, or with a policy.
+        </p>
+      </PageHeader>
+      <Section title="Of all VMs">
+        <Loaded of={known}>{(value) => <Backups {...value} changes={changes} />}</Loaded>
+      </Section>
+      {changes.dialog}
+    </>
+  );
+}
+
+export function VmBackups({ vm }: { readonly vm: Vm }) {
+  const known = useBackups(vm.name);
+  const changes = useChanges(known.reload);
+  const { value: summary = "" } = usePolled(async ({ vms }, call) =>
+    backupsText((await vms.getVm({ vm: vm.id }, call)).vm?.backups, Date.now()),
+  );
+  const { value: targets } = usePolled(({ objects }, call) => objects(backupTargetKind).list({}, call));
+  const buttons = targets?.items.map(({ metadata: { name } }) => (
+    <ChangeButton key={name} changes={changes} change={creating(vm, name)} />
+  ));
+  return (
+    <Section
+      title="Backups"
+      aside={
+        <div class="actions">
+          {buttons?.length === 0 ? <a href={objectPath(backupTargetKind)}>Add a backup target</a> : buttons}
+        </div>
+      }
+    >
+      {summary === "" ? null : (
+        <p>
+          <Sentence text={summary} />
+        </p>
+      )}
+      <Loaded of={known}>{(value) => <Backups {...value} changes={changes} hidesVm />}</Loaded>
+      {changes.dialog}
+    </Section>
+  );
+}
+
+function Backups({
+  backups,
+  problems,
+  jobs,
+  changes,
+  hidesVm = false,
+}: Known & { readonly changes: Changes; readonly hidesVm?: boolean }) {
+  const time: Column<Backup> = { title: "Taken", cell: (backup) => <Time at={backup.time} /> };
+  const names: readonly Column<Backup>[] = hidesVm
+    ? [{ ...time, kind: "name" }]
+    : [{ title: "VM", kind: "name", cell: ({ vm }) => <a href={`${vmPath(vm)}/storage`}>{vm}</a> }, time];
+  const columns: readonly Column<Backup>[] = [
+    ...names,
+    {
+      title: "Target",
+      shownFrom: "medium",
+      cell: ({ target }) => <a href={objectPath(backupTargetKind, target)}>{target}</a>,
+    },
+    { title: "Policy", shownFrom: "wide", cell: ({ policy }) => policy },
+    { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
+    {
+      title: "Added",
+      kind: "number",
+      shownFrom: "wide",
+      cell: ({ storedBytes }) => approximateSize(Number(storedBytes)),
+    },
+    { title: "Verified", shownFrom: "medium", cell: checksText },
+    {
+      title: "Actions",
+      kind: "controls",
+      cell: (backup) =>
+        [testing(backup), restoring(backup)].map((change) => (
+          <ChangeButton key={change.answer} changes={changes} change={change} subject={subjectOf(backup)} />
+        )),
+    },
+  ];
+  const newestFirst = backups.items.toSorted(
+    (left, right) => (timestampMs(right.time) ?? 0) - (timestampMs(left.time) ?? 0),
+  );
+  return (
+    <>
+      {problems.map((problem) => (
+        <p key={problem} class="problem">
+          <Sentence text={problem} />
+        </p>
+      ))}
+      {newestFirst.length === 0 ? (
+        <p class="muted">There are no backups.</p>
+      ) : (
+        <Table label="All backups" columns={columns} rows={newestFirst} keyOf={({ target, id }) => `${target} ${id}`} />
+      )}
+      {backups.isComplete ? null : (
+        <Incomplete count={newestFirst.length} command={commandInProject("backup", "list")} />
+      )}
+      {jobs.length === 0 ? null : (
+        <>
+          <h3>The last jobs</h3>
+          <Table label="Jobs" columns={jobColumns} rows={jobs.slice(-SHOWN_JOBS).reverse()} keyOf={({ id }) => id} />
+        </>
+      )}
+    </>
+  );
+}
+
+const jobMarks: Partial<Record<BackupJobState, string>> = {
+  [BackupJobState.SUCCEEDED]: "running",
+  [BackupJobState.FAILED]: "failed",
+};
+
+const jobColumns: readonly Column<BackupJob>[] = [
+  { title: "Job", kind: "name", cell: ({ kind, vm, target }) => `${kind} ${vm || target}` },
+  {
+    title: "State",
+    kind: "prose",
+    cell: (job) => (
+      <>
+        <StateMark state={jobStateText(job)} kind={jobMarks[job.state] ?? "pending"} />
+        <p class="muted small">
+          <Sentence text={job.failure?.message || jobText(job)} />
+        </p>
+      </>
+    ),
+  },
+  { title: "Requested", shownFrom: "medium", cell: ({ created }) => <Time at={created?.time} /> },
+];
+
+function subjectOf({ vm, time }: Backup): string {
+  return `the backup of ${vm} from ${secondText(time)}`;
+}
+
+function creating(vm: Vm, target: string): Change {
+  return {
+    title: `Back ${vm.name} up to ${target}`,
+    consequence: undefined,
+    command: () => commandInProject("backup", "create", vm.name, "--target", target),
+    answer: `Back up to ${target}`,
+    run: ({ backups }, { operationId }) => backups.createBackup({ vm: vm.id, target, operationId }),
+  };
+}
+
+function testing(backup: Backup): Change {
+  const { id, target } = backup;
+  return {
+    title: `Test ${subjectOf(backup)}?`,
+    consequence:
+      "It is restored into a sealed network, and deleted when its guest is ready. Until then, it needs room on a node.",
+    command: () => commandInProject("backup", "verify", id, "--target", target, "--boot"),
+    answer: "Test",
+    run: ({ backups }, { operationId }) =>
+      backups.verifyBackup({ backup: { name: id, target }, boot: true, operationId }),
+  };
+}
+
+function restoring(backup: Backup): Change {
+  const { id, target } = backup;
+  return {
+    title: `Restore ${subjectOf(backup)}`,
+    consequence:
+      "This creates a VM with the backup's settings and data, and starts it in the same network. No other VM changes.",
+    nameLabel: "Name of the new VM",
+    command: (name) => commandInProject("backup", "restore", id, "--target", target, "--as", name),
+    answer: "Restore",
+    run: ({ backups }, request) => backups.restoreBackup({ ...request, backup: { name: id, target } }),
+  };
+}

@@ -1,0 +1,97 @@
+/** The address says what a page shows, also the project. So every view can be bookmarked and shared. */
+import { useEffect, useState } from "preact/hooks";
+import { quoteWordsForShell } from "#base/shell-words.ts";
+
+export interface Address {
+  /** The decoded parts of the path. */
+  readonly parts: readonly string[];
+  /** Such as `?state=failed`. */
+  readonly search: string;
+  readonly project: string;
+}
+
+const CHANGED = "address-changed";
+/** One of them comes before a link is opened in another tab, or copied. */
+const LINK_EVENTS = ["pointerdown", "focusin"] as const;
+
+/** Empty: the address names none. */
+export function projectOfAddress(): string {
+  return new URLSearchParams(location.search).get("project") ?? "";
+}
+
+/** A path of this site in the present project, unless it names another one. */
+export function keepProject(path: string, project = projectOfAddress()): string {
+  const url = new URL(path, location.origin);
+  if (project === "" || url.searchParams.has("project")) return path;
+  url.searchParams.set("project", project);
+  return `${url.pathname}${url.search}${url.hash}`;
+}
+
+/** A command that does the same in the present project. */
+export function commandInProject(...words: readonly string[]): string {
+  const project = projectOfAddress();
+  return quoteWordsForShell(["blixard", ...words, ...(project === "" ? [] : ["--project", project])]);
+}
+
+/** Opens another page. */
+export function navigate(path: string): void {
+  history.pushState(null, "", keepProject(path));
+  dispatchEvent(new Event(CHANGED));
+  scrollTo(0, 0);
+  // Screen readers continue on the new page.
+  document.querySelector("main")?.focus({ preventScroll: true });
+}
+
+/** Changes what this page shows, without a new entry in the browser's history. */
+export function setSearch(search: string, project?: string): void {
+  history.replaceState(null, "", keepProject(`${location.pathname}${search}`, project));
+  dispatchEvent(new Event(CHANGED));
+}
+
+/** Follows the address, and opens links without loading the site again. */
+export function useAddress(): Address {
+  const [address, setAddress] = useState(readAddress);
+  useEffect(() => {
+    const end = new AbortController();
+    const { signal } = end;
+    const update = (): void => setAddress(readAddress());
+    for (const type of ["popstate", CHANGED]) addEventListener(type, update, { signal });
+    for (const type of LINK_EVENTS) document.addEventListener(type, completeLink, { signal });
+    document.addEventListener("click", followLink, { signal });
+    update();
+    return () => end.abort();
+  }, []);
+  return address;
+}
+
+function readAddress(): Address {
+  const parts = location.pathname.split("/").filter((part) => part !== "");
+  return { parts: parts.map(decodePart), search: location.search, project: projectOfAddress() };
+}
+
+function decodePart(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}
+
+function linkAt({ target }: Event): Element | undefined {
+  return target instanceof Element ? (target.closest("a[href^='/']") ?? undefined) : undefined;
+}
+
+function completeLink(event: Event): void {
+  const link = linkAt(event);
+  link?.setAttribute("href", keepProject(link.getAttribute("href") ?? ""));
+}
+
+function followLink(event: MouseEvent): void {
+  const link = linkAt(event);
+  const opensElsewhere = event.button !== 0 || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
+  if (link === undefined || opensElsewhere || event.defaultPrevented) return;
+  event.preventDefault();
+  navigate(link.getAttribute("href") ?? "");
+  // One tab leads to the next.
+  if (link instanceof HTMLElement && link.closest(".tabs") !== null) link.focus();
+}

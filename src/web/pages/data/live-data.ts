@@ -1,0 +1,168 @@
+/** Data that stays up to date while the page is visible. A hidden page has no connections: browsers allow only six. */
+import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { BlixardError } from "#base/errors.ts";
+import { type NodeCalls, toFailure, useCalls } from "./node-calls.ts";
+
+/** Changes that arrive within this time are shown together. */
+const RENDER_INTERVAL_MS = 500;
+/** Pages sort and count all VMs after each change, so the interval grows with their number. */
+const VMS_PER_INTERVAL = 25_000;
+const POLL_INTERVAL_MS = 4_000;
+const SETTLE_MS = 250;
+const LEAST_RETRY_DELAY_MS = 500;
+const MAXIMUM_RETRY_DELAY_MS = 8_000;
+/** After a stream that the node has ended. */
+const REPEAT_DELAY_MS = 2_000;
+
+export interface Loading<T> {
+  /** The last answer. It stays while newer ones fail. */
+  readonly value: T | undefined;
+  /** Why the value is missing, or not up to date. */
+  readonly failure: BlixardError | undefined;
+}
+
+export interface LiveVms extends Loading<readonly Vm[]> {
+  /** How many have arrived, until all are known. */
+  readonly arrivedCount: number;
+}
+
+const NO_VMS: LiveVms = { value: undefined, failure: undefined, arrivedCount: 0 };
+
+/** @param which one VM by its name or ID, or those of all projects on a node. Default: all of the project */
+export function useVms({ vm, nodeId }: { readonly vm?: string; readonly nodeId?: string }, isNeeded = true): LiveVms {
+  const calls = useCalls();
+  // The VMs of an earlier request must not be shown.
+  const request = useMemo(() => ({ calls, vm, nodeId }), [calls, vm, nodeId]);
+  const isVisible = useVisibility();
+  const [live, setLive] = useState({ ...NO_VMS, of: request });
+  useEffect(() => {
+    if (!isNeeded || !isVisible) return undefined;
+    const end = new AbortController();
+    const { signal } = end;
+    const update = (part: Partial<LiveVms>): void => {
+      if (!signal.aborted) setLive((last) => ({ ...(last.of === request ? last : NO_VMS), ...part, of: request }));
+    };
+    const wanted = nodeId === undefined ? (vm === undefined ? {} : { vm }) : { allProjects: true, filter: { nodeId } };
+    const watch = (onProgress: () => void): Promise<void> =>
+      followVms(calls.vms.watchVms(wanted, { signal }), (part) => {
+        if (part.value !== undefined) onProgress();
+        update(part);
+      });
+    void followStream(signal, watch, (failure) => update({ failure }));
+    return () => end.abort();
+  }, [request, calls, vm, nodeId, isNeeded, isVisible]);
+  return live.of === request ? live : NO_VMS;
+}
+
+/** Repeats `attempt` until the signal, at longer and longer intervals while there is no progress. */
+export async function followStream(
+  signal: AbortSignal,
+  attempt: (onProgress: () => void) => Promise<void>,
+  onFailure: (failure: BlixardError) => void,
+): Promise<void> {
+  let delayMs = LEAST_RETRY_DELAY_MS;
+  while (!signal.aborted) {
+    try {
+      await attempt(() => (delayMs = LEAST_RETRY_DELAY_MS));
+      delayMs = Math.max(delayMs, REPEAT_DELAY_MS);
+    } catch (error) {
+      if (signal.aborted) return;
+      onFailure(toFailure(error));
+    }
+    await new Promise((resolve) => setTimeout(resolve, delayMs));
+    delayMs = Math.min(delayMs * 2, MAXIMUM_RETRY_DELAY_MS);
+  }
+}
+
+/** Publishes all VMs when they are known, and then again after changes. */
+async function followVms(
+  events: ReturnType<NodeCalls["vms"]["watchVms"]>,
+  publish: (part: Partial<LiveVms>) => void,
+): Promise<void> {
+  const vms = new Map<string, Vm>();
+  let isComplete = false;
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const publishNow = (): void => {
+    clearTimeout(timer);
+    timer = undefined;
+    publish(isComplete ? { value: [...vms.values()], failure: undefined } : { arrivedCount: vms.size });
+  };
+  try {
+    for await (const { event } of events) {
+      if (event.case === "changed") vms.set(event.value.id, event.value);
+      if (event.case === "deleted") vms.delete(event.value);
+      isComplete ||= event.case === "synced";
+      if (event.case === "synced") publishNow();
+      else timer ??= setTimeout(publishNow, RENDER_INTERVAL_MS * (isComplete ? 1 + vms.size / VMS_PER_INTERVAL : 1));
+    }
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+export interface Polled<T> extends Loading<T> {
+  readonly reload: () => void;
+}
+
+interface PollOptions {
+  /** Identifies the request: another one starts without a value. */
+  readonly key?: string;
+  /** Another one only asks again. */
+  readonly revision?: string;
+  readonly intervalMs?: number;
+}
+
+export function usePolled<T>(
+  load: (calls: NodeCalls, options: { readonly signal: AbortSignal }) => Promise<T>,
+  { key = "", revision = "", intervalMs = POLL_INTERVAL_MS }: PollOptions = {},
+): Polled<T> {
+  const calls = useCalls();
+  const isVisible = useVisibility();
+  const [answer, setAnswer] = useState<{ key: string; value?: T; failure?: BlixardError }>({ key });
+  const [reloads, setReloads] = useState(0);
+  const latestLoad = useRef(load);
+  latestLoad.current = load;
+  useEffect(() => {
+    if (!isVisible) return undefined;
+    const end = new AbortController();
+    const poll = async (): Promise<void> => {
+      while (!end.signal.aborted) {
+        try {
+          const value = await latestLoad.current(calls, { signal: end.signal });
+          if (!end.signal.aborted) setAnswer({ key, value });
+        } catch (error) {
+          if (!end.signal.aborted)
+            setAnswer((last) => ({ ...(last.key === key ? last : { key }), failure: toFailure(error) }));
+          // Each attempt would be a line in the audit log.
+          if (toFailure(error).code === "PERMISSION_DENIED") return;
+        }
+        await new Promise((resolve) => setTimeout(resolve, intervalMs));
+      }
+    };
+    void poll();
+    return () => end.abort();
+  }, [calls, key, revision, intervalMs, isVisible, reloads]);
+  const { value, failure } = answer.key === key ? answer : {};
+  return { value, failure, reload: useCallback(() => setReloads((count) => count + 1), []) };
+}
+
+export function useVisibility(): boolean {
+  const [isVisible, setVisible] = useState(!document.hidden);
+  useEffect(() => {
+    const update = (): void => setVisible(!document.hidden);
+    document.addEventListener("visibilitychange", update);
+    return () => document.removeEventListener("visibilitychange", update);
+  }, []);
+  return isVisible;
+}
+
+/** The value when it has not changed for a moment, so that not every key causes a call. */
+export function useSettled<T>(value: T): T {
+  const [settled, setSettled] = useState(value);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(value), SETTLE_MS);
+    return () => clearTimeout(timer);
+  }, [value]);
+  return settled;
+}

@@ -1,0 +1,108 @@
+/** The links to all pages, and the search. On a narrow screen, they are behind a button. */
+import { useEffect, useRef, useState } from "preact/hooks";
+import { allKinds } from "#kinds/all-kinds.ts";
+import { projectKind } from "#kinds/project.ts";
+import { kindTitle } from "#view/object-texts.ts";
+import { objectPath, tracePath } from "#view/paths.ts";
+import { allVms, formatSelection } from "#view/vm-selection.ts";
+import { type Address, navigate } from "../data/address.ts";
+import { ProjectSwitcher } from "./project-switcher.tsx";
+
+type Group = "" | "Compute" | "Storage" | "Networking" | "Cluster";
+type Link = readonly [group: Group, path: string, title: string];
+
+/** Other kinds are listed under "Cluster". */
+const kindGroups: Readonly<Record<string, Group>> = {
+  volume: "Storage",
+  "backup-target": "Storage",
+  "backup-policy": "Storage",
+  network: "Networking",
+  rule: "Networking",
+  service: "Networking",
+};
+
+const links: readonly Link[] = [
+  ["", "/", "Overview"],
+  ["", "/traces", "Traces"],
+  ["Compute", "/vms", "VMs"],
+  ["Compute", "/images", "Images"],
+  ["Compute", "/templates", "Templates"],
+  ["Storage", "/snapshots", "Snapshots"],
+  ["Storage", "/backups", "Backups"],
+  ["Cluster", "/nodes", "Nodes"],
+  ["Cluster", "/cluster", "Members and peers"],
+  ["Cluster", "/doctor", "Doctor"],
+  ...allKinds.map((kind): Link => [kindGroups[kind.name] ?? "Cluster", objectPath(kind), kindTitle(kind)]),
+  ["Storage", "/trash", "Trash"],
+];
+const groups: readonly Group[] = ["", "Compute", "Storage", "Networking", "Cluster"];
+
+export function titleOfPath(path: string): string {
+  return path === "/create" ? "Create a VM" : (links.find((link) => link[1] === path)?.[2] ?? "Not found");
+}
+
+export function Navigation({ address }: { readonly address: Address }) {
+  const [isOpen, setOpen] = useState(false);
+  useEffect(() => setOpen(false), [address]);
+  const [noun = ""] = address.parts;
+  const current = noun === "create" ? "/vms" : `/${noun}`;
+  const shown = links.filter(([, path]) => path !== objectPath(projectKind) || address.project !== "");
+  return (
+    <header class="side" data-open={isOpen}>
+      <a class="brand" href="/">
+        <img src="/icon.svg" alt="" width="24" height="24" />
+        Blixard
+      </a>
+      <ProjectSwitcher address={address} />
+      <button type="button" class="menu" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        Menu
+      </button>
+      <Finder />
+      <nav aria-label="Pages">
+        {groups.map((group) => (
+          <div key={group}>
+            {group === "" ? null : <p>{group}</p>}
+            {shown
+              .filter((link) => link[0] === group)
+              .map(([, path, title]) => (
+                <a key={path} href={path} aria-current={current === path ? "page" : undefined}>
+                  {title}
+                </a>
+              ))}
+          </div>
+        ))}
+      </nav>
+    </header>
+  );
+}
+
+/** Ctrl-K leads here. */
+function Finder() {
+  const input = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    const onKey = (event: KeyboardEvent): void => {
+      if (event.key !== "k" || !(event.ctrlKey || event.metaKey)) return;
+      event.preventDefault();
+      input.current?.focus();
+    };
+    addEventListener("keydown", onKey);
+    return () => removeEventListener("keydown", onKey);
+  }, []);
+  const find = (event: SubmitEvent): void => {
+    event.preventDefault();
+    const text = input.current?.value.trim() ?? "";
+    input.current?.form?.reset();
+    navigate(/^[0-9a-f]{32}$/.test(text) ? tracePath(text) : `/vms${formatSelection({ ...allVms, text })}`);
+  };
+  return (
+    <form class="finder" onSubmit={find}>
+      <input
+        ref={input}
+        aria-label="Find a VM, or a trace by its ID"
+        aria-keyshortcuts="Control+K"
+        placeholder="Find…"
+      />
+      <kbd aria-hidden="true">Ctrl K</kbd>
+    </form>
+  );
+}

@@ -1,0 +1,29 @@
+/** Chooses the project that the pages show. People who have only the default project never see it. */
+import { useEffect } from "preact/hooks";
+import { DEFAULT_PROJECT } from "#model/project.ts";
+import { type Address, keepProject, navigate, setSearch } from "../data/address.ts";
+import { usePolled } from "../data/live-data.ts";
+
+const INTERVAL_MS = 10_000;
+
+export function ProjectSwitcher({ address: { project, parts } }: { readonly address: Address }) {
+  const { value } = usePolled(({ projects }, call) => projects.listProjects({}, call), { intervalMs: INTERVAL_MS });
+  const names = value?.items.map(({ metadata }) => metadata?.name ?? "") ?? [];
+  const isNeeded = names.some((name) => name !== DEFAULT_PROJECT);
+  const first = names.includes(DEFAULT_PROJECT) ? DEFAULT_PROJECT : names[0];
+  useEffect(() => {
+    if (project === "" && isNeeded && first !== undefined) setSearch(location.search, first);
+  }, [project, isNeeded, first]);
+  if (project === "" || (!isNeeded && project === DEFAULT_PROJECT)) return null;
+  // A name in the address means something else in another project.
+  const choose = (chosen: string): void => navigate(keepProject(`/${encodeURIComponent(parts[0] ?? "")}`, chosen));
+  return (
+    <select aria-label="Project" value={project} onChange={({ currentTarget }) => choose(currentTarget.value)}>
+      {[...new Set([...names, project])].map((name) => (
+        <option key={name} value={name}>
+          {name}
+        </option>
+      ))}
+    </select>
+  );
+}

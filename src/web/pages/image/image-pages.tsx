@@ -1,0 +1,167 @@
+/** What VMs start from: images, and templates. */
+import type { ComponentChildren } from "preact";
+import type { CatalogImage, Image } from "#gen/api/blixard/v1/image_pb.ts";
+import type { Template } from "#gen/api/blixard/v1/template_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { countText } from "#view/counts.ts";
+import { bootText, digestText, filesText, isTemplate, machineText } from "#view/image-texts.ts";
+import { allVms, formatSelection } from "#view/vm-selection.ts";
+import { commandInProject } from "../data/address.ts";
+import { type Polled, usePolled } from "../data/live-data.ts";
+import { listAll, type Listed } from "../data/node-calls.ts";
+import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import { CommandLine, Empty, Loaded, PageHeader, Section, Time } from "../parts/parts.tsx";
+import { type Column, Incomplete, Table } from "../parts/table.tsx";
+
+const CATALOG_INTERVAL_MS = 300_000;
+
+export function ImagesPage() {
+  const list = usePolled(({ images }, call) =>
+    listAll(
+      (pageToken) => images.listImages({ pageToken }, call),
+      (page) => page.images.filter((image) => !isTemplate(image)),
+    ),
+  );
+  const columns: readonly Column<Image>[] = [
+    { title: "Files", shownFrom: "wide", cell: filesText },
+    { title: "Digest", shownFrom: "wide", cell: (image) => <code>{digestText(image)}</code> },
+  ];
+  return (
+    <>
+      <PageHeader title="Images" />
+      <Sources noun="image" list={list} columns={columns}>
+        <p>There are no images yet. Import one in a terminal.</p>
+      </Sources>
+      <Catalog />
+    </>
+  );
+}
+
+export function TemplatesPage() {
+  const list = usePolled(({ templates }, call) =>
+    listAll(
+      (pageToken) => templates.listTemplates({ pageToken }, call),
+      (page) => page.templates,
+    ),
+  );
+  const columns: readonly Column<Template>[] = [
+    { title: "Machine", shownFrom: "wide", cell: machineText },
+    { title: "Saves a boot of", kind: "number", shownFrom: "wide", cell: bootText },
+  ];
+  return (
+    <>
+      <PageHeader title="Templates">
+        <p class="muted">A VM from a template continues where a saved guest was, instead of booting.</p>
+      </PageHeader>
+      <Sources noun="template" list={list} columns={columns}>
+        <p>There are no templates yet. Save a running VM on its tab Storage, or in a terminal:</p>
+        <CommandLine>{commandInProject("template", "create", "web-ready", "--vm", "web")}</CommandLine>
+      </Sources>
+    </>
+  );
+}
+
+interface SourcesProps<T> {
+  readonly noun: "image" | "template";
+  readonly list: Polled<Listed<T>>;
+  readonly columns: readonly Column<T>[];
+  /** In place of an empty list. */
+  readonly children: ComponentChildren;
+}
+
+function Sources<T extends Image | Template>({ noun, list, columns: own, children }: SourcesProps<T>) {
+  const changes = useChanges(list.reload);
+  const deleting = (name: string): Change => ({
+    title: `Delete ${name}?`,
+    consequence: `No VM can be created from the ${noun} any more. The cluster refuses this while a VM uses it.`,
+    command: () => commandInProject(noun, "delete", name),
+    answer: "Delete",
+    isDangerous: true,
+    run: ({ images }, { operationId }) => images.deleteImage({ name, operationId }),
+  });
+  const columns: readonly Column<T>[] = [
+    {
+      title: "Name",
+      kind: "name",
+      cell: ({ name, shared }) => (
+        <>
+          {name} {shared ? <span class="tag">shared</span> : null}
+        </>
+      ),
+    },
+    ...own,
+    { title: "Size", kind: "number", shownFrom: "medium", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
+    {
+      title: "Used by",
+      shownFrom: "medium",
+      cell: ({ name, usedBy }) =>
+        usedBy.length > 0 && (
+          <a href={`/vms${formatSelection({ ...allVms, text: name })}`}>{countText(usedBy.length, "VM")}</a>
+        ),
+    },
+    { title: "Created", shownFrom: "medium", cell: ({ createTime }) => <Time at={createTime} /> },
+    {
+      title: "Actions",
+      kind: "controls",
+      cell: ({ name, project }) => (
+        <>
+          <a
+            class="button"
+            href={`/create?${noun}=${encodeURIComponent(name)}`}
+            aria-label={`Create a VM from ${name}`}
+          >
+            Create a VM
+          </a>
+          {/* One that is only shared belongs to the cluster. */}
+          {project === "" ? null : <ChangeButton changes={changes} change={deleting(name)} subject={name} />}
+        </>
+      ),
+    },
+  ];
+  return (
+    <>
+      <Loaded of={list}>
+        {({ items, isComplete }) => (
+          <>
+            {items.length === 0 ? (
+              <Empty>{children}</Empty>
+            ) : (
+              <Table
+                label={`All ${noun}s`}
+                columns={columns}
+                rows={items}
+                keyOf={({ name, project }) => `${project}/${name}`}
+              />
+            )}
+            {isComplete ? null : <Incomplete count={items.length} command={commandInProject(noun, "list")} />}
+          </>
+        )}
+      </Loaded>
+      {changes.dialog}
+    </>
+  );
+}
+
+function Catalog() {
+  const catalog = usePolled(({ images }, call) => images.listCatalogImages({}, call), {
+    intervalMs: CATALOG_INTERVAL_MS,
+  });
+  const columns: readonly Column<CatalogImage>[] = [
+    { title: "Image", kind: "name", shownFrom: "medium", cell: ({ name, title }) => title || name },
+    {
+      title: "Command",
+      kind: "prose",
+      cell: ({ name }) => <CommandLine>{commandInProject("image", "import", name)}</CommandLine>,
+    },
+  ];
+  return (
+    <Section
+      title="Well-known images"
+      aside={<p>The command downloads them. It also imports disks and container images.</p>}
+    >
+      <Loaded of={catalog}>
+        {({ images }) => <Table label="Well-known images" columns={columns} rows={images} keyOf={({ name }) => name} />}
+      </Loaded>
+    </Section>
+  );
+}

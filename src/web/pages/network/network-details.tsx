@@ -1,0 +1,134 @@
+/** What happens in a private network: a map, its flows, why one is refused, and what does not work on its nodes. */
+import { isMessage } from "@bufbuild/protobuf";
+import { useMemo, useState } from "preact/hooks";
+import type { Flow, InspectNetworkResponse } from "#gen/api/blixard/v1/connection_pb.ts";
+import { type Service, ServiceSchema } from "#gen/api/blixard/v1/service_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { serviceKind } from "#kinds/service.ts";
+import { OUTSIDE } from "#model/network/network-texts.ts";
+import { countText } from "#view/counts.ts";
+import { flowPortText, planNetworkMap } from "#view/network-map.ts";
+import { type LiveVms, usePolled } from "../data/live-data.ts";
+import { listAll } from "../data/node-calls.ts";
+import { Loaded, Section, Sentence, StateMark } from "../parts/parts.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+import { MapPicture } from "./network-map.tsx";
+
+/** Every node of the network is asked. */
+const INTERVAL_MS = 10_000;
+/** An explanation opens a connection, so it is not repeated often. */
+const EXPLAIN_INTERVAL_MS = 60_000;
+
+export function NetworkDetails({ name, all }: { readonly name: string; readonly all: LiveVms }) {
+  const inspected = usePolled(
+    async ({ connections, objects }, call) => {
+      const [report, { items }] = await Promise.all([
+        connections.inspectNetwork({ name }, call),
+        listAll(
+          (pageToken) => objects(serviceKind).list({ pageToken }, call),
+          (page) => page.items.filter((item) => isMessage(item, ServiceSchema)),
+        ),
+      ]);
+      const own = items.filter(({ spec }) => spec?.network === name);
+      const membersOf = ({ status }: Service): readonly string[] => status?.members.map(({ vmName }) => vmName) ?? [];
+      return { report, services: new Map(own.map((service) => [service.metadata?.name ?? "", membersOf(service)])) };
+    },
+    { intervalMs: INTERVAL_MS },
+  );
+  const vms = useMemo(() => {
+    const inside = all.value?.filter(
+      ({ spec }) => spec?.network?.kind.case === "private" && spec.network.kind.value.network === name,
+    );
+    return new Set(inside?.map((vm) => vm.name).toSorted());
+  }, [all.value, name]);
+  return <Loaded of={inspected}>{(value) => <Details {...value} vms={vms} />}</Loaded>;
+}
+
+interface DetailsProps {
+  readonly report: InspectNetworkResponse;
+  readonly services: ReadonlyMap<string, readonly string[]>;
+  readonly vms: ReadonlySet<string>;
+}
+
+function Details({ report: { flows, nodes, truncated }, services, vms }: DetailsProps) {
+  const map = useMemo(() => planNetworkMap({ flows, services, vms }), [flows, services, vms]);
+  const [asked, setAsked] = useState<Flow>();
+  const keyOf = (flow: Flow): string => `${flow.source} ${flow.target} ${flowPortText(flow)} ${flow.refused}`;
+  const columns: readonly Column<Flow>[] = [
+    { title: "From", kind: "name", cell: ({ source }) => source },
+    { title: "To", kind: "prose", cell: (flow) => <Sentence text={`${flow.target} ${flowPortText(flow)}`} /> },
+    {
+      title: "Verdict",
+      cell: ({ refused }) => (
+        <StateMark state={refused ? "refused" : "allowed"} kind={refused ? "failed" : "running"} />
+      ),
+    },
+    { title: "Packets", kind: "number", shownFrom: "medium", cell: ({ packets }) => packets.toLocaleString("en") },
+    { title: "Bytes", kind: "number", shownFrom: "medium", cell: ({ bytes }) => approximateSize(Number(bytes)) },
+    {
+      title: "Actions",
+      kind: "controls",
+      cell: (flow) =>
+        (vms.has(flow.source) || flow.source === OUTSIDE) && (
+          <button
+            type="button"
+            aria-label={`Why: ${flow.source} to ${flow.target} ${flowPortText(flow)}`}
+            onClick={() => setAsked(flow)}
+          >
+            Why
+          </button>
+        ),
+    },
+  ];
+  return (
+    <>
+      {nodes.flatMap(({ nodeId, problems }) =>
+        problems.map((problem) => (
+          <div key={`${nodeId} ${problem}`} class="notice" data-kind="failure">
+            <p>
+              <Sentence text={`${nodeId}: ${problem}`} />
+            </p>
+          </div>
+        )),
+      )}
+      <Section title="Map" aside={<p>Red lines were refused. Dotted ones lead from a service to its VMs.</p>}>
+        {map.ends.length === 0 ? <p class="muted">No VM is in this network yet.</p> : <MapPicture map={map} />}
+        {map.hiddenCount === 0 ? null : (
+          <p class="muted">{countText(map.hiddenCount, "more name")} did not fit on the map.</p>
+        )}
+      </Section>
+      <Section title="Flows" aside={<p>Of the last minutes{truncated ? ", as many as the nodes keep" : ""}.</p>}>
+        <div role="status">{asked === undefined ? null : <Explanation key={keyOf(asked)} flow={asked} />}</div>
+        {flows.length === 0 ? (
+          <p class="muted">There were no connections.</p>
+        ) : (
+          <Table label="Flows" columns={columns} rows={flows} keyOf={keyOf} />
+        )}
+      </Section>
+    </>
+  );
+}
+
+/** The answer of `blixard explain connection`. */
+function Explanation({ flow: { source, target, port, protocol } }: { readonly flow: Flow }) {
+  const request = { vm: source === OUTSIDE ? "" : source, host: target, port, protocol };
+  const explained = usePolled(({ connections }, call) => connections.explainConnection(request, call), {
+    intervalMs: EXPLAIN_INTERVAL_MS,
+  });
+  return (
+    <Loaded of={explained}>
+      {({ reachable, summary, steps }) => (
+        <div class="notice" data-kind={reachable ? "fine" : "failure"}>
+          <strong>
+            <Sentence text={summary} />
+          </strong>
+          {steps.map(({ message, hint }, index) => (
+            <p key={index}>
+              <Sentence text={hint === "" ? message : `${message}. ${hint}`} />
+            </p>
+          ))}
+        </div>
+      )}
+    </Loaded>
+  );
+}

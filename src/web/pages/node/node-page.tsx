@@ -1,0 +1,219 @@
+/** One node: its state and why, what it uses, its VMs, and what happened to it. */
+import { useMemo } from "preact/hooks";
+import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
+import {
+  clockText,
+  heldByStopped,
+  isUp,
+  labelsText,
+  roundTripText,
+  switchOffDetails,
+  switchOffTitle,
+  whyInState,
+} from "#view/node-texts.ts";
+import { parseSelection, selectVms } from "#view/vm-selection.ts";
+import { usePolled, useVms } from "../data/live-data.ts";
+import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import {
+  Empty,
+  Failure,
+  Loaded,
+  PageHeader,
+  Properties,
+  type Property,
+  Section,
+  Sentence,
+  Time,
+} from "../parts/parts.tsx";
+import { Timeline } from "../parts/timeline.tsx";
+import { BytesUsed, CpuUsed, Titled } from "../usage/usage-bars.tsx";
+import { UsageSection } from "../usage/usage-section.tsx";
+import { VmTable } from "../vm/vm-table.tsx";
+import { NodeMark, Reserved } from "./node-table.tsx";
+
+const EXPLAIN_INTERVAL_MS = 15_000;
+
+export function NodePage({ id, search }: { readonly id: string; readonly search: string }) {
+  const all = usePolled(({ nodes }, call) => nodes.listNodes({}, call));
+  return (
+    <Loaded of={all}>
+      {({ nodes }) => {
+        const node = nodes.find((candidate) => candidate.id === id);
+        return node === undefined ? (
+          <Unknown id={id} />
+        ) : (
+          <NodeDetails node={node} search={search} onChange={all.reload} />
+        );
+      }}
+    </Loaded>
+  );
+}
+
+function NodeDetails({
+  node,
+  search,
+  onChange,
+}: {
+  readonly node: Node;
+  readonly search: string;
+  readonly onChange: () => void;
+}) {
+  const { id } = node;
+  const explained = usePolled(({ explain }, call) => explain.explainNode({ node: id }, call), {
+    revision: `${node.state}/${node.schedulable}/${node.draining}`,
+    intervalMs: EXPLAIN_INTERVAL_MS,
+  });
+  const live = useVms({ nodeId: id });
+  const sorted = useMemo(() => live.value && selectVms(live.value, parseSelection(search)), [live.value, search]);
+  return (
+    <>
+      <NodeHeader node={node} summary={explained.value?.summary ?? ""} onChange={onChange} />
+      {node.draining && !node.removed ? <Drain id={id} /> : null}
+      {isUp(node) ? (
+        <UsageSection
+          load={({ usage }, history, call) => usage.getNodeUsage({ node: id, history }, call)}
+          entries={explained.value?.entries}
+        >
+          {({ current }) =>
+            current?.usage && (
+              <>
+                <Titled title={current.cpus === 1 ? "1 CPU" : `${current.cpus} CPUs`}>
+                  <CpuUsed amount={current.usage.cpu} total={current.cpus} />
+                </Titled>
+                <Titled title="Memory">
+                  <BytesUsed amount={current.usage.memoryBytes} total={current.memoryLimitBytes} />
+                </Titled>
+              </>
+            )
+          }
+        </UsageSection>
+      ) : null}
+      <Section title="VMs">
+        <div class="bars">
+          {resources.map(([resource, title]) => (
+            <Titled key={resource} title={title}>
+              <Reserved node={node} resource={resource} />
+            </Titled>
+          ))}
+        </div>
+        <Loaded of={{ ...live, value: sorted }}>
+          {(vms) => (
+            <VmTable
+              vms={vms}
+              selection={parseSelection(search)}
+              hidesNode
+              whenEmpty={<p class="muted">No VM is on this node.</p>}
+            />
+          )}
+        </Loaded>
+      </Section>
+      <div class="columns">
+        <Timeline explained={explained} />
+        <Settings node={node} />
+      </div>
+    </>
+  );
+}
+
+const resources = [
+  ["vcpus", "CPU"],
+  ["memoryBytes", "Memory"],
+  ["diskBytes", "Disk"],
+] as const;
+
+function NodeHeader({
+  node,
+  summary,
+  onChange,
+}: {
+  readonly node: Node;
+  readonly summary: string;
+  readonly onChange: () => void;
+}) {
+  const changes = useChanges(onChange);
+  const { id, draining, removed, schedulable } = node;
+  const changeOf = (verb: "cordon" | "uncordon" | "drain", answer: string, consequence?: string): Change => ({
+    title: `${answer} ${id}?`,
+    consequence,
+    command: () => `blixard node ${verb} ${id}`,
+    answer,
+    run: ({ nodes }, { operationId }) => nodes[`${verb}Node`]({ node: id, operationId }),
+  });
+  const cordon = schedulable
+    ? changeOf("cordon", "Cordon")
+    : changeOf("uncordon", draining ? "End the drain" : "Uncordon");
+  const drain = changeOf(
+    "drain",
+    "Drain",
+    "Its VMs move to other nodes, a few at a time. One that cannot move while it runs is stopped and started there, or stays if its disks or its saved memory are here.",
+  );
+  const buttons = (
+    <>
+      <a class="button" href={`/doctor?node=${encodeURIComponent(id)}`}>
+        Doctor
+      </a>
+      <ChangeButton changes={changes} change={cordon} />
+      {draining ? null : <ChangeButton changes={changes} change={drain} />}
+    </>
+  );
+  return (
+    <PageHeader title={id} aside={removed ? undefined : buttons}>
+      <p class="standing">
+        <NodeMark node={node} />
+        {isUp(node) ? (
+          <span class="muted">
+            <Time at={node.startTime} isDuration />
+          </span>
+        ) : null}
+      </p>
+      <p class="answer">
+        {summary === "" ? null : <span class="muted">Why</span>} <Sentence text={summary} />
+      </p>
+      {changes.dialog}
+    </PageHeader>
+  );
+}
+
+/** Whether the machine of a drained node can be switched off, and why not. */
+function Drain({ id }: { readonly id: string }) {
+  const { value, failure } = usePolled(({ nodes }, call) => nodes.getDrain({ node: id }, call));
+  // An earlier answer must not go on saying that the machine can be switched off.
+  if (failure !== undefined) return <Failure error={failure} />;
+  if (value?.switchOff === undefined) return null;
+  return (
+    <Section title={switchOffTitle(id, value.switchOff)}>
+      {switchOffDetails(value.switchOff).map((text) => (
+        <p class="muted" key={text}>
+          <Sentence text={text} />
+        </p>
+      ))}
+    </Section>
+  );
+}
+
+function Settings({ node }: { readonly node: Node }) {
+  const properties: readonly Property[] = [
+    ["Held by stopped VMs", heldByStopped(node)],
+    ["Runs under", `${node.driver} ${node.accelerator === "none" ? "" : node.accelerator}`.trim()],
+    ["Why", isUp(node) ? whyInState(node) : ""],
+    ["Hypervisor", node.hypervisorVersion],
+    ["Labels", labelsText(node)],
+    ["Round trip", roundTripText(node)],
+    ["Clock", clockText(node)],
+    ["Version", node.version],
+  ];
+  return (
+    <Section title="Settings">
+      <Properties of={properties} />
+    </Section>
+  );
+}
+
+function Unknown({ id }: { readonly id: string }) {
+  return (
+    <Empty>
+      <h1>There is no node {id}</h1>
+      <a href="/nodes">Show all nodes</a>
+    </Empty>
+  );
+}

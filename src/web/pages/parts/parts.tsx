@@ -1,0 +1,255 @@
+/** Small parts that several pages use. */
+import { type ComponentChildren, createContext, Fragment } from "preact";
+import { useContext, useEffect, useState } from "preact/hooks";
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
+import { type BlixardError, causeChain } from "#base/errors.ts";
+import { timeAgo, timeFor } from "#view/relative-time.ts";
+import { timestampMs, timestampText } from "#view/time.ts";
+import type { Loading } from "../data/live-data.ts";
+
+const CLOCK_INTERVAL_MS = 10_000;
+const COPIED_MS = 1_500;
+const LONGEST_WHOLE_WORD = 28;
+
+const Now = createContext(0);
+
+/** All relative times change together. */
+export function Clock({ children }: { readonly children: ComponentChildren }) {
+  const [nowMs, setNow] = useState(Date.now());
+  useEffect(() => {
+    const timer = setInterval(() => setNow(Date.now()), CLOCK_INTERVAL_MS);
+    return () => clearInterval(timer);
+  }, []);
+  return <Now.Provider value={nowMs}>{children}</Now.Provider>;
+}
+
+/** `3 h ago`, or `for 3 h`. The tooltip has the exact time. */
+export function Time({
+  at,
+  isDuration = false,
+}: {
+  readonly at: Timestamp | undefined;
+  readonly isDuration?: boolean;
+}) {
+  // The clock may be a few seconds old, and nothing here is in the future by that little.
+  const nowMs = Math.max(useContext(Now), Date.now() - CLOCK_INTERVAL_MS);
+  const timeMs = timestampMs(at);
+  if (timeMs === undefined) return null;
+  return (
+    <time dateTime={timestampText(at)} title={timestampText(at)}>
+      {(isDuration ? timeFor : timeAgo)(timeMs, nowMs)}
+    </time>
+  );
+}
+
+/** `running` with a mark in its colour. */
+export function StateMark({ state, kind }: { readonly state: string; readonly kind?: string }) {
+  return (
+    <span class="state" data-state={kind ?? state}>
+      {state}
+    </span>
+  );
+}
+
+export type Property = readonly [title: string, value: string];
+
+/** Leaves out those that have no value. One without a title continues the one before. */
+export function Properties({ of: properties }: { readonly of: readonly Property[] }) {
+  return (
+    <dl>
+      {properties
+        .filter(([, value]) => value !== "")
+        .map(([title, value], index) => (
+          <Fragment key={index}>
+            {title === "" ? null : <dt>{title}</dt>}
+            <dd>
+              <Sentence text={value} />
+            </dd>
+          </Fragment>
+        ))}
+    </dl>
+  );
+}
+
+/** A command to run in a terminal. */
+export function CommandLine({ children: command }: { readonly children: string }) {
+  const [isCopied, setCopied] = useState(false);
+  const copy = async (): Promise<void> => {
+    await navigator.clipboard.writeText(command);
+    setCopied(true);
+    setTimeout(() => setCopied(false), COPIED_MS);
+  };
+  return (
+    <span class="command">
+      <code>{keepWords(command)}</code>
+      <button type="button" class="quiet" aria-label="Copy the command" onClick={() => void copy()}>
+        {isCopied ? "Copied" : "Copy"}
+      </button>
+    </span>
+  );
+}
+
+/** Text of the node, in which backticks enclose commands. */
+export function Sentence({ text }: { readonly text: string }) {
+  return text
+    .split(/`([^`]+)`/)
+    .map((part, index) => (index % 2 === 1 ? <code key={index}>{keepWords(part)}</code> : keepWords(part)));
+}
+
+/** Browsers would break `node-1` and dates after a hyphen. Only words that may not fit on a line are left to them. */
+function keepWords(text: string): ComponentChildren {
+  return text.split(/(\s+)/).map((word, index) =>
+    word.includes("-") && word.length <= LONGEST_WHOLE_WORD ? (
+      <span key={index} class="word">
+        {word}
+      </span>
+    ) : (
+      word
+    ),
+  );
+}
+
+interface FailureProps {
+  readonly error: BlixardError;
+  readonly children?: ComponentChildren;
+}
+
+/** An error as the CLI shows it: what, why, what next. */
+export function Failure({ error, children }: FailureProps) {
+  return (
+    <div class="notice" data-kind="failure" role="alert">
+      <p>
+        <strong>
+          <Sentence text={error.message} />
+        </strong>{" "}
+        <code>{error.code}</code>
+      </p>
+      {causeChain(error)
+        .slice(1)
+        .map((cause) => (
+          <p key={cause}>Caused by: {cause}</p>
+        ))}
+      {error.hint === undefined ? null : (
+        <p>
+          <Sentence text={error.hint} />
+        </p>
+      )}
+      {children}
+    </div>
+  );
+}
+
+/** The frame shows it once, when the node does not answer at all. Every call then fails in the same way. */
+export const FrameFailure = createContext<BlixardError | undefined>(undefined);
+
+export function LoadFailure({ of: { value, failure } }: { readonly of: Loading<unknown> }) {
+  const shown = useContext(FrameFailure);
+  if (failure === undefined || failure.code === shown?.code) return null;
+  return (
+    <Failure error={failure}>
+      {value === undefined ? null : <p>This shows what was known before. It continues by itself.</p>}
+    </Failure>
+  );
+}
+
+interface LoadedProps<T> {
+  readonly of: Loading<T> & { readonly arrivedCount?: number };
+  readonly children: (value: T) => ComponentChildren;
+}
+
+/** Shows a value when it has arrived, and why it is missing or old. */
+export function Loaded<T>({ of: loading, children }: LoadedProps<T>) {
+  const { value, failure, arrivedCount = 0 } = loading;
+  return (
+    <>
+      <LoadFailure of={loading} />
+      {value !== undefined ? children(value) : failure === undefined && <Waiting arrivedCount={arrivedCount} />}
+    </>
+  );
+}
+
+export function Waiting({ arrivedCount = 0 }: { readonly arrivedCount?: number }) {
+  return (
+    <p class="loading" role="status">
+      Loading…{arrivedCount === 0 ? "" : ` ${arrivedCount.toLocaleString("en")} so far`}
+    </p>
+  );
+}
+
+interface TitledProps {
+  readonly title: string;
+  readonly children?: ComponentChildren;
+  /** Beside the title. */
+  readonly aside?: ComponentChildren;
+}
+
+/** The top of a page. Its children describe the subject. */
+export function PageHeader({ title, children, aside }: TitledProps) {
+  return (
+    <header class="subject">
+      <div>
+        <h1>{title}</h1>
+        {children}
+      </div>
+      {aside === undefined ? null : <div class="actions">{aside}</div>}
+    </header>
+  );
+}
+
+export function Section({ title, children, aside }: TitledProps) {
+  return (
+    <section aria-label={title}>
+      <header>
+        <h2>{title}</h2>
+        {aside}
+      </header>
+      {children}
+    </section>
+  );
+}
+
+/** In place of a list or a page. */
+export function Empty({ children }: { readonly children: ComponentChildren }) {
+  return <div class="empty">{children}</div>;
+}
+
+interface BarProps {
+  readonly amount: number;
+  readonly total: number;
+  /** `1.2 GiB of 4 GiB` */
+  readonly text: string;
+  /** A VM keeps what is reserved for it, even if it uses none of it. */
+  readonly meaning: "used" | "reserved";
+}
+
+export function Bar({ amount, total, text, meaning }: BarProps) {
+  const share = total === 0 ? 0 : Math.min(1, amount / total);
+  return (
+    <span class="bar" data-meaning={meaning} data-full={share >= 0.9}>
+      {text} <span class="muted">{meaning}</span>
+      <span class="gauge" aria-hidden="true">
+        <span style={{ width: `${share * 100}%` }} />
+      </span>
+    </span>
+  );
+}
+
+interface ChoicesProps<T> {
+  readonly label: string;
+  readonly choices: readonly (readonly [value: T, title: string])[];
+  readonly chosen: T | undefined;
+  readonly onChoose: (value: T) => void;
+}
+
+/** A few buttons, of which one is pressed. */
+export function Choices<T>({ label, choices, chosen, onChoose }: ChoicesProps<T>) {
+  return (
+    <div class="choices" role="group" aria-label={label}>
+      {choices.map(([value, title]) => (
+        <button key={title} type="button" aria-pressed={value === chosen} onClick={() => onChoose(value)}>
+          {title}
+        </button>
+      ))}
+    </div>
+  );
+}

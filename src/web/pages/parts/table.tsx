@@ -1,0 +1,103 @@
+/** Every table. Long ones have pages, so that a hundred thousand rows stay fast. Narrow ones leave out columns. */
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+
+const PAGE_LENGTH = 100;
+
+export interface Column<T> {
+  readonly title: string;
+  readonly cell: (row: T) => ComponentChildren;
+  /** Only "prose" has several lines, so that nothing else breaks inside a word. "controls" has no visible title. */
+  readonly kind?: "name" | "prose" | "number" | "controls";
+  /** Default: at every width. */
+  readonly shownFrom?: "medium" | "wide" | undefined;
+  /** In place of the title. */
+  readonly heading?: ComponentChildren;
+  readonly order?: "ascending" | "descending" | undefined;
+}
+
+interface TableProps<T> {
+  readonly label: string;
+  readonly columns: readonly Column<T>[];
+  readonly rows: readonly T[];
+  readonly keyOf: (row: T) => string;
+  /** Default: the table keeps its page itself. */
+  readonly paging?: readonly [page: number, setPage: (page: number) => void];
+}
+
+/** @param page from 0. Beyond the end, it is the last one */
+export function rowsOfPage<T>(rows: readonly T[], page: number): readonly T[] {
+  const start = Math.min(page, lastPageOf(rows)) * PAGE_LENGTH;
+  return rows.slice(start, start + PAGE_LENGTH);
+}
+
+function lastPageOf({ length }: readonly unknown[]): number {
+  return Math.max(0, Math.ceil(length / PAGE_LENGTH) - 1);
+}
+
+export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>) {
+  const ownPaging = useState(0);
+  const [wantedPage, setPage] = paging ?? ownPaging;
+  const lastPage = lastPageOf(rows);
+  const page = Math.min(wantedPage, lastPage);
+  const classOf = ({ kind, shownFrom }: Column<T>): string => [kind, shownFrom].join(" ").trim();
+  const numbers = [page * PAGE_LENGTH + 1, Math.min(rows.length, (page + 1) * PAGE_LENGTH), rows.length];
+  const [first, last, total] = numbers.map((number) => number.toLocaleString("en"));
+  return (
+    <div class="table">
+      {/* If it does not fit, it scrolls, which needs the focus. */}
+      <div class="scrolls" role="group" aria-label={label} tabIndex={0}>
+        <table>
+          <thead>
+            <tr>
+              {columns.map((column) => (
+                <th key={column.title} scope="col" class={classOf(column)} aria-sort={column.order}>
+                  {column.heading ?? <span class={column.kind === "controls" ? "unseen" : ""}>{column.title}</span>}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {rowsOfPage(rows, page).map((row) => (
+              <tr key={keyOf(row)}>
+                {columns.map((column) =>
+                  column.kind === "name" ? (
+                    <th key={column.title} scope="row" class={classOf(column)}>
+                      {column.cell(row)}
+                    </th>
+                  ) : (
+                    <td key={column.title} class={classOf(column)}>
+                      {column.cell(row)}
+                    </td>
+                  ),
+                )}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {lastPage === 0 ? null : (
+        <nav class="pager" aria-label={`Pages of ${label}`}>
+          <button type="button" disabled={page === 0} onClick={() => setPage(page - 1)}>
+            Previous
+          </button>
+          <span>
+            {first}–{last} of {total}
+          </span>
+          <button type="button" disabled={page === lastPage} onClick={() => setPage(page + 1)}>
+            Next
+          </button>
+        </nav>
+      )}
+    </div>
+  );
+}
+
+/** For a list that `listAll` has not read to its end. */
+export function Incomplete({ count, command }: { readonly count: number; readonly command: string }) {
+  return (
+    <p class="muted">
+      These are the first {count.toLocaleString("en")}. <code>{command}</code> shows all.
+    </p>
+  );
+}

@@ -1,0 +1,49 @@
+/** Who did what, when and why: the answer of `blixard explain`, newest first. */
+import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
+import { tracePath } from "#view/paths.ts";
+import type { Loading } from "../data/live-data.ts";
+import { Loaded, Section, Sentence, Time } from "./parts.tsx";
+
+interface TimelineProps {
+  readonly explained: Loading<{ readonly entries: readonly TimelineEntry[] }>;
+}
+
+export function Timeline({ explained }: TimelineProps) {
+  return (
+    <Section title="What happened">
+      <Loaded of={explained}>
+        {({ entries }) => (
+          <ol class="timeline" reversed>
+            {entries.toReversed().map((entry, index) => (
+              <Entry key={entries.length - index} entry={entry} />
+            ))}
+          </ol>
+        )}
+      </Loaded>
+    </Section>
+  );
+}
+
+function Entry({ entry: { kind, message, reasons, time, actor, traceId } }: { readonly entry: TimelineEntry }) {
+  return (
+    <li data-kind={kind}>
+      <p>
+        <Sentence text={message} />
+      </p>
+      {reasons.map((reason) => (
+        <p key={reason} class="muted">
+          <Sentence text={reason} />
+        </p>
+      ))}
+      <p class="muted">
+        <Time at={time} /> · {actor}
+        {traceId === "" ? null : (
+          <>
+            {" · "}
+            <a href={tracePath(traceId)}>Show trace</a>
+          </>
+        )}
+      </p>
+    </li>
+  );
+}

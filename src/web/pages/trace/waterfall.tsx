@@ -1,0 +1,152 @@
+/** A trace as a waterfall: which step took how long, and which one failed. */
+import { useMemo, useState } from "preact/hooks";
+import type { GetTraceResponse } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { countText } from "#view/counts.ts";
+import { foldSpans } from "#view/fold-spans.ts";
+import { tracePath } from "#view/paths.ts";
+import { orderSpans, type TreeRow } from "#view/span-tree.ts";
+import { shortDuration } from "#view/time.ts";
+import { type Axis, shortName, timeAxis, toWaterfallSpan } from "#view/trace-texts.ts";
+import { usePolled } from "../data/live-data.ts";
+import { Loaded } from "../parts/parts.tsx";
+
+const MAXIMUM_INDENT = 10;
+const SPANS_AT_ONCE = 300;
+const INTERVAL_MS = 10_000;
+const COLOURS = 4;
+
+/** @param revision another one reads the trace again at once */
+export function Trace({ traceId, revision = "" }: { readonly traceId: string; readonly revision?: string }) {
+  const request = { subject: { case: "traceId", value: traceId } } as const;
+  const trace = usePolled(({ telemetry }, call) => telemetry.getTrace(request, call), {
+    key: traceId,
+    revision,
+    intervalMs: INTERVAL_MS,
+  });
+  return <Loaded of={trace}>{(value) => <Waterfall key={traceId} trace={value} />}</Loaded>;
+}
+
+function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
+  const [openId, setOpenId] = useState("");
+  const [showsAll, setShowsAll] = useState(false);
+  const [shownCount, setShownCount] = useState(SPANS_AT_ONCE);
+  const { rows, axis, folded, services, sources } = useMemo(() => {
+    const short = foldSpans(trace.spans);
+    const shown = showsAll ? trace.spans : short.spans;
+    const spans = shown.map((span) => toWaterfallSpan(span, false));
+    return {
+      rows: orderSpans(spans),
+      axis: timeAxis(spans),
+      folded: short.folded,
+      services: [...new Set(spans.map(({ service }) => service))],
+      sources: new Map(shown.map((span) => [span.spanId, span])),
+    };
+  }, [trace, showsAll]);
+  const failures = trace.spans.filter(({ error }) => error).length;
+  const open = sources.get(openId);
+  return (
+    <>
+      <div class="trace-summary">
+        <p class="muted">
+          {countText(trace.spans.length, "step")} in {shortDuration(axis.lengthNano / 1e6)}
+          {failures === 0 ? "" : `, ${failures} failed`} · <code>{trace.traceId}</code>
+        </p>
+        {folded === "" ? null : (
+          <label>
+            <input type="checkbox" checked={showsAll} onChange={() => setShowsAll(!showsAll)} /> Show {folded}
+          </label>
+        )}
+      </div>
+      {trace.silentNodes.length === 0 ? null : (
+        <p class="muted">Steps on {trace.silentNodes.join(", ")} may be missing, because it does not respond.</p>
+      )}
+      {trace.droppedSpans === 0n ? null : (
+        <p class="muted">The nodes no longer have {countText(Number(trace.droppedSpans), "older step")}.</p>
+      )}
+      <div class="waterfall">
+        <div class="scale" aria-hidden="true">
+          <span class="track">
+            {[0, 0.25, 0.5, 0.75, 1].map((share) => (
+              <span key={share}>{share === 0 ? "0" : shortDuration((axis.lengthNano / 1e6) * share)}</span>
+            ))}
+          </span>
+        </div>
+        <ol>
+          {rows.slice(0, shownCount).map((row, index) => {
+            const { spanId, service } = row.span;
+            const isOpen = open !== undefined && openId === spanId;
+            return (
+              <li
+                key={`${index} ${spanId}`}
+                data-failed={row.span.error}
+                data-colour={services.indexOf(service) % COLOURS}
+              >
+                <SpanRow row={row} axis={axis} isOpen={isOpen} onToggle={() => setOpenId(isOpen ? "" : spanId)} />
+                {isOpen ? <SpanDetails span={open} /> : null}
+              </li>
+            );
+          })}
+        </ol>
+      </div>
+      {rows.length <= shownCount ? null : (
+        <button type="button" onClick={() => setShownCount(shownCount + SPANS_AT_ONCE)}>
+          Show more of {countText(rows.length - shownCount, "further step")}
+        </button>
+      )}
+    </>
+  );
+}
+
+interface SpanRowProps {
+  readonly row: TreeRow;
+  readonly axis: Axis;
+  readonly isOpen: boolean;
+  readonly onToggle: () => void;
+}
+
+function SpanRow({ row: { span, continues }, axis, isOpen, onToggle }: SpanRowProps) {
+  const start = Number(span.startUnixNano - axis.startUnixNano) / axis.lengthNano;
+  const length = Number(span.endUnixNano - span.startUnixNano) / axis.lengthNano;
+  const indent = { paddingInlineStart: `${Math.min(continues.length, MAXIMUM_INDENT) * 0.75}rem` };
+  // The links have their own lines in the details.
+  const notes = span.notes.filter((note) => !note.startsWith("linked to "));
+  return (
+    <>
+      <button type="button" aria-expanded={isOpen} onClick={onToggle}>
+        <span class="name" style={indent}>
+          {span.error ? "✗ " : ""}
+          {shortName(span.name)}
+        </span>
+        <span class="service">{span.service}</span>
+        <span class="duration">{shortDuration(Number(span.endUnixNano - span.startUnixNano) / 1e6)}</span>
+        <span class="track" aria-hidden="true" data-waits={span.name.startsWith("vm.wait")}>
+          <span style={{ insetInlineStart: `${start * 100}%`, width: `${length * 100}%` }} />
+        </span>
+      </button>
+      {[...(span.error && span.statusMessage !== "" ? [span.statusMessage] : []), ...notes].map((text, index) => (
+        <p key={index} class="message" style={indent}>
+          {text}
+        </p>
+      ))}
+    </>
+  );
+}
+
+function SpanDetails({ span }: { readonly span: GetTraceResponse["spans"][number] }) {
+  const { notes } = toWaterfallSpan(span, true);
+  return (
+    <ul class="notes">
+      <li>
+        {span.name}, recorded by {span.service}
+      </li>
+      {span.links.map(({ relation, traceId }, index) => (
+        <li key={index}>
+          <a href={tracePath(traceId)}>Show the linked trace{relation === "" ? "" : ` (${relation})`}</a>
+        </li>
+      ))}
+      {notes.slice(notes.length - Object.keys(span.attributes).length).map((note) => (
+        <li key={note}>{note}</li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,84 @@
+/** What a VM or node has used in the last hours, with its events marked on every chart. */
+import type { ComponentChildren } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import type { TimelineEntry } from "#gen/api/blixard/v1/explain_pb.ts";
+import type { UsageHistory } from "#gen/api/blixard/v1/usage_pb.ts";
+import { planCharts } from "#view/usage-charts.ts";
+import { usePolled } from "../data/live-data.ts";
+import type { NodeCalls } from "../data/node-calls.ts";
+import { Choices, Loaded, Section, Sentence } from "../parts/parts.tsx";
+import { clockTime, UsageChart } from "./chart.tsx";
+
+/** Nodes measure this often. */
+export const USAGE_INTERVAL_MS = 10_000;
+const ranges = [
+  [900, "15 min"],
+  [3_600, "1 h"],
+  [21_600, "6 h"],
+] as const;
+
+interface UsageSectionProps<T> {
+  readonly load: (calls: NodeCalls, history: { seconds: bigint }, call: { readonly signal: AbortSignal }) => Promise<T>;
+  readonly entries: readonly TimelineEntry[] | undefined;
+  /** The present figures, above the charts. */
+  readonly children: (usage: T) => ComponentChildren;
+}
+
+export function UsageSection<T extends { readonly history?: UsageHistory | undefined }>(props: UsageSectionProps<T>) {
+  const [seconds, setSeconds] = useState<number>(ranges[0][0]);
+  const usage = usePolled((calls, call) => props.load(calls, { seconds: BigInt(seconds) }, call), {
+    revision: String(seconds),
+    intervalMs: USAGE_INTERVAL_MS,
+  });
+  return (
+    <Section
+      title="Usage"
+      aside={<Choices label="Time range" choices={ranges} chosen={seconds} onChoose={setSeconds} />}
+    >
+      <Loaded of={usage}>
+        {(value) => (
+          <>
+            <div class="bars">{props.children(value)}</div>
+            <ChartGrid history={value.history} entries={props.entries} rangeMs={seconds * 1000} />
+          </>
+        )}
+      </Loaded>
+    </Section>
+  );
+}
+
+interface ChartGridProps {
+  readonly history: UsageHistory | undefined;
+  readonly entries: readonly TimelineEntry[] | undefined;
+  readonly rangeMs: number;
+}
+
+function ChartGrid({ history, entries, rangeMs }: ChartGridProps) {
+  const all = useMemo(() => planCharts(history?.points ?? [], entries ?? [], rangeMs), [history, entries, rangeMs]);
+  const [cursor, setCursor] = useState<number>();
+  if (all.charts.length === 0)
+    return <p class="muted">Nothing was measured in this time. Nodes measure running guests every 10 seconds.</p>;
+  return (
+    <>
+      <div class="charts">
+        {all.charts.map((chart) => (
+          <UsageChart key={chart.title} chart={chart} all={all} cursor={cursor} onCursor={setCursor} />
+        ))}
+      </div>
+      <p class="muted small">Figures of {clockTime(all.timesMs.at(cursor ?? -1) ?? all.endMs)}. 100% is one CPU.</p>
+      {all.marks.length === 0 ? null : (
+        <ol class="marks" aria-label="Events on the charts">
+          {all.marks.map(({ number, timeMs, entries: marked }) => (
+            <li key={number}>
+              <span class="number">{number}</span>
+              <span class="muted">{clockTime(timeMs)}</span>
+              <span>
+                <Sentence text={marked.map(({ message }) => message).join("; ")} />
+              </span>
+            </li>
+          ))}
+        </ol>
+      )}
+    </>
+  );
+}

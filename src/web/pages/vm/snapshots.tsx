@@ -1,0 +1,150 @@
+/** Snapshots of a VM's disks, and the VMs that have some. */
+import { useMemo } from "preact/hooks";
+import { type Vm, type VmSnapshot, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { someNames } from "#view/counts.ts";
+import { snapshotGuestText } from "#view/image-texts.ts";
+import { vmPath } from "#view/paths.ts";
+import { allVms, selectVms } from "#view/vm-selection.ts";
+import { commandInProject, navigate } from "../data/address.ts";
+import { type LiveVms, usePolled } from "../data/live-data.ts";
+import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import { Empty, Loaded, PageHeader, Section, Sentence, Time } from "../parts/parts.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+
+const INTERVAL_MS = 30_000;
+const NAMED_SNAPSHOTS = 8;
+
+export function SnapshotsPage({ all }: { readonly all: LiveVms }) {
+  const vms = useMemo(
+    () =>
+      all.value &&
+      selectVms(
+        all.value.filter(({ status }) => status?.snapshots.length),
+        allVms,
+      ),
+    [all.value],
+  );
+  const columns: readonly Column<Vm>[] = [
+    { title: "VM", kind: "name", cell: ({ name }) => <a href={`${vmPath(name)}/storage`}>{name}</a> },
+    {
+      title: "Snapshots, newest first",
+      kind: "prose",
+      cell: ({ status }) => <Sentence text={someNames(status?.snapshots.toReversed() ?? [], NAMED_SNAPSHOTS)} />,
+    },
+    { title: "Node", shownFrom: "medium", cell: ({ status }) => status?.nodeId },
+  ];
+  return (
+    <>
+      <PageHeader title="Snapshots">
+        <p class="muted">
+          A snapshot has all disks of a VM at one moment. Create and restore it on the VM's tab Storage.
+        </p>
+      </PageHeader>
+      <Loaded of={{ ...all, value: vms }}>
+        {(rows) =>
+          rows.length === 0 ? (
+            <Empty>No VM has a snapshot.</Empty>
+          ) : (
+            <Table label="VMs with snapshots" columns={columns} rows={rows} keyOf={({ id }) => id} />
+          )
+        }
+      </Loaded>
+    </>
+  );
+}
+
+export function VmSnapshots({ vm }: { readonly vm: Vm }) {
+  const names = vm.status?.snapshots ?? [];
+  const snapshots = usePolled(
+    async ({ vms }, call) => (names.length === 0 ? [] : (await vms.listVmSnapshots({ vm: vm.id }, call)).snapshots),
+    { revision: names.join(), intervalMs: INTERVAL_MS },
+  );
+  const changes = useChanges(snapshots.reload);
+  const columns: readonly Column<VmSnapshot>[] = [
+    { title: "Name", kind: "name", cell: ({ name }) => name },
+    { title: "Disks", shownFrom: "medium", cell: ({ disks }) => disks.join(" ") },
+    { title: "Guest", shownFrom: "medium", cell: snapshotGuestText },
+    { title: "Created", shownFrom: "medium", cell: ({ createTime }) => <Time at={createTime} /> },
+    {
+      title: "Actions",
+      kind: "controls",
+      cell: ({ name }) =>
+        [restoring(vm, name), deleting(vm, name)].map((change) => (
+          <ChangeButton key={change.answer} changes={changes} change={change} subject={name} />
+        )),
+    },
+  ];
+  const buttons = (
+    <div class="actions">
+      <ChangeButton changes={changes} change={creating(vm)}>
+        Create a snapshot
+      </ChangeButton>
+      {vm.status?.state === VmState.RUNNING ? (
+        <ChangeButton changes={changes} change={savingAsTemplate(vm)}>
+          Save as a template
+        </ChangeButton>
+      ) : null}
+    </div>
+  );
+  return (
+    <Section title="Snapshots" aside={buttons}>
+      <Loaded of={snapshots}>
+        {(rows) =>
+          rows.length === 0 ? (
+            <p class="muted">{vm.name} has no snapshots.</p>
+          ) : (
+            <Table label="Snapshots" columns={columns} rows={rows.toReversed()} keyOf={({ name }) => name} />
+          )
+        }
+      </Loaded>
+      {changes.dialog}
+    </Section>
+  );
+}
+
+function creating(vm: Vm): Change {
+  return {
+    title: `Create a snapshot of ${vm.name}`,
+    consequence: "It has all disks as they are now, but not the guest's memory. The guest may keep running.",
+    nameLabel: "Name of the snapshot",
+    command: (name) => commandInProject("vm", "snapshot", "create", vm.name, name),
+    answer: "Create",
+    run: ({ vms }, request) => vms.createVmSnapshot({ ...request, vm: vm.id }),
+  };
+}
+
+function restoring(vm: Vm, name: string): Change {
+  return {
+    title: `Restore ${name}?`,
+    consequence: `${vm.name} must be stopped. What was written to its disks since this snapshot is lost, unless another snapshot has it.`,
+    command: () => commandInProject("vm", "snapshot", "restore", vm.name, name),
+    answer: "Restore",
+    run: ({ vms }, { operationId }) => vms.restoreVmSnapshot({ vm: vm.id, name, operationId }),
+  };
+}
+
+function deleting(vm: Vm, name: string): Change {
+  return {
+    title: `Delete ${name}?`,
+    consequence: `The disks of ${vm.name} and its other snapshots do not change. This cannot be undone.`,
+    command: () => commandInProject("vm", "snapshot", "delete", vm.name, name),
+    answer: "Delete",
+    isDangerous: true,
+    run: ({ vms }, { operationId }) => vms.deleteVmSnapshot({ vm: vm.id, name, operationId }),
+  };
+}
+
+function savingAsTemplate(vm: Vm): Change {
+  return {
+    title: `Save ${vm.name} as a template`,
+    consequence:
+      "The guest is paused for about a second. VMs from the template continue where it is now, with all that is in its memory and on its disk. Programs that run now may repeat their trace IDs in those VMs.",
+    nameLabel: "Name of the template",
+    command: (name) => commandInProject("template", "create", name, "--vm", vm.name),
+    answer: "Save",
+    async run({ templates }, request) {
+      await templates.createTemplate({ ...request, vm: vm.id });
+      navigate("/templates");
+    },
+  };
+}

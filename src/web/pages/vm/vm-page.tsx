@@ -1,0 +1,188 @@
+/** One VM: its state and why, and tabs for what it uses, its terminal, its traces, its data and its settings. */
+import { useState } from "preact/hooks";
+import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { nodePath, vmPath } from "#view/paths.ts";
+import { changeText, timestampText } from "#view/time.ts";
+import { type VmAction, vmActions } from "#view/vm-actions.ts";
+import { joined, readinessText, specProperties, stateName } from "#view/vm-texts.ts";
+import { listTraces } from "#view/vm-traces.ts";
+import { commandInProject } from "../data/address.ts";
+import { useVms } from "../data/live-data.ts";
+import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
+import {
+  Empty,
+  Loaded,
+  PageHeader,
+  Properties,
+  type Property,
+  Section,
+  Sentence,
+  StateMark,
+  Time,
+} from "../parts/parts.tsx";
+import { FoundTraces } from "../trace/trace-pages.tsx";
+import { Trace } from "../trace/waterfall.tsx";
+import { changeVm } from "./several-vms.tsx";
+import { VmTerminal } from "./terminal.tsx";
+import { VmOverview } from "./vm-overview.tsx";
+import { VmStorage } from "./vm-storage.tsx";
+
+const tabs = { "": "Overview", terminal: "Terminal", traces: "Traces", storage: "Storage", settings: "Settings" };
+type Tab = keyof typeof tabs;
+
+export function isVmTab(text: string): text is Tab {
+  return Object.hasOwn(tabs, text);
+}
+
+interface VmPageProps {
+  readonly name: string;
+  readonly tab: Tab;
+  /** What a list has shown. It is used until there is something newer. */
+  readonly listed: readonly Vm[] | undefined;
+}
+
+export function VmPage({ name, tab, listed }: VmPageProps) {
+  const { value, failure } = useVms({ vm: name });
+  const vm = value === undefined ? listed?.find((known) => known.name === name) : value[0];
+  if (failure?.code === "VM_NOT_FOUND" || value?.length === 0) return <Gone name={name} />;
+  return <Loaded of={{ value: vm, failure }}>{(known) => <VmDetails key={known.id} vm={known} tab={tab} />}</Loaded>;
+}
+
+function VmDetails({ vm, tab }: { readonly vm: Vm; readonly tab: Tab }) {
+  const { status } = vm;
+  // A change of the VM has a new entry in its timeline.
+  const revision = `${vm.generation}/${status?.state}/${status?.nodeId}/${timestampText(status?.stateTime)}`;
+  return (
+    <>
+      <VmHeader vm={vm} />
+      <nav class="tabs" aria-label={`Pages of ${vm.name}`}>
+        {Object.entries(tabs).map(([path, title]) => (
+          <a
+            key={path}
+            href={`${vmPath(vm.name)}${path && `/${path}`}`}
+            aria-current={path === tab ? "page" : undefined}
+          >
+            {title}
+          </a>
+        ))}
+      </nav>
+      {tab === "" ? <VmOverview vm={vm} revision={revision} /> : null}
+      {/* A shell goes on while another tab is shown. */}
+      <div hidden={tab !== "terminal"}>
+        <VmTerminal vm={vm} />
+      </div>
+      {tab === "traces" ? <VmTraces vm={vm} revision={revision} /> : null}
+      {tab === "storage" ? <VmStorage vm={vm} /> : null}
+      {tab === "settings" ? <Settings vm={vm} /> : null}
+    </>
+  );
+}
+
+function VmHeader({ vm }: { readonly vm: Vm }) {
+  const changes = useChanges();
+  const { name, status } = vm;
+  const nodeId = status?.nodeId ?? "";
+  const isRunning = status?.state === VmState.RUNNING;
+  const why = isRunning ? readinessText(status.readiness) : status?.message || status?.reason || "";
+  const changeOf = (action: VmAction): Change => ({
+    title: `${action.title} ${name}?`,
+    consequence: action.consequence,
+    command: () => commandInProject("vm", action.name, name),
+    answer: action.title,
+    isDangerous: action.name === "delete",
+    run: (calls, { operationId }) => changeVm(calls, action, vm, operationId),
+  });
+  // By position: the focus stays on the first button when "Stop" becomes "Start".
+  const buttons = vmActions(vm).map((action, index) => (
+    <ChangeButton key={index} changes={changes} change={changeOf(action)} />
+  ));
+  return (
+    <PageHeader title={name} aside={buttons}>
+      <p class="standing">
+        <StateMark state={stateName(status?.state)} />
+        {nodeId === "" ? null : (
+          <span>
+            on <a href={nodePath(nodeId)}>{nodeId}</a>
+          </span>
+        )}
+        <span class="muted">
+          <Time at={status?.stateTime} isDuration />
+        </span>
+      </p>
+      {why === "" ? null : (
+        <p class="answer">
+          <span class="muted">Why</span> <Sentence text={why} />
+        </p>
+      )}
+      {changes.dialog}
+    </PageHeader>
+  );
+}
+
+function VmTraces({ vm, revision }: { readonly vm: Vm; readonly revision: string }) {
+  const traces = listTraces(vm);
+  const [chosen, setChosen] = useState<string>();
+  const { traceId } = traces.find((trace) => trace.traceId === chosen) ?? traces[0] ?? {};
+  return (
+    <>
+      {traceId === undefined ? null : (
+        <Section
+          title="Operation"
+          aside={
+            <select
+              aria-label="Operation"
+              value={traceId}
+              onChange={({ currentTarget }) => setChosen(currentTarget.value)}
+            >
+              {traces.map((trace) => (
+                <option key={trace.traceId} value={trace.traceId}>
+                  {trace.title}
+                </option>
+              ))}
+            </select>
+          }
+        >
+          <Trace traceId={traceId} revision={revision} />
+        </Section>
+      )}
+      <Section title={`All traces of ${vm.name} and its programs`}>
+        <FoundTraces vm={vm.id} />
+      </Section>
+    </>
+  );
+}
+
+function Settings({ vm }: { readonly vm: Vm }) {
+  const { status } = vm;
+  const properties: readonly Property[] = [
+    ...specProperties(vm),
+    ["Runs under", joined(status?.driver ?? "", status?.accelerator === "none" ? "" : (status?.accelerator ?? ""))],
+    ["Generation", String(vm.generation)],
+    ["Changed", changeText(vm.metadata?.updated)],
+    ["ID", vm.id],
+  ];
+  return (
+    <Section
+      title="Settings"
+      aside={
+        <p>
+          <code>blixard vm update</code> changes them.
+        </p>
+      }
+    >
+      <Properties of={properties} />
+    </Section>
+  );
+}
+
+function Gone({ name }: { readonly name: string }) {
+  return (
+    <Empty>
+      <h1>There is no VM {name}</h1>
+      <p>
+        It was deleted, or never existed. If it had persistent disks, it may be in the <a href="/trash">trash</a>.
+      </p>
+      <a href="/vms">Show all VMs</a>
+    </Empty>
+  );
+}

@@ -1,0 +1,62 @@
+/** The data of a VM: its disks, its volumes, its snapshots and its backups. */
+import type { Disk, Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { volumeKind } from "#kinds/volume.ts";
+import { objectPath } from "#view/paths.ts";
+import { diskCopyText, olderDisksText } from "#view/vm-texts.ts";
+import { VmBackups } from "../backup/backups.tsx";
+import { Properties, type Property, Section, StateMark } from "../parts/parts.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+import { VmSnapshots } from "./snapshots.tsx";
+
+export function VmStorage({ vm }: { readonly vm: Vm }) {
+  const volumes = vm.spec?.disks.filter(({ volume }) => volume !== undefined) ?? [];
+  return (
+    <>
+      <Section title="Disks" aside={<p>They end with the VM.</p>}>
+        <Properties of={diskProperties(vm)} />
+      </Section>
+      <Section title="Volumes" aside={<p>They outlive the VM.</p>}>
+        {volumes.length === 0 ? (
+          <p class="muted">
+            {vm.name} has no volumes. <code>blixard vm update --volume</code> attaches one.
+          </p>
+        ) : (
+          <Table label="Attached volumes" columns={volumeColumns} rows={volumes} keyOf={({ name }) => name} />
+        )}
+      </Section>
+      <VmSnapshots vm={vm} />
+      <VmBackups vm={vm} />
+    </>
+  );
+}
+
+function diskProperties(vm: Vm): readonly Property[] {
+  const { spec, imageDiskBytes } = vm;
+  const rootBytes = Number(spec?.diskSizeBytes || imageDiskBytes);
+  const own = spec?.disks.filter(({ volume }) => volume === undefined) ?? [];
+  return [
+    [
+      "Root disk",
+      rootBytes === 0
+        ? "none: the image runs in memory"
+        : `${approximateSize(rootBytes)}, from the image ${spec?.image}`,
+    ],
+    ...own.map(({ name, sizeBytes, kind }): Property => [name, `${approximateSize(Number(sizeBytes))}, ${kind.case}`]),
+    ["Disk copy", diskCopyText(vm)],
+    ["Older disks", vm.olderDisks.map(olderDisksText).join("\n")],
+  ];
+}
+
+const volumeColumns: readonly Column<Disk>[] = [
+  { title: "Volume", kind: "name", cell: ({ name }) => <a href={objectPath(volumeKind, name)}>{name}</a> },
+  {
+    title: "State",
+    cell: ({ volume }) => (
+      <StateMark state={volume?.state ?? ""} kind={volume?.state === "attached" ? "running" : "pending"} />
+    ),
+  },
+  { title: "Size", kind: "number", cell: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
+  { title: "Copies", kind: "number", shownFrom: "medium", cell: ({ volume }) => volume?.copies },
+  { title: "Mounted at", shownFrom: "medium", cell: ({ path }) => path },
+];

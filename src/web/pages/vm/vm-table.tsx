@@ -1,0 +1,152 @@
+/** A table of VMs with the reason for each state, and what they use. Several can be chosen, and changed together. */
+import type { ComponentChildren } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
+import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
+import { projectOrDefault } from "#model/project.ts";
+import { nodePath, vmPath } from "#view/paths.ts";
+import { formatSelection, type SortKey, type VmSelection } from "#view/vm-selection.ts";
+import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
+import { keepProject, projectOfAddress, setSearch } from "../data/address.ts";
+import { usePolled, useSettled } from "../data/live-data.ts";
+import { Sentence, StateMark, Time } from "../parts/parts.tsx";
+import { type Column, rowsOfPage, Table } from "../parts/table.tsx";
+import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
+import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
+import { SeveralVms } from "./several-vms.tsx";
+
+interface VmTableProps {
+  /** Filtered and sorted. */
+  readonly vms: readonly Vm[];
+  readonly selection: VmSelection;
+  readonly whenEmpty: ComponentChildren;
+  readonly hidesNode?: boolean;
+}
+
+export function VmTable({ vms, selection, whenEmpty, hidesNode = false }: VmTableProps) {
+  const [chosenIds, setChosenIds] = useState<ReadonlySet<string>>(new Set());
+  // A VM that the filter hides is not changed, although it was chosen before.
+  const chosen = useMemo(
+    () => (chosenIds.size === 0 ? [] : vms.filter(({ id }) => chosenIds.has(id))),
+    [vms, chosenIds],
+  );
+  const shown = rowsOfPage(vms, selection.page);
+  const usageOf = useUsage(shown);
+  const choose = (some: readonly Vm[], isChosen: boolean): void => {
+    const ids = new Set(some.map(({ id }) => id));
+    setChosenIds(isChosen ? chosenIds.union(ids) : chosenIds.difference(ids));
+  };
+  const box = (label: string, some: readonly Vm[]) => {
+    const count = some.filter(({ id }) => chosenIds.has(id)).length;
+    const isChecked = count === some.length;
+    return (
+      <label class="tick">
+        <input
+          type="checkbox"
+          checked={isChecked}
+          indeterminate={count > 0 && !isChecked}
+          onChange={() => choose(some, !isChecked)}
+          onKeyDown={goToActions}
+        />
+        <span class="unseen">{label}</span>
+      </label>
+    );
+  };
+  const sorting = (title: string, key: SortKey): Pick<Column<Vm>, "title" | "heading" | "order"> => {
+    const isSorted = selection.sort === key;
+    const next = { ...selection, sort: key, descending: isSorted && !selection.descending, page: 0 };
+    const heading = (
+      <button type="button" onClick={() => setSearch(formatSelection(next))}>
+        {title}
+      </button>
+    );
+    return { title, heading, order: isSorted ? (selection.descending ? "descending" : "ascending") : undefined };
+  };
+  const columns: readonly Column<Vm>[] = [
+    { title: "Select", heading: box("Select all on this page", shown), cell: (vm) => box(`Select ${vm.name}`, [vm]) },
+    { ...sorting("Name", "name"), kind: "name", cell: (vm) => <VmLink vm={vm} /> },
+    { ...sorting("State", "state"), kind: "prose", cell: (vm) => <Standing vm={vm} /> },
+    ...(hidesNode ? [] : [{ ...sorting("Node", "node"), shownFrom: "medium", cell: nodeLink } as const]),
+    { title: "CPU", shownFrom: "medium", cell: (vm) => cpuCell(vm, usageOf(vm)) },
+    { title: "Memory", shownFrom: "medium", cell: (vm) => memoryCell(vm, usageOf(vm)) },
+    { title: "Image", shownFrom: "wide", cell: ({ spec }) => spec?.image },
+    { ...sorting("Created", "age"), shownFrom: "wide", cell: ({ createTime }) => <Time at={createTime} /> },
+  ];
+  const setPage = (page: number): void => setSearch(formatSelection({ ...selection, page }));
+  return (
+    <>
+      <SeveralVms chosen={chosen} all={vms} onChoose={(some) => setChosenIds(new Set(some.map(({ id }) => id)))} />
+      {vms.length === 0 ? (
+        whenEmpty
+      ) : (
+        <Table label="VMs" columns={columns} rows={vms} keyOf={({ id }) => id} paging={[selection.page, setPage]} />
+      )}
+    </>
+  );
+}
+
+/** Enter saves the way back through all rows. */
+function goToActions(event: KeyboardEvent): void {
+  if (event.key !== "Enter") return;
+  event.preventDefault();
+  document.querySelector<HTMLElement>(".several .actions button")?.focus();
+}
+
+/** Only for the rows on the screen. Without an answer, the cells show what is reserved. */
+function useUsage(vms: readonly Vm[]): (vm: Vm) => VmUsage | undefined {
+  const ids = useSettled(vms.map(({ id }) => id).join());
+  const request = { vmIds: ids.split(","), limit: vms.length, allProjects: true };
+  const { value } = usePolled(
+    async ({ usage }, call) => (ids === "" ? [] : (await usage.listVmUsage(request, call)).vms),
+    {
+      revision: ids,
+      intervalMs: USAGE_INTERVAL_MS,
+    },
+  );
+  return ({ id }) => value?.find(({ vmId }) => vmId === id);
+}
+
+function cpuCell({ spec }: Vm, used: VmUsage | undefined): ComponentChildren {
+  if (used?.usage?.cpu !== undefined) return <CpuUsed amount={used.usage.cpu} total={used.vcpus} />;
+  return <span class="muted">{spec?.vcpus === 1 ? "1 vCPU" : `${spec?.vcpus} vCPUs`}</span>;
+}
+
+function memoryCell({ spec }: Vm, used: VmUsage | undefined): ComponentChildren {
+  const total = Number(spec?.memoryBytes ?? 0n);
+  const amount = used?.usage?.guestMemoryBytes ?? used?.usage?.memoryBytes;
+  return amount === undefined ? (
+    <span class="muted">{approximateSize(total)}</span>
+  ) : (
+    <BytesUsed amount={amount} total={total} isShort />
+  );
+}
+
+/** The page of a node has the VMs of all projects. */
+export function VmLink({ vm: { project, name } }: { readonly vm: Pick<Vm, "project" | "name"> }) {
+  const isForeign = project !== projectOrDefault(projectOfAddress());
+  const text = isForeign ? `${project}/${name}` : name;
+  return (
+    <a href={isForeign ? keepProject(vmPath(name), project) : vmPath(name)} title={text}>
+      {text}
+    </a>
+  );
+}
+
+function Standing({ vm }: { readonly vm: Vm }) {
+  const detail = whyNotRunning(vm) || portsText(boundPorts(vm)) || vm.address;
+  return (
+    <>
+      <StateMark state={stateName(vm.status?.state)} />
+      {detail === "" ? null : (
+        <p class="muted small">
+          <Sentence text={detail} />
+        </p>
+      )}
+    </>
+  );
+}
+
+function nodeLink({ status }: Vm): ComponentChildren {
+  return status?.nodeId ? <a href={nodePath(status.nodeId)}>{status.nodeId}</a> : null;
+}

@@ -1,0 +1,119 @@
+// Every page and dialog in a real browser: for everyone, on every screen, and whatever a guest writes.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import type { Browser, Page } from "playwright-core";
+import { allKinds } from "#kinds/all-kinds.ts";
+import { objectPath } from "#view/paths.ts";
+import { launchBrowser } from "./browser.ts";
+import { findBarriers, findLayoutFaults, settle } from "./page-checks.ts";
+import { openScriptedConsole } from "./scripted-console.ts";
+import { shopScript, shopVm, TRACE_ID, watchOf } from "./shop-script.ts";
+
+let browser: Browser;
+before(async () => void (browser = await launchBrowser()));
+after(() => browser.close());
+
+const press = (page: Page, name: string | RegExp) => page.getByRole("button", { name }).first().click();
+
+/** With what must be done to see all of a page. */
+const views: readonly (readonly [path: string, reveal?: (page: Page) => Promise<unknown>])[] = [
+  ...["/", "/vms/db", "/vms/giant", "/vms/db/terminal", "/vms/db/traces", "/vms/db/storage", "/vms/db/settings"],
+  ...[
+    "/images",
+    "/templates",
+    "/snapshots",
+    "/backups",
+    "/trash",
+    "/traces",
+    "/nodes",
+    "/nodes/node-1",
+    "/cluster",
+    "/services/web",
+  ],
+  ...["/vms?q=nothing", "/vms/nothing", "/nothing", ...allKinds.map((kind) => objectPath(kind))],
+].map((path) => [path] as const);
+const revealed: typeof views = [
+  ["/vms", (page) => page.getByLabel("Select db").check()],
+  ["/vms/db/storage", (page) => press(page, "Create a snapshot")],
+  [`/traces/${TRACE_ID}`, (page) => press(page, /vm\.wait/)],
+  ["/networks/shop", (page) => press(page, /^Why/).then(() => page.getByText("No rule allows").waitFor())],
+  ["/doctor", (page) => press(page, "Run the checks").then(() => page.getByText("All checks").first().click())],
+  [
+    "/create",
+    async (page) => {
+      await press(page, "Create");
+      await page.getByText("the VM needs a name").waitFor();
+      await page.evaluate("document.querySelectorAll('details').forEach((group) => (group.open = true))");
+    },
+  ],
+];
+
+test("every page fits on a desk and on a phone, breaks no word in a column, and has no errors in axe-core", async () => {
+  await using console = await openScriptedConsole(browser, shopScript);
+  const { page } = console;
+  const faults: string[] = [];
+  for (const [path, reveal] of [...views, ...revealed]) {
+    await console.open(path);
+    await settle(page);
+    await reveal?.(page);
+    for (const [width, colorScheme] of [
+      [1280, "light"],
+      [390, "dark"],
+    ] as const) {
+      await page.setViewportSize({ width, height: 800 });
+      await page.emulateMedia({ colorScheme });
+      const found = [...(await findBarriers(page)), ...(await findLayoutFaults(page))];
+      faults.push(...found.map((fault) => `${path} at ${width} px, ${colorScheme}: ${fault}`));
+    }
+  }
+  assert.deepEqual([...faults, ...console.errors], []);
+});
+
+test("the checks notice a broken word, a page that is too wide, and an input without a name", async () => {
+  const page = await browser.newPage();
+  await page.setContent(
+    `<table><td style="max-width: 3ch; overflow-wrap: anywhere">debian</table><input style="width: 200vw">`,
+  );
+  assert.match((await findLayoutFaults(page)).join(), /too wide,debian is broken/);
+  assert.match((await findBarriers(page)).join(), /label: <input/);
+  await page.close();
+});
+
+test("on a phone, the menu leads to every page", async () => {
+  await using console = await openScriptedConsole(browser, shopScript);
+  const { page } = console;
+  await page.setViewportSize({ width: 390, height: 800 });
+  await console.open("/");
+  await press(page, "Menu");
+  assert.deepEqual([...(await findBarriers(page)), ...(await findLayoutFaults(page))], []);
+  await page.getByRole("link", { name: "Doctor" }).click();
+  await page.getByRole("heading", { name: "Doctor" }).waitFor();
+  await page.getByRole("navigation", { name: "Pages" }).waitFor({ state: "hidden" });
+});
+
+test("markup, escape sequences and endless words of a guest are only text", async () => {
+  const markup = `<img src="/x"><b id="hostile">bold</b>`;
+  const text = `${markup} \u001B[31m ${"w".repeat(3_000)}`;
+  const vm = shopVm("db", { warnings: [text], lastExit: { detail: text } });
+  await using console = await openScriptedConsole(browser, {
+    ...shopScript,
+    WatchVms: (request: never) => watchOf([vm], request),
+    ReadVmLog: () => [{ data: Buffer.from(`\u001B]0;title\u0007\u001B[2J${text}\u202Eend`) }],
+    ExplainVm: () => ({ entries: [{ message: text, reasons: [text] }] }),
+    GetVmUsage: () => ({ current: { usage: {} }, fileSystems: [{ mountPoint: text, usedBytes: Number.NaN }] }),
+    GetTrace: () => ({ spans: [{ spanId: "1", name: text, service: text, error: true, statusMessage: text }] }),
+    SearchTraces: () => ({ traces: [{ traceId: TRACE_ID, name: text, service: text }] }),
+  });
+  const { page } = console;
+  for (const path of ["/", "/traces", `/traces/${TRACE_ID}`, "/vms/db"]) {
+    await console.open(path);
+    await settle(page);
+    await page.getByText(markup).first().waitFor();
+    assert.equal(await page.locator("#hostile, main img").count(), 0);
+    assert.deepEqual(await findLayoutFaults(page), [], path);
+  }
+  await page.getByRole("log").getByText(/wend$/).waitFor();
+  assert.doesNotMatch(await page.getByRole("log").innerText(), /\u001B|title/);
+  assert.deepEqual(console.errors, []);
+});

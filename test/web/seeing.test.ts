@@ -1,0 +1,117 @@
+// Charts, traces and the map of a network in a real browser, with a node whose answers are known.
+
+import assert from "node:assert/strict";
+import { after, afterEach, before, test } from "node:test";
+import type { Browser } from "playwright-core";
+import type { GetVmUsageRequest } from "#gen/api/blixard/v1/usage_pb.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { launchBrowser } from "./browser.ts";
+import { openScriptedConsole, type ScriptedConsole } from "./scripted-console.ts";
+import { shopScript, TRACE_ID } from "./shop-script.ts";
+
+let browser: Browser;
+let console: ScriptedConsole;
+const ranges: (bigint | undefined)[] = [];
+const changes: object[] = [];
+const record = (request: object): object => (changes.push(request), {});
+before(async () => {
+  browser = await launchBrowser();
+  console = await openScriptedConsole(browser, {
+    ...shopScript,
+    CreateBackup: record,
+    RestoreBackup: record,
+    GetVmUsage(request: GetVmUsageRequest, header) {
+      ranges.push(request.history?.seconds);
+      return shopScript["GetVmUsage"]?.(request as never, header) ?? {};
+    },
+  });
+});
+after(async () => {
+  await console[Symbol.asyncDispose]();
+  await browser.close();
+});
+afterEach(() => assert.deepEqual(console.errors.splice(0), []));
+
+for (const path of ["/vms/db", "/nodes/node-1"]) {
+  test(`the charts of ${path} mark its events, and the arrow keys read all of them at one time`, async () => {
+    const { page } = console;
+    await console.open(path);
+    const marks = page.getByRole("list", { name: "Events on the charts" }).getByRole("listitem");
+    await marks.first().waitFor();
+    assert.match(
+      (await marks.allInnerTexts()).join(),
+      /^1\s.*kernel panicked; it runs again,2\s.*moved it to node-1$/s,
+    );
+    const memory = page.getByRole("slider", { name: "Memory used over time" });
+    assert.match((await memory.getAttribute("aria-valuetext")) ?? "", /: 700 MiB on the host/);
+    await page.getByRole("slider", { name: "CPU over time" }).press("Home");
+    await page.getByText("685 MiB on the host").waitFor();
+    await memory.hover({ position: { x: 220, y: 60 } });
+    await page.getByText(/69\d MiB on the host/).waitFor();
+  });
+}
+
+test("a longer range asks the node for more history", async () => {
+  await console.open("/vms/db");
+  await console.page.getByRole("button", { name: "6 h" }).click();
+  await waitFor("a request for six hours", () => ranges.includes(21_600n));
+});
+
+test("every bar says whether it shows what is reserved or what is used", async () => {
+  await console.open("/nodes");
+  const row = console.page.getByRole("row", { name: /node-1/ });
+  await row.getByText("13 GiB of 14 GiB reserved").waitFor();
+  await row.getByText("700 MiB of 16 GiB used").waitFor();
+});
+
+test("a trace names its waits, and shows the store's short calls only on request", async () => {
+  const { page } = console;
+  await console.open("/");
+  await page.keyboard.press("Control+k");
+  await page.keyboard.type(`${TRACE_ID}\n`);
+  await page.getByText("vm.wait for a suitable node").waitFor();
+  assert.equal(await page.getByText("txn vms").count(), 0);
+  await page.getByLabel("Show 1 short call to the store").check();
+  await page.getByText("txn vms").waitFor();
+});
+
+test("the map of a network shows refused connections, says why, and leads to its VMs", async () => {
+  const { page } = console;
+  await console.open("/networks/shop");
+  const map = page.getByRole("group", { name: "Map of the network" });
+  await map.getByText("✗ 5432/tcp").waitFor();
+  await page.getByRole("button", { name: "Why: reports to db" }).click();
+  await page.getByText("No rule allows reports to reach db").waitFor();
+  await map.getByRole("link", { name: /^db/ }).press("Enter");
+  await page.getByRole("heading", { name: "db", level: 1 }).waitFor();
+});
+
+test("a VM's page has its backups, creates one, and restores one as another VM", async () => {
+  const { page } = console;
+  await console.open("/vms/db/storage");
+  await page.getByText(/^last backup .*; restore tested .*, ready after 41 s$/).waitFor();
+  await page.getByText("reads the disks on node-1: 40% of 10 GiB").waitFor();
+  await page.getByRole("button", { name: "Back up to offsite" }).click();
+  await page.getByRole("button", { name: /^Restore the backup of db/ }).click();
+  await page.getByLabel("Name of the new VM").fill("db-2");
+  await page.getByText("blixard backup restore b1 --target offsite --as db-2").waitFor();
+  await page.keyboard.press("Enter");
+  await waitFor("both requests", () => changes.length === 2);
+  assert.partialDeepStrictEqual(changes, [
+    { vm: "id-db", target: "offsite" },
+    { name: "db-2", backup: { name: "b1" } },
+  ]);
+});
+
+test("the cluster's page shows its members, and how well its peers are reached", async () => {
+  const { page } = console;
+  await console.open("/cluster");
+  await page
+    .getByRole("region", { name: "Members" })
+    .getByRole("row", { name: /node-1 leader healthy/ })
+    .waitFor();
+  await page
+    .getByRole("region", { name: "Peers" })
+    .getByRole("row", { name: /node-2 .* 400µs \+2ms/ })
+    .waitFor();
+});
