@@ -16,6 +16,7 @@ import { type FoundOnHost, observeOrphan, restoreObservation } from "./state/res
 import type { VmEnvironment } from "./vm/vm-environment.ts";
 import type { VmObservation } from "./state/vm-observation.ts";
 import { createVmSupervisor, type VmSupervisor } from "./vm/vm-supervisor.ts";
+import { withMachineVolumes } from "./state/volume-observation.ts";
 
 export interface AssignedVms {
   /** Finds what an earlier daemon left. The first snapshot of assignments decides what happens to it. Resolves with the number of running guests. */
@@ -74,7 +75,8 @@ export function createAssignedVms(environment: VmEnvironment): AssignedVms {
       assign(assignment, undefined);
       return;
     }
-    const observation = restoreObservation(assignment, status, foundOnHost(vmId), momentOf(clock));
+    const restored = restoreObservation(assignment, status, foundOnHost(vmId), momentOf(clock));
+    const observation = restored.machine === undefined ? restored : withMachineVolumes(restored, status?.volumesKey);
     supervise(vmId, { kind: "assigned", assignment }, observation, status);
   }
 

@@ -155,6 +155,8 @@ interface KindRules<T extends KindMessage> {
   readonly columns: readonly { readonly title: string; text(object: ObjectOf<T>): string }[];
   /** More lines for `get` and the console, each with its title. Only the first line of a list needs one. */
   details?(object: ObjectOf<T>): readonly (readonly [title: string, text: string])[];
+  /** For `blixard explain`: its state, in sentences. */
+  explain?(object: ObjectOf<T>): string;
   /** What is probably not intended, usually from the status. Shown after a change, and with the details. */
   warnings?(object: ObjectOf<T>): readonly string[];
   /** Nodes get the object, without its status, if they need its group. */

@@ -80,6 +80,13 @@ export const volumeKind: Kind<Volume> = defineKind({
     { title: "Nodes", text: ({ status }) => status?.nodeIds.join(", ") ?? "" },
     { title: "Redundancy", text: redundancyText },
   ],
+  explain({ status, spec }) {
+    const { state = "", vm = "", nodeIds = [], hasAllCopies = false } = status ?? {};
+    const use = vm === "" ? state : `${state} (VM ${vm})`;
+    const where = nodeIds.length === 0 ? "" : `, and its data is on ${nodeIds.join(" and ")}`;
+    const survives = spec.copies > 1 && hasAllCopies;
+    return `It is ${use}${where}.${where && ` It ${survives ? "survives" : "does not survive"} the loss of a node.`}`;
+  },
   warnings: ({ status }) => (status === undefined || status.message === "" ? [] : [status.message]),
   deliverTo: (volume) => dataOf(volume).files.map(({ nodeId }) => nodeId),
 });
@@ -123,6 +130,13 @@ export function completeFilesOf(data: VolumeAssigned): readonly VolumeFile[] {
   return data.files.filter((file) => file.state === "complete" && isCurrent(data, file));
 }
 
+/** Those of which the node has a complete file, also in the trash. */
+export function volumesOn(view: Pick<KindView, "objects">, nodeId: string): IteratorObject<VolumeObject> {
+  return view
+    .objects(volumeKind)
+    .filter((volume) => completeFilesOf(dataOf(volume)).some((file) => file.nodeId === nodeId));
+}
+
 export interface VolumeUser {
   readonly vm: Vm;
   readonly disk: VolumeDisk;
@@ -148,7 +162,7 @@ export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
   const state = user === undefined ? (isEmpty(data) ? "empty" : "detached") : stateOfUse(user);
   if (isEmpty(data) || silent.length < nodeIds.length) {
     const lack = hasAllCopies ? "" : whyNoCopy(data, user, silent);
-    return { ...known, state, message: (user && whyWaiting(user, data)) ?? lack };
+    return { ...known, state, message: (user && (problemOf(user) ?? whyWaiting(user, data))) ?? lack };
   }
   // The node has not reported the file yet.
   if (user?.disk.volume.state === "released") return { ...known, state, message: "" };
@@ -166,15 +180,17 @@ function stateOfUse({ vm, disk }: VolumeUser): string {
   const { intent, status } = vm;
   // A stopped VM takes it when it starts.
   if (intent.desiredState === "stopped") return "attached";
-  return state === "attached" && (status.state !== "running" || hasFollowedVolumes(intent.spec, status))
-    ? "attached"
-    : "attaching";
+  const isInGuest = status.state !== "running" || hasFollowedVolumes(intent.spec, status);
+  return state === "attached" && isInGuest && problemOf({ vm, disk }) === undefined ? "attached" : "attaching";
+}
+
+/** As the VM's node reports it. */
+function problemOf({ vm, disk }: VolumeUser): string | undefined {
+  const prefix = diskWarningPrefix(disk);
+  return vm.status.warnings?.find((warning) => warning.startsWith(prefix))?.slice(prefix.length);
 }
 
 function whyWaiting({ vm, disk }: VolumeUser, data: VolumeAssigned): string | undefined {
-  const prefix = diskWarningPrefix(disk);
-  const problem = vm.status.warnings?.find((warning) => warning.startsWith(prefix));
-  if (problem !== undefined) return problem.slice(prefix.length);
   const own = data.files.find((file) => file.nodeId === vm.placement?.nodeId && isCurrent(data, file));
   if (disk.volume.state !== "waiting" || own?.state !== "wanted") return undefined;
   return completeFilesOf(data).some(({ address }) => address !== "")

@@ -108,7 +108,7 @@ test("after two failures in a row, the older disk is kept and shown, and the VM 
     await second.start();
     await until("a complete copy", isWhole);
     await Promise.all([first, second].map(onlyDiskFile));
-    await witness.node.json(["vm", "delete", "db", "--wait", "--force"]);
+    await witness.node.json(["vm", "delete", "db", "--wait", "--force", "--purge"]);
     await waitFor(
       "the files to be gone",
       async () => (await first.vmDirectories()).length + (await second.vmDirectories()).length === 0,

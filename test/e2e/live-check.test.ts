@@ -126,6 +126,8 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "span vm.migrate.pause": migration,
   "metric blixard.vm.migration.pause": migration,
   "span vm.copy": diskCopy,
+  "metric blixard.volume.size": { why: "needs a volume; test/simulation/volumes.test.ts" },
+  "metric blixard.volume.copy.missing": { why: "needs a volume; test/simulation/volumes.test.ts" },
   "metric blixard.vm.older_disks": { why: "needs another node; test/simulation/older-disks.test.ts" },
   "metric blixard.vm.disk.copy.missing": diskCopy,
   "event blixard.vm.disk_copy_complete": diskCopy,

@@ -43,7 +43,7 @@ function chooseRequest({ random, members }: SimulatedCluster, operationId: strin
       case "open":
         return admission.setNodeCordoned({ node, operationId, cordoned: kind === "cordon" });
       default:
-        return admission.changeVm(kind, { vm, operationId, force });
+        return admission.changeVm(kind, { vm, operationId, force, purge: kind === "delete" });
     }
   };
 }

@@ -10,6 +10,7 @@ import { TRASH_MS } from "#model/vm/vm-intent.ts";
 import type { SimulatedCluster } from "./support/cluster.ts";
 import { change, createVm, memberOf, request, startCluster, vmOf } from "./support/copied-vms.ts";
 import type { SimulatedNode } from "./support/simulated-node.ts";
+import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
 
 const MEBIBYTE = 2n ** 20n;
 const FAILOVER_MS = 60_000;
@@ -94,9 +95,24 @@ test("a volume whose only node is lost waits for it, and is never replaced by an
   await cluster.pass(FAILOVER_MS);
   assert.partialDeepStrictEqual((await createUser(cluster, "second")).status, { reason: "waiting_for_volume" });
   assert.equal(volumeOf(cluster).state, "unavailable");
+  assert.partialDeepStrictEqual(cluster.telemetry.series(volumeCopyMissing), [{ value: 1 }]);
+  assert.partialDeepStrictEqual(cluster.telemetry.series(volumeSize), [{ value: 2 ** 20 }]);
   holder.start();
   await cluster.pass(30_000);
   assert.equal(vmOf(cluster, "second").status.state, "running");
+});
+
+test("a drain moves a detached volume, and a node with the only copy of one is not removed without force", async (t) => {
+  const cluster = await startWithVolume(t, 1);
+  const { nodeId: node = "" } = (await createUser(cluster, "first")).status;
+  await change(cluster, "delete", "first");
+  await request(cluster, ({ admission }) => admission.drainNode({ node }));
+  const [file, ...others] = volumeOf(cluster).files;
+  assert.ok(file?.state === "complete" && file.nodeId !== node && others.length === 0);
+  memberOf(cluster, file.nodeId).crash();
+  await cluster.pass(FAILOVER_MS);
+  const removal = request(cluster, ({ admission }) => admission.removeNode({ node: file.nodeId, force: false }), 1000);
+  await assert.rejects(removal, /has the only copy of volume data/);
 });
 
 test("a volume that was removed with its node is lost, and no VM gets it", async (t) => {
@@ -127,7 +143,7 @@ test("a deleted VM and a deleted volume come back with their data for a day, and
   const { host } = memberOf(cluster, status.nodeId);
   const [disks] = host.disksOf(intent.id);
   const deleteBoth = async (vm: string): Promise<void> => {
-    await change(cluster, "delete", vm);
+    await request(cluster, ({ admission }) => admission.changeVm("delete", { vm }));
     await request(cluster, ({ objects }) => objects.delete(volumeKind, { name: "data" }), 1000);
   };
   await deleteBoth("db");

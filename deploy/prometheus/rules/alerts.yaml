@@ -175,6 +175,17 @@ groups:
           run: blixard vm get {{ $labels.blixard_vm_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/vm-disk-copies-differ.md'
 
+      - alert: BlixardVolumeCopyMissing
+        expr: |
+          max by (job, blixard_project_name, blixard_volume_name) (blixard_volume_copy_missing) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'Volume {{ $labels.blixard_volume_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} lacks a complete copy on a node that answers'
+          description: 'With one copy, no VM can use it. With two, it does not survive the loss of another node.'
+          run: blixard volume get {{ $labels.blixard_volume_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/volume-copy-missing.md'
+
       # The node waits 1, 2, 4, … 300 s between restarts. The first condition detects new loops, the second old ones, and
       # each holds until the other applies. Eight minutes cover the longest wait, a slow boot and a missed scrape.
       - alert: BlixardVmCrashLooping

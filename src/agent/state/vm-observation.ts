@@ -69,6 +69,8 @@ export interface FollowedVolumes {
   readonly instanceId: string | undefined;
   /** What has failed, and is tried again at `retryAtMs`. */
   readonly problems: readonly string[];
+  /** The machine has the disks that it should have, although its guest may have failed to mount one. */
+  readonly isComplete: boolean;
   readonly failures: number;
   readonly retryAtMs: number | undefined;
 }

@@ -22,9 +22,22 @@ export function volumesDueAtMs(spec: VmSpec, observed: VmObservation): number | 
   return hasWork || followed !== undefined ? 0 : undefined;
 }
 
+/** The VM's new machine has these volumes from its start. Its guest is still asked whether it has mounted them. */
+export function withMachineVolumes(observed: VmObservation, key: string | undefined): VmObservation {
+  if (key === undefined || key === "") return observed;
+  const { instanceId } = observed.machine ?? {};
+  return { ...observed, volumes: { key, instanceId, problems: [], isComplete: true, failures: 0, retryAtMs: 0 } };
+}
+
+/** Undefined while there is something left to do to the machine. */
+export function reportedVolumesKey(observed: VmObservation): string | undefined {
+  const followed = followedVolumes(observed);
+  return followed?.isComplete === true && followed.key !== "" ? followed.key : undefined;
+}
+
 export function volumesFollowed(
   observed: VmObservation,
-  result: Pick<FollowedVolumes, "key" | "instanceId" | "problems">,
+  result: Pick<FollowedVolumes, "key" | "instanceId" | "problems" | "isComplete">,
   nowMs: number,
 ): VmObservation {
   const earlier = observed.volumes?.key === result.key ? observed.volumes.failures : 0;

@@ -29,7 +29,7 @@ import {
 import { copyUnusable } from "../state/copy-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks, deleteOlderDisks, keepCopy, readSnapshots, removeVm } from "./disk-steps.ts";
-import { awaitsVolume } from "../state/volume-observation.ts";
+import { awaitsVolume, reportedVolumesKey, withMachineVolumes } from "../state/volume-observation.ts";
 import { followVolumes } from "./volume-steps.ts";
 
 /** @param superseded aborted when the VM should do something else */
@@ -106,7 +106,9 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
     const launched = await launchMachine(environment, order, { image, hasDisks }, { boot: boot.context }, signal);
     boot.launched(launched);
     const bootTimeoutMs = bootTimeoutOf(assignment, environment.capabilities.accelerator);
-    vm.observe(machineLaunched(vm.life.observed, launched, bootTimeoutMs, momentOf(clock)));
+    const { observed } = vm.life;
+    const booting = machineLaunched(observed, launched, bootTimeoutMs, momentOf(clock));
+    vm.observe(withMachineVolumes(booting, reportedVolumesKey(observed)));
     vm.attach(launched);
   } catch (error) {
     boot.failed(error, clock.now());

@@ -25,6 +25,8 @@ import { readSetAsideDisks, readSnapshots } from "./disk-steps.ts";
 import { routeTo } from "./disk-copier.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { errorType } from "./vm-telemetry.ts";
+import { volumesKeyOf } from "#model/vm/vm-volumes.ts";
+import { withMachineVolumes } from "../state/volume-observation.ts";
 
 /** Sends the guest to another node. It continues here if that fails. */
 export async function migrate({ vm, environment }: StepContext, order: StepOrder, signal: AbortSignal): Promise<void> {
@@ -66,7 +68,8 @@ export async function receive(context: StepContext, order: StepOrder, signal: Ab
     const arriving = await receiveMachine(environment, order, image, offer.state, signal);
     const bootTimeoutMs = bootTimeoutOf(order.assignment, environment.capabilities.accelerator);
     const timeMs = environment.clock.now();
-    vm.observe(machineArriving(vm.life.observed, order.assignment, arriving, bootTimeoutMs, timeMs));
+    const observed = machineArriving(vm.life.observed, order.assignment, arriving, bootTimeoutMs, timeMs);
+    vm.observe(withMachineVolumes(observed, volumesKeyOf(order.assignment.spec)));
     vm.attach(arriving);
     if (migration.swap !== undefined) await succeeds(arriving.diskCopy.prepare());
     offer.accepted.resolve();

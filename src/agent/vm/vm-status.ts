@@ -6,7 +6,7 @@ import { isKept, type VmObservation } from "../state/vm-observation.ts";
 import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import type { VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
-import { followedVolumes } from "../state/volume-observation.ts";
+import { followedVolumes, reportedVolumesKey } from "../state/volume-observation.ts";
 
 export interface VmLife {
   readonly vmId: string;
@@ -37,7 +37,7 @@ export function olderDiskBytesOf({ goal: { assignment }, observed }: VmLife): nu
 export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, checks }: VmLife): VmStatus {
   const { machine, rest } = observed;
   const hardware = machine?.hardware;
-  const { key = "", problems = [] } = followedVolumes(observed) ?? {};
+  const { problems = [] } = followedVolumes(observed) ?? {};
   const isOrphan = goal.kind === "orphaned";
   return {
     vmId,
@@ -50,7 +50,7 @@ export function statusOf(node: ReportingNode, { vmId, goal, observed, orphan, ch
       cpu: hardware.cpu,
     },
     warnings: problems.length === 0 ? machine?.warnings : [...(machine?.warnings ?? []), ...problems],
-    volumesKey: (problems.length === 0 && key) || undefined,
+    volumesKey: reportedVolumesKey(observed),
     migrationPauseMs: observed.migrationPauseMs,
     epoch: isOrphan ? 0 : goal.assignment.epoch,
     state: observed.state,

@@ -18,11 +18,21 @@ export async function followVolumes(context: StepContext, { assignment }: StepOr
   const { spec, vmId } = assignment;
   const instanceId = vm.machine?.instanceId;
   const problems: string[] = [];
+  let isComplete = true;
   for (const disk of spec.disks.toSorted(outerFirst)) {
+    const { volume, path } = disk;
+    let isFollowed = false;
     try {
-      await unlessStopped(vm, followDisk(context, assignment, disk));
+      if (volume !== undefined) await unlessStopped(vm, followVolume(context, assignment, { ...disk, volume }));
+      isFollowed = true;
+      // A guest that has just booted has mounted them already, unless its image cannot.
+      const isForGuest = volume === undefined ? path !== undefined : volume.state === "attached";
+      if (isForGuest && vm.machine !== undefined)
+        await unlessStopped(vm, environment.runtime.volumes.mount(vmId, disk));
     } catch (error) {
       vm.stopped.throwIfAborted();
+      // A guest that does not answer must not keep its disks from being copied.
+      isComplete &&= isFollowed;
       const failure = toBlixardError(error);
       const why = [causeChain(failure).join(": "), failure.hint].filter(Boolean).join(". ");
       const problem = `${diskWarningPrefix(disk)}it cannot be ${isLeaving(disk) ? "detached" : "attached"}: ${why}`;
@@ -33,7 +43,7 @@ export async function followVolumes(context: StepContext, { assignment }: StepOr
   }
   // What is left is worth nothing when the VM leaves, so nobody should find it as older disks.
   if (!hasLastingData(spec)) await environment.runtime.diskSets.removeMark(vmId);
-  const result = { key: volumesKeyOf(spec), instanceId, problems };
+  const result = { key: volumesKeyOf(spec), instanceId, problems, isComplete };
   vm.observe(volumesFollowed(vm.life.observed, result, environment.clock.monotonicMs()));
 }
 
@@ -43,16 +53,10 @@ function outerFirst(left: VmDisk, right: VmDisk): number {
   return rankOf(left) - rankOf(right);
 }
 
-async function followDisk(context: StepContext, assignment: VmAssignment, given: VmDisk): Promise<void> {
+async function followVolume(context: StepContext, assignment: VmAssignment, disk: VolumeDisk): Promise<void> {
   const { vm, environment } = context;
   const { volumes } = environment.runtime;
   const { vmId, epoch } = assignment;
-  if (given.volume === undefined) {
-    // The guest has done it while it booted, unless its image cannot.
-    if (given.path !== undefined && vm.machine !== undefined) await volumes.mount(vmId, given);
-    return;
-  }
-  const disk: VolumeDisk = { ...given, volume: given.volume };
   const { name, volume } = disk;
   const file = { volumeId: volume.id, version: volume.timeMs };
   const pluggedBytes = vm.machine === undefined ? undefined : await volumes.pluggedBytes(vmId, disk);
@@ -67,13 +71,11 @@ async function followDisk(context: StepContext, assignment: VmAssignment, given:
       await claimDisks(context, assignment);
       await volumes.stage(vmId, disk);
       return vm.copier.without(`volume ${name} was attached`, () => report("taken"));
-    case "attached":
-      if (vm.machine === undefined) return;
-      if ((pluggedBytes ?? 0) < disk.sizeBytes) {
-        const reason = `volume ${name} ${pluggedBytes === undefined ? "was attached" : "grew"}`;
-        await vm.copier.without(reason, () => volumes.plug(vmId, disk));
-      }
-      return volumes.mount(vmId, disk);
+    case "attached": {
+      if (vm.machine === undefined || (pluggedBytes ?? 0) >= disk.sizeBytes) return;
+      const reason = `volume ${name} ${pluggedBytes === undefined ? "was attached" : "grew"}`;
+      return vm.copier.without(reason, () => volumes.plug(vmId, disk));
+    }
     case "leaving":
       if (pluggedBytes !== undefined) {
         await volumes.unmount(vmId, disk);

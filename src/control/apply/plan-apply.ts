@@ -28,6 +28,7 @@ import { createObjectPlanner, inOrderOfUse } from "./plan-objects.ts";
 import { findPruned, planDeletion, recogniseSet } from "./plan-prune.ts";
 import { createVmPlanner } from "./plan-vms.ts";
 import type { Caller, Planning, Step, Target } from "./steps.ts";
+import { createQuotaCheck } from "./plan-quotas.ts";
 
 export const MAXIMUM_OBJECTS = 10_000;
 const MAXIMUM_PROBLEMS = 100;
@@ -101,11 +102,12 @@ export async function planApply(view: StoreView, input: ApplyInput, timeMs: numb
     );
   const ofCase = (name: Declaration["content"]["case"]) =>
     all.filter(({ declaration }) => declaration.content.case === name);
+  const requireQuota = createQuotaCheck(planning);
   const writes = [
-    ...(await plan(inOrderOfUse(ofCase("object"), attempt), (target) => objects.plan(planning, target))),
+    ...(await plan(inOrderOfUse(ofCase("object"), attempt), (target) => objects.plan(planning, target, requireQuota))),
     ...(await plan(ofCase("image"), (target) => planImage(planning, target))),
     ...(await plan(ofCase("template"), (target) => planTemplate(planning, target))),
-    ...(await plan(ofCase("vm"), createVmPlanner(planning))),
+    ...(await plan(ofCase("vm"), createVmPlanner(planning, requireQuota))),
   ];
 
   // What a wrong declaration has meant must not look as if it were no longer declared.

@@ -21,6 +21,7 @@ import { invalid } from "#model/names.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { checkRights } from "../objects/object-admission.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
+import type { QuotaCheck } from "./plan-quotas.ts";
 
 /** @throws BlixardError INVALID_ARGUMENT */
 function inputOf({ project, name, declaration: { content } }: Target) {
@@ -77,13 +78,15 @@ export function createObjectPlanner(stored: KindView) {
   const { view, add, claim } = createOverlay(stored);
   const change = create(ChangeSchema);
 
-  function plan(planning: Planning, target: Target): Step | undefined {
+  function plan(planning: Planning, target: Target, requireQuota: QuotaCheck): Step | undefined {
     const { kind, input } = inputOf(target);
-    const uses = usesOf(kind, target.project, parseSpec(kind, input.spec));
+    const spec = parseSpec(kind, input.spec);
+    const uses = usesOf(kind, target.project, spec);
     for (const used of uses) planning.use(target, used);
     // It is declared, and has a problem of its own.
     if (uses.some((used) => !view.object(kindNamed(used.kind) ?? kind, used.project, used.name))) return undefined;
     const before = stored.object(kind, target.project, target.name);
+    if (kind.usage !== undefined) requireQuota(target, before && kind.usage(before.spec), kind.usage(spec));
     if (before === undefined) {
       planning.authorize(kind, "create", target.project);
       const created = { ...input, appliedFrom: planning.appliedFrom };

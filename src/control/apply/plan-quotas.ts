@@ -1,27 +1,21 @@
 /** Checks an apply as a whole against the quotas, so that it does not end halfway. Changes nothing. */
 import { projectKind, quotasOf } from "#kinds/project.ts";
-import { addUsage, growthOf, growthOnly, noUsage, type Usage, usageOfVm } from "#model/quota.ts";
-import type { VmIntent } from "#model/vm/vm.ts";
+import { addUsage, growthOf, growthOnly, noUsage, type Usage } from "#model/quota.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import type { Planning, Target } from "./steps.ts";
 
-type Sized = Pick<VmIntent, "spec" | "imageDiskBytes" | "pending">;
+/** @param before undefined for something new @throws BlixardError QUOTA_EXCEEDED */
+export type QuotaCheck = (target: Target, before: Usage | undefined, after: Usage) => void;
 
-/**
- * What shrinks or is pruned frees nothing for the same apply, because that happens later.
- * The function throws BlixardError QUOTA_EXCEEDED.
- */
-export function createQuotaCheck({
-  view,
-  planned,
-}: Planning): (target: Target, before: Sized | undefined, after: Sized) => void {
+/** What shrinks or is pruned frees nothing for the same apply, because that happens later. */
+export function createQuotaCheck({ view, planned }: Planning): QuotaCheck {
   const growths = new Map<string, Usage>();
-  return ({ project, name }, before, after) => {
-    const own = growthOnly(growthOf(before === undefined ? noUsage : usageOfVm(before), usageOfVm(after)));
-    const usage = addUsage(growths.get(project) ?? noUsage, own);
-    // The same apply may change the quotas, before it writes any VM.
+  return ({ kind, project, name }, before, after) => {
+    const usage = addUsage(growths.get(project) ?? noUsage, growthOnly(growthOf(before ?? noUsage, after)));
+    // The same apply may change the quotas, before it writes anything else.
     const spec = planned.object(projectKind, project, project)?.spec;
-    if (spec !== undefined) checkQuota(view, { project, title: `with VM ${name}, the apply`, usage }, quotasOf(spec));
+    const title = `with ${kind === "vm" ? "VM" : kind} ${name}, the apply`;
+    if (spec !== undefined) checkQuota(view, { project, title, usage }, quotasOf(spec));
     growths.set(project, usage);
   };
 }

@@ -31,12 +31,13 @@ import { stateConflict } from "../vm/operation-legality.ts";
 import { planSettings, planVmUpdate } from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";
 import { findUsedImage } from "./plan-images.ts";
-import { createQuotaCheck } from "./plan-quotas.ts";
+import type { QuotaCheck } from "./plan-quotas.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
 import { volumeKind } from "#kinds/volume.ts";
 import { requireFreeVolume } from "#kinds/volume-changes.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
+import { usageOfVm } from "#model/quota.ts";
 
 /** What all VMs of one declaration have in common. */
 interface Wanted {
@@ -51,7 +52,7 @@ interface Wanted {
 }
 
 /** Call it when the objects of declared kinds are planned. */
-export function createVmPlanner(planning: Planning): (target: Target) => Step | undefined {
+export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (target: Target) => Step | undefined {
   const { view, principal } = planning;
   const parsed = new Map<string, Wanted>();
   const ports = createPortClaims(
@@ -61,7 +62,6 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
       .map(publisherOfService)
       .toArray(),
   );
-  const requireQuota = createQuotaCheck(planning);
 
   function requireOwnPorts(target: Target, { network }: VmSpecValues): void {
     const publisher = {
@@ -102,7 +102,7 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
     if (image !== undefined) checkFitsTemplate(values, image);
     checkUserData(values.userData);
     requireHostAccess(principal, values.network);
-    requireQuota(target, undefined, settings);
+    requireQuota(target, undefined, usageOfVm(settings));
     claimAddress(target, undefined, settings);
     claimVolumes(target, undefined, settings);
     const { template, stopped, secretReferences } = declared;
@@ -131,11 +131,10 @@ export function createVmPlanner(planning: Planning): (target: Target) => Step | 
       claimAddress(target, intent, settings);
       claimVolumes(target, intent, settings);
       if (image === undefined) planSettings(withoutVolumeDisks(intent), settings, { replaceRootDisk, timeMs });
-      requireQuota(
-        target,
-        intent,
-        image ? planVmUpdate(view, vm, { values, image, replaceRootDisk, timeMs }) : { ...intent, pending: settings },
-      );
+      const next = image
+        ? planVmUpdate(view, vm, { values, image, replaceRootDisk, timeMs })
+        : { ...intent, pending: settings };
+      requireQuota(target, usageOfVm(intent), usageOfVm(next));
     }
     const write: Step["write"] = async ({ vms }, request, signal) => {
       const named = { ...request, vm: intent.id };

@@ -13,6 +13,9 @@ import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import type { VolumeAssigned } from "#gen/api/blixard/v1/volume_pb.ts";
+import { completeFilesOf, dataOf, volumesOn } from "#kinds/volume.ts";
+import { qualifiedName } from "#model/project.ts";
 
 export interface SetNodeCordonedInput extends ChangeNodeInput {
   readonly cordoned: boolean;
@@ -97,8 +100,21 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
   };
 }
 
-/** The node may have the only good disks of a VM on another node. */
+/** The node may have the only copy of a volume, or the only good disks of a VM on another node. */
 function checkDisksOn(view: StoreView, nodeId: string): void {
+  const isOnlyHere = (data: VolumeAssigned): boolean =>
+    data.deletion === undefined && completeFilesOf(data).length === 1;
+  const volume = volumesOn(view, nodeId).find((each) => isOnlyHere(dataOf(each)));
+  if (volume !== undefined) {
+    throw new BlixardError(
+      "NODE_IN_USE",
+      `node ${nodeId} has the only copy of volume ${qualifiedName(volume.metadata)}`,
+      {
+        field: "node",
+        hint: "Start the node and drain it, so that the volume moves. If the machine is destroyed, add --force.",
+      },
+    );
+  }
   const needs = ({ placement, status }: Vm): boolean =>
     olderDisksOf(placement).some((older) => older.nodeId === nodeId) ||
     (status.state === "lost" && completeDiskCopy(placement)?.toNodeId === nodeId);

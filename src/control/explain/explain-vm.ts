@@ -12,6 +12,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
+import { isLeaving, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 
 export type VmHistoryView = Pick<StoreView, "nodeHistories" | "policy" | "status">;
 
@@ -29,6 +30,7 @@ export function explainVm(view: VmHistoryView, vm: Vm): Explanation {
       ...placements.map((event) => placementEntry(event, vm)),
       ...failedMigration(vm),
       ...exitEntries(view, vm, placements),
+      ...volumeEntries(vm),
       ...diskCopyEntry(vm),
       ...olderDisksEntries(vm),
       ...currentState(view, vm),
@@ -97,6 +99,20 @@ function failedMigration({ intent, placement }: Vm): readonly TimelineEntry[] {
 }
 
 /** Only the last one is kept. */
+/** A volume that waits has no time yet. The VM's state names it. */
+function volumeEntries({ intent, placement }: Vm): readonly TimelineEntry[] {
+  return volumeDisksOf(intent.spec)
+    .filter(({ volume }) => volume.state !== "waiting")
+    .map((disk) => {
+      const content = disk.volume.version === 0 ? "which was empty" : "with its data";
+      const message = isLeaving(disk)
+        ? `began to detach volume ${disk.name}`
+        : `gave ${intent.name} volume ${disk.name}, ${content}`;
+      const actor = isLeaving(disk) ? `node ${placement?.nodeId}` : "leader";
+      return { timeMs: disk.volume.timeMs, kind: "volume", actor, message, reasons: [], trace: undefined };
+    });
+}
+
 function diskCopyEntry({ intent: { name }, placement }: Vm): readonly TimelineEntry[] {
   const { diskCopy } = placement ?? {};
   if (diskCopy === undefined) return [];

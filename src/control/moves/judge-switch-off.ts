@@ -16,6 +16,7 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { forecastMembers, type VoterMember } from "../cluster/plan-voters.ts";
 import { voterNodesOf } from "../cluster/voters-reconciler.ts";
 import { MIGRATION_ATTEMPTS, type RemainingVm } from "./plan-drain.ts";
+import { completeFilesOf, dataOf, isCurrent, volumesOn } from "#kinds/volume.ts";
 
 export interface Obstacle {
   readonly reason:
@@ -118,6 +119,7 @@ function findAll(view: StoreView, node: Node, facts: SwitchOffFacts): readonly F
     ...findOtherGuests(view, id),
     ...findInDiskCopies(view, id),
     ...findInOlderDisks(view, id),
+    ...findInVolumes(view, id),
     ...findInImages(view, id, facts.images),
     ...(members.length === 0 ? findAgentsWithoutServer(view, node) : findInConsensus(view, id, members)),
   ];
@@ -252,6 +254,19 @@ function judgeDiskCopy({ intent, placement, status }: Vm, last: VmDiskCopy, node
   if (last.toNodeId === "") return `${name} has no second copy of its disks: ${last.reason}`;
   if (last.fromNodeId !== nodeId && last.toNodeId !== nodeId) return undefined;
   return isRunning ? temporary("disk_copy", `${name} gets a new copy of its disks`) : undefined;
+}
+
+/** Detached ones. The leader copies them to other nodes, if there are any. */
+function findInVolumes(view: StoreView, nodeId: string): readonly Finding[] {
+  return [...volumesOn(view, nodeId)].map((volume) => {
+    const data = dataOf(volume);
+    const name = `${data.deletion === undefined ? "" : "deleted "}volume ${data.deletion?.name ?? volume.metadata.name}`;
+    const wanted = data.files.find((file) => file.state === "wanted" && isCurrent(data, file));
+    if (wanted !== undefined) return temporary("disk_copy", `${name} is being copied to ${wanted.nodeId}`);
+    return completeFilesOf(data).length > 1
+      ? `${name} has only one other copy`
+      : `${name} is only on ${nodeId}, and no VM can use it until the node is back`;
+  });
 }
 
 /** They survive a switch-off, but the machine must not be given away. */

@@ -79,7 +79,10 @@ export function hasFollowedVolumes(spec: Pick<VmSpec, "disks">, status: Pick<VmS
 
 /** The guest has exactly the disks of the spec. Only then can they be copied, or the guest be saved or moved. */
 export function areVolumesSettled(spec: Pick<VmSpec, "disks">, status: Pick<VmStatus, "volumesKey">): boolean {
-  return volumeDisksOf(spec).every(({ volume }) => volume.state === "attached") && hasFollowedVolumes(spec, status);
+  // The node may not have heard yet that a released one has gone, which changes nothing for it.
+  const kept = status.volumesKey?.split(" ").filter((word) => !word.includes(":released:"));
+  const isAttached = volumeDisksOf(spec).every(({ volume }) => volume.state === "attached");
+  return isAttached && hasFollowedVolumes(spec, { volumesKey: kept?.join(" ") });
 }
 
 /** The settings as the user has given them. */

@@ -38,8 +38,9 @@ export async function createVm(
   return vmOf(cluster, name);
 }
 
+/** A deletion leaves nothing in the trash. */
 export async function change(cluster: SimulatedCluster, kind: "stop" | "start" | "delete", vm: string): Promise<void> {
-  await request(cluster, ({ admission }) => admission.changeVm(kind, { vm }));
+  await request(cluster, ({ admission }) => admission.changeVm(kind, { vm, purge: kind === "delete" }));
 }
 
 export function vmOf(cluster: SimulatedCluster, name: string): Vm {

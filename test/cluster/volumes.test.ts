@@ -1,0 +1,70 @@
+/** Volumes in real guests on three nodes: attached while the guest runs, and then through everything that moves a guest. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { writeContainerImage } from "#test/support/container-image.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { withCluster } from "./support/test-cluster.ts";
+
+const RAW = "/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_raw";
+
+test("volumes keep their data through growth, a suspension, a move, another VM and the loss of a node", (context) =>
+  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
+    let caller = cluster.machine(1);
+    const cli = (line: string, ...more: readonly string[]) => caller.node.cli([...line.split(" "), ...more]);
+    async function run(line: string, ...more: readonly string[]): Promise<string> {
+      const { exitCode, stdout, stderr } = await cli(line, ...more);
+      assert.equal(exitCode, 0, `${line}: ${stderr}`);
+      return stdout;
+    }
+    const inGuest = (script: string) =>
+      run("vm exec app --user root -- sh -c", `echo 3 >/proc/sys/vm/drop_caches; ${script}`);
+    const create = (more: string) =>
+      run(`vm create app --image app --memory 128MiB --ready-command true --wait ${more}`);
+    const statusOf = async (name: string) => (await caller.client(VolumeService).getVolume({ name })).status;
+    await writeContainerImage(caller.node.directory, ["-c", "trap exit QUIT; while :; do sleep 1; done"]);
+    await run("image import app", join(caller.node.directory, "layers"));
+    await run("volume create data --size 32MiB --copies 2");
+    for (const name of ["logs", "raw"]) await run(`volume create ${name} --size 32MiB`);
+
+    await create("--volume data:/srv/data");
+    await run("volume attach logs:/srv/data/logs app --wait");
+    await run("volume attach raw app --wait");
+    await inGuest(`echo precious >/srv/data/file; echo noted >/srv/data/logs/file; echo foreign >${RAW}; sync`);
+    const first = cluster.machineOf((await statusOf("data"))?.nodeIds[0] ?? "");
+    await first.killDaemon();
+    await first.start();
+    await waitFor("the volume to grow", async () => (await cli("volume update logs --size 256MiB")).exitCode === 0);
+    await waitFor(
+      "its file system to grow",
+      async () => Number(await inGuest("stat -f -c %b /srv/data/logs")) > 50_000,
+    );
+    await run("volume detach raw --wait");
+    await run("vm suspend app --wait");
+    await run("vm resume app --wait");
+    await run("vm migrate app --wait");
+    assert.equal(await inGuest("cat /srv/data/file /srv/data/logs/file"), "precious\nnoted\n");
+    assert.match((await cli("volume detach data --wait")).stderr, /a program in the guest uses \/srv\/data/);
+    await run("volume attach data:/srv/data app --wait");
+
+    // It is still on the first node.
+    const foreign = await cli("volume attach raw:/raw app --wait");
+    assert.match(foreign.stderr, /not an ext4 file system, so it is neither formatted nor mounted/);
+    await run("volume detach raw --wait");
+    await run("volume attach raw app --wait");
+    assert.equal(await inGuest(`head -n 1 ${RAW}`), "foreign\n");
+
+    await waitFor("both copies", async () => (await statusOf("data"))?.hasAllCopies);
+    const lost = cluster.machineOf((await statusOf("data"))?.nodeIds[0] ?? "");
+    await run("vm delete app --wait");
+    await lost.crash();
+    caller = cluster.others(lost)[0] ?? assert.fail("the cluster has other nodes");
+    await waitFor("another copy", async () => {
+      const status = await statusOf("data").catch(() => undefined);
+      return status?.hasAllCopies === true && !status.nodeIds.includes(lost.id);
+    });
+    await create("--volume data:/data");
+    assert.equal(await inGuest("cat /data/file"), "precious\n");
+    assert.equal((await statusOf("logs"))?.state, "unavailable");
+  }));
