@@ -16,6 +16,7 @@ import { type DashboardSpec, projectVariable, type Row } from "./dashboard.ts";
 import { dashboardLink, nodeLink, uids } from "./links.ts";
 import { stat, states, table, timeSeries, yesNo } from "./panels.ts";
 import { increaseFromZero, labelName, legend, max, named, rate, select, sum } from "./promql.ts";
+import { backups } from "./backups.ts";
 import { costs, projects, room } from "./capacity.ts";
 import { objectives } from "./objectives.ts";
 import { operationPanels, recoveryPanels, timeUntilReady } from "./vm-operations.ts";
@@ -30,7 +31,7 @@ export function fleetDashboard(): DashboardSpec {
     title: "Blixard / Fleet",
     description: "Overview of all nodes and VMs of a cluster.",
     variables: [projectVariable()],
-    rows: [up(), objectives(), asked(), nodes(), room(), projects(), costs(), broken()],
+    rows: [up(), objectives(), asked(), nodes(), room(), projects(), costs(), broken(), backups()],
   };
 }
 

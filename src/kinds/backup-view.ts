@@ -3,9 +3,10 @@
  * exist only in the store. As for kinds, the API's messages are also the model and the stored values.
  */
 import { create } from "@bufbuild/protobuf";
-import { type Timestamp, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
+import { durationMs, type Timestamp, timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
 import { type Backup, type BackupJob, BackupJobState, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupTargetStatus } from "#gen/api/blixard/v1/backup_target_pb.ts";
+import type { BackupCheck } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BackupSummary } from "#model/backup/archive.ts";
 
 /** The writer of a backup chooses what it says about its VM, so the ID alone could name a VM of another project. */
@@ -89,4 +90,11 @@ export function backupOf(
 /** `2026-12-26 03:00 UTC`. Empty if there is no time. */
 export function minuteText(time: Timestamp | undefined): string {
   return time === undefined ? "" : `${new Date(msOf(time)).toISOString().slice(0, 16).replace("T", " ")} UTC`;
+}
+
+/** What a test that has passed shows: `ready after 41 s`. */
+export function readyText(check: BackupCheck | undefined): string {
+  if (check?.readyAfter === undefined) return "passed";
+  if (check.onlyStarted) return "started, but its guest cannot report that it is ready";
+  return `ready after ${Math.round(durationMs(check.readyAfter) / 1000)} s`;
 }

@@ -1,8 +1,9 @@
 /** What people read about backups, in the terminal and in the browser. Pure. */
-import { type Duration, durationMs, type Timestamp } from "@bufbuild/protobuf/wkt";
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupCheck, VmBackups } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { readyText } from "#kinds/backup-view.ts";
 import { enumText } from "./enum-text.ts";
 import { timestampMs } from "./time.ts";
 
@@ -18,7 +19,7 @@ export function backupsText(backups: VmBackups | undefined, nowMs: number): stri
     lastTime === undefined ? "no backup" : `last backup ${clockText(lastTime, nowMs)}`,
     failure && `failed: ${failure}`,
     test?.failure ? `restore test failed ${tested}: ${test.failure}` : "",
-    test?.failure === "" ? `restore tested ${tested}, ${readyText(test.readyAfter)}` : "",
+    test?.failure === "" ? `restore tested ${tested}, ${readyText(test)}` : "",
   ]
     .filter((text) => text !== "")
     .join("; ");
@@ -31,21 +32,17 @@ function clockText(time: Timestamp | undefined, nowMs: number): string {
   return local.slice(nowMs - timeMs < DAY_MS ? 11 : 0, 16).replace("T", " ");
 }
 
-function readyText(readyAfter: Duration | undefined): string {
-  return `ready after ${Math.round((readyAfter === undefined ? 0 : durationMs(readyAfter)) / 1000)} s`;
-}
-
 /** For a table: the strongest thing that is known about the backup. */
 export function checksText({ dataCheck, bootCheck }: Backup): string {
   if (dataCheck?.failure) return "damaged";
-  if (bootCheck !== undefined) return bootCheck.failure === "" ? "boots" : "does not boot";
+  if (bootCheck?.failure) return "does not boot";
+  if (bootCheck !== undefined) return bootCheck.onlyStarted ? "starts" : "boots";
   return dataCheck === undefined ? "" : "data";
 }
 
 export function checkText(check: BackupCheck | undefined, nowMs: number): string {
   if (check === undefined) return "";
-  const result = check.readyAfter === undefined ? "passed" : readyText(check.readyAfter);
-  return `${clockText(check.time, nowMs)}, ${check.failure === "" ? result : `failed: ${check.failure}`}`;
+  return `${clockText(check.time, nowMs)}, ${check.failure === "" ? readyText(check) : `failed: ${check.failure}`}`;
 }
 
 export function guestText({ guest }: Backup): string {

@@ -233,8 +233,9 @@ describe("with a real node and a real guest", () => {
     "blixard-telemetry: Measurements and ends of series",
     "blixard-telemetry: Refused or aborted",
   ];
-  /** This node has no private network either. */
-  const isEmptyHere = (name: string): boolean => emptyHere.includes(name) || name.startsWith("blixard-networks: ");
+  /** This node has neither a private network nor backups. */
+  const isEmptyHere = (name: string): boolean =>
+    emptyHere.includes(name) || name.startsWith("blixard-networks: ") || name.startsWith("blixard-fleet: Backups, ");
 
   /** Long enough that two servers with all rules do not keep a processor busy. */
   const intervalSeconds = 5;

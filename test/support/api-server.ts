@@ -73,7 +73,7 @@ import type { NodePlanes } from "#network/network-plane.ts";
 import { createVmWriter, type VmWriter } from "#store/writes/vm-writer.ts";
 import { createQuotaGate, type QuotaGate } from "#store/writes/quota-gate.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
-import { backupServices } from "./no-backups.ts";
+import { type BackupFixtureOptions, backupServices } from "./no-backups.ts";
 import { openImageStore } from "./image-files.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createOlderDisksRequests } from "#control/disks/older-disks-requests.ts";
@@ -100,7 +100,7 @@ export interface ApiFixture {
   readonly traces: Map<string, RecordedSpan[]>;
 }
 
-export interface ApiFixtureOptions {
+export interface ApiFixtureOptions extends BackupFixtureOptions {
   /** Default: the store is being followed. */
   readonly outdatedSinceMs?: () => number | undefined;
   readonly serverAddresses?: () => readonly string[];
@@ -327,6 +327,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
   const { writeVm, withinQuota } = parts;
   const machines = options.machines ?? noMachines;
   const migrations = createMigrationRepository(store);
+  const { checks, ...backups } = backupServices(store, writing, options);
   return createApiServices({
     ...writing,
     access,
@@ -341,12 +342,13 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       ...writing,
       repository: createObjectRepository(store, cache, clock, withinQuota),
       newObjectId: randomUUID,
+      checks,
     }),
-    ...backupServices(store, writing),
     trash: createTrash({
       ...writing,
       repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
     }),
+    ...backups,
     applyLocks: createApplyLocks(store, clock),
     orphans: createOrphans({ ...writing, repository: createOrphanRepository(store, writeVm) }),
     traceRules: createTraceRules({

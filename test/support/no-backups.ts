@@ -1,4 +1,4 @@
-/** The parts of backups for an API without nodes. Requests become jobs, which nobody runs, and no target is touched. */
+/** The parts of backups for an API without nodes. Requests become jobs, which nobody runs. */
 import { randomUUID } from "node:crypto";
 import { create, toJsonString } from "@bufbuild/protobuf";
 import type { NodeBackups } from "#agent/backups.ts";
@@ -30,7 +30,7 @@ export const theBackup: StoredBackup = {
   settings: toJsonString(BackupSettingsSchema, create(BackupSettingsSchema, { spec: { image: "demo" }, image: {} })),
 };
 
-const archive: Archive = {
+const noArchive: Archive = {
   prepare: async () => ({ isNew: false }),
   list: async () => ({ backups: [theBackup], unreadable: [] }),
   get: async () => theBackup,
@@ -40,11 +40,22 @@ const archive: Archive = {
   prune: notHere,
 };
 
-export function backupServices(store: KeyValueStore, parts: Pick<BackupEnvironment, "cache" | "clock" | "telemetry">) {
-  const nodes = (): NodeBackups => noBackups;
+export interface BackupFixtureOptions {
+  /** Default: no target is touched. */
+  readonly archive?: Archive;
+  /** Of all nodes. */
+  readonly nodeBackups?: NodeBackups;
+}
+
+export function backupServices(
+  store: KeyValueStore,
+  parts: Pick<BackupEnvironment, "cache" | "clock" | "telemetry">,
+  { archive = noArchive, nodeBackups = noBackups }: BackupFixtureOptions,
+) {
+  const nodes = (): NodeBackups => nodeBackups;
   const repository = createBackupRepository(store);
   const environment = { ...parts, clusterId: "cluster-1", nodeId: "node-1", repository, archive, nodes };
   const catalog = createBackupCatalog(environment, new AbortController().signal);
   const backups = createBackupRequests({ ...environment, catalog, newOperationId: randomUUID });
-  return { backups, nodeBackups: nodes, localBackups: noBackups };
+  return { backups, nodeBackups: nodes, localBackups: noBackups, checks: { "backup-target": catalog.checkTarget } };
 }

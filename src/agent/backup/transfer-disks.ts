@@ -115,7 +115,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
 
 async function restore(environment: TransferEnvironment, { job, access, assignment, call }: Work): Promise<undefined> {
   const { archive, runtime } = environment;
-  const { vmId, vmName, project, spec } = assignment;
+  const { vmId, vmName, project, spec, rootResetTimeMs } = assignment;
   // Also after the store was restored from a snapshot. The guest may have written to these disks since.
   if ((await runtime.describe(vmId))?.description !== undefined) return undefined;
   const { image } = await provideImage(environment, assignment, call.signal);
@@ -125,7 +125,7 @@ async function restore(environment: TransferEnvironment, { job, access, assignme
     .filter(({ name }) => !name.startsWith(IMAGE_PART))
     .map((part) => ({ ...part, name: newNames.get(part.name) ?? part.name }))
     .filter((part) => belongsTo(assignment, part));
-  const request = { vmId, vmName, project, spec, image, parts, dataBytes: backup.dataBytes };
+  const request = { vmId, vmName, project, spec, rootResetTimeMs, image, parts, dataBytes: backup.dataBytes };
   await using disks = await runtime.backups.restore(request, call.signal);
   const oldNames = new Map(newNames.entries().map(([before, after]) => [after, before]));
   const destinations = disks.parts.map((part) => ({ ...part, name: oldNames.get(part.name) ?? part.name }));

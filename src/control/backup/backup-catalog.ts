@@ -1,6 +1,6 @@
 /** Checks targets, and keeps the store's copy of their lists up to date. Any server does this. */
 import { create, isMessage } from "@bufbuild/protobuf";
-import type { Backup, BackupReference } from "#gen/api/blixard/v1/backup_pb.ts";
+import { type Backup, type BackupReference, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import {
   type BackupTarget,
   type BackupTargetSpec,
@@ -152,6 +152,20 @@ export function findTarget(view: KindView, project: string, name: string): Targe
   if (others.length === 0) return target;
   const names = [target, ...others].map(({ metadata }) => metadata.name).join(", ");
   throw invalid("target", `there are several backup targets: ${names}`, "Choose one with --target.");
+}
+
+/** Only its ID and its target are known. */
+export function findUnreadable(
+  view: KindView,
+  project: string,
+  { name, target }: Pick<BackupReference, "name" | "target">,
+) {
+  const { metadata } =
+    findTargets(view, project, target).find((each) =>
+      view.backups.listings.get(each.metadata.id)?.unreadable.some((text) => text.startsWith(`${name} `)),
+    ) ?? {};
+  if (metadata === undefined || !BACKUP_ID.test(name)) return undefined;
+  return create(BackupSchema, { id: name, project, target: metadata.name, targetId: metadata.id });
 }
 
 const CREATE_A_TARGET = "Create one: `blixard backup target create NAME URL --key-file FILE`.";

@@ -23,7 +23,7 @@ import { admit } from "../admission.ts";
 import { changeOf } from "../objects/object-admission.ts";
 import type { OperationSource, Request } from "../request.ts";
 import { refuseWhileRestored } from "../vm/operation-legality.ts";
-import { type BackupCatalog, findBackup, findTarget, findTargets } from "./backup-catalog.ts";
+import { type BackupCatalog, findBackup, findTarget, findTargets, findUnreadable } from "./backup-catalog.ts";
 import { type BackupEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
 import { checkRestore, readSettings, testOf } from "./plan-restore.ts";
 import { failureOf } from "./run-job.ts";
@@ -96,8 +96,13 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
         REFRESH_PATIENCE_MS,
         catalog.refresh(target, signal).then(() => true),
       );
-      const problem = isDone ? view().backups.listings.get(target.metadata.id)?.problem : "it is still being read";
-      return problem ? [`target ${target.metadata.name}: ${problem}`] : [];
+      const { problem = "", unreadable = [] } = view().backups.listings.get(target.metadata.id) ?? {};
+      const why = isDone ? problem : "it is still being read";
+      const texts = [
+        ...(why ? [`its list may be out of date: ${why}`] : []),
+        ...unreadable.map((text) => `backup ${text}`),
+      ];
+      return texts.map((text) => `target ${target.metadata.name}: ${text}`);
     });
     return (await Promise.all(problems)).flat();
   }
@@ -147,7 +152,10 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
       }),
     delete: ({ name, target, ...request }) =>
       submit("delete", request, { name, target }, async () => {
-        const backup = await find({ ...request, backup: create(BackupReferenceSchema, { name, target }) });
+        const backup = await find({ ...request, backup: create(BackupReferenceSchema, { name, target }) }).catch(
+          // A damaged backup is not listed, and stops all pruning until it is deleted.
+          (error: unknown) => findUnreadable(view(), request.project, { name, target }) ?? Promise.reject(error),
+        );
         if (backup.id !== name) throw invalid("name", "this is the name of a VM", "Give the ID of one backup.");
         const user = view()
           .backups.activeJobs.values()

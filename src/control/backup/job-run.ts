@@ -9,7 +9,6 @@ import { backupTargetKind } from "#kinds/backup-target.ts";
 import { timeOf } from "#kinds/backup-view.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { readBack } from "#store/cache/read-back.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
@@ -36,10 +35,11 @@ const PASSING: ReadonlySet<ErrorCode> = new Set([
   ...(["NODE_UNREACHABLE", "SHUTTING_DOWN", "DEADLINE_EXCEEDED", "STORE_UNAVAILABLE", "QUORUM_LOST"] as const),
 ] satisfies ErrorCode[]);
 
+/** Afterwards, the view has this change and all earlier ones. */
 export async function changeJob(run: JobRun, change: JobChange): Promise<void> {
   const { job, revision } = await run.repository.change(run.term, run.job.id, change);
   run.job = job ?? run.job;
-  await readBack(run.cache, run.clock, revision, run.term.signal);
+  await run.cache.waitForRevision(revision, run.term.signal);
 }
 
 export async function report(run: JobRun, changes: Partial<BackupJob>): Promise<void> {

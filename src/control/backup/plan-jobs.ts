@@ -47,7 +47,7 @@ export function planRunningJobs(view: KindView, begun: ReadonlySet<string>, nowM
       const kind = kindOfJob(job);
       if (kind === undefined) return false;
       // It only removes what it has created, which may have to wait for a lost node.
-      if (job.failure !== undefined || job.restore?.readyAfter !== undefined) return true;
+      if (job.failure !== undefined || job.restore?.passed !== undefined) return true;
       const needs = Object.entries(needsOf(view, kind, job));
       const isPatient = kind === "prune" && job.policy !== "" && nowMs < msOf(job.created?.time) + PRUNE_PATIENCE_MS;
       const mustWait =

@@ -7,13 +7,13 @@
  * What a job creates has operation IDs that follow from the job's ID. So nothing is created twice, and all of it is found.
  */
 import { create } from "@bufbuild/protobuf";
-import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { accessOf } from "#kinds/backup-target.ts";
-import { minuteText, timeOf } from "#kinds/backup-view.ts";
+import { minuteText, readyText, timeOf } from "#kinds/backup-view.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
-import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import type { Vm, VmExitCause, VmIntent } from "#model/vm/vm.ts";
 import { planIntentChange } from "#model/vm/vm-intent.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
@@ -45,15 +45,20 @@ export async function restoreVm(run: JobRun): Promise<void> {
 
 /** Resolves with the result when nothing of the test is left. */
 export async function testBackup(run: JobRun): Promise<{ message: string; backup: JobChange["backup"] }> {
-  if (jobOf(run).restore.readyAfter === undefined) await bootCopy(run);
+  if (jobOf(run).restore.passed === undefined) await bootCopy(run);
   await removeRestored(run);
-  const { readyAfter = durationFromMs(0) } = jobOf(run).restore;
-  const bootCheck = create(BackupCheckSchema, { time: timeOf(run.clock.now()), readyAfter });
+  const bootCheck = jobOf(run).restore.passed;
   return {
-    message: `backup ${run.job.backupId} was restored as a test, ready after ${Math.round(durationMs(readyAfter) / 1000)} s`,
+    message: `backup ${run.job.backupId} was restored as a test, ${readyText(bootCheck)}`,
     backup: (listed) => listed && { ...listed, bootCheck },
   };
 }
+
+/** These say nothing about the backup. */
+const FAULTS_OF_HOST: ReadonlySet<VmExitCause | undefined> = new Set([
+  ...(["start_failed", "crash", "killed", "host_out_of_memory", "fenced"] as const),
+  ...(["guardian_lost", "guardian_stopped", "host_shutdown", "host_rebooted"] as const),
+]);
 
 async function bootCopy(run: JobRun): Promise<void> {
   const [vmId, { name }] = [vmIdOfJob(run), jobOf(run).restore];
@@ -66,19 +71,27 @@ async function bootCopy(run: JobRun): Promise<void> {
     });
   }
   // The VM's own boot timeout ends this.
-  const { stateTimeMs, startTimeMs = stateTimeMs } = await waitFor(run, run.signal, (view) => {
+  const {
+    stateTimeMs,
+    startTimeMs = stateTimeMs,
+    readiness,
+  } = await waitFor(run, run.signal, (view) => {
     const { intent, status } = requireVm(view, vmId, name);
     const { state, message, lastExit } = status;
     if (state === "lost") throw new BlixardError("NODE_UNREACHABLE", `the node of the test was lost: ${message}`);
     if (intent.desiredState !== "running" || status.observedGeneration < intent.generation) return undefined;
     if (state === "running") return status;
     if (state !== "failed" && lastExit === undefined) return undefined;
+    if (FAULTS_OF_HOST.has(lastExit?.cause))
+      throw new BlixardError("BACKUP_INTERRUPTED", `the test could not run: ${message}`, { hint: "Try again." });
     throw new BlixardError("VM_FAILED", `the restored guest did not become ready: ${message}`, {
       hint: `Look at it: \`blixard backup restore ${run.job.backupId} --as NAME --network none\`.`,
     });
   });
   const readyAfter = durationFromMs(Math.max(0, Math.round(stateTimeMs - startTimeMs)));
-  await report(run, { restore: { ...jobOf(run).restore, readyAfter } });
+  const onlyStarted = readiness === "hypervisor";
+  const passed = create(BackupCheckSchema, { time: timeOf(run.clock.now()), readyAfter, onlyStarted });
+  await report(run, { restore: { ...jobOf(run).restore, passed } });
 }
 
 async function createWithDisks(run: JobRun): Promise<void> {

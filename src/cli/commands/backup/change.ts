@@ -48,10 +48,11 @@ export const backupDelete = defineCommand({
     const { node, signal } = context;
     const backups = await node.client(BackupService);
     if (!yes) {
-      const { id, vm, time, target: place } = await backups.getBackup({ backup: { name, target } }, { signal });
-      // The node refuses the name of a VM.
-      if (id === name)
-        await confirm(context, `The backup of ${vm} from ${secondText(time)} is deleted from ${place}.`, yes);
+      // A damaged backup has no description. The request itself says what else is wrong.
+      const backup = await backups.getBackup({ backup: { name, target } }, { signal }).catch(() => undefined);
+      const what =
+        backup?.id === name ? `The backup of ${backup.vm} from ${secondText(backup.time)}` : `Backup ${name}`;
+      await confirm(context, `${what} will be deleted from its target.`, yes);
     }
     await reportJob(context, await backups.deleteBackup({ name, target, operationId }, { signal }), options);
   },

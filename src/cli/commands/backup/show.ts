@@ -27,8 +27,7 @@ export const backupList = defineCommand({
     const request = { vm, target, allProjects, refresh: true };
     const pages = await Array.fromAsync(pagesOf((pageToken) => listBackups({ ...request, pageToken }, { signal })));
     const [backups, problems] = [pages.flatMap((page) => page.backups), pages.flatMap((page) => page.problems)];
-    for (const problem of problems)
-      await io.stderr.write(`warning: the list may be out of date: ${printable(problem)}\n`);
+    for (const problem of problems) await io.stderr.write(`warning: ${printable(problem)}\n`);
     if (quiet) return printer.lines(backups.map(({ id }) => printable(id)));
     const columns: readonly Column<Backup>[] = [
       { title: "ID", value: ({ id }) => id },
