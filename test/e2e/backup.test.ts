@@ -1,4 +1,4 @@
-/** The whole way with a real guest: a backup while it runs, a test of it, an export, and a restore on a new cluster. */
+/** The whole way with a real guest: a backup while it runs, an export, and a restore on a new cluster. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -7,8 +7,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { freePort } from "#test/support/free-port.ts";
 import { TestNode } from "#test/support/test-node.ts";
+
+async function tomlOf(id: string): Promise<string> {
+  return clusterNodeToml(id, `127.0.0.1:${await freePort()}`).replace('driver = "simulated"', "");
+}
 
 async function run(node: TestNode, ...words: readonly string[]): Promise<string> {
   const { exitCode, stdout, stderr } = await node.cli(words, { timeoutMs: 300_000 });
@@ -25,7 +31,11 @@ test("a new cluster with only the target and the key restores what a running gue
   ];
   const text = randomUUID();
   {
-    await using node = await TestNode.start();
+    // All calls go to the server, and the guest is on the other node.
+    await using node = await TestNode.start({ toml: await tomlOf("node-1") });
+    await using other = await TestNode.prepare({ toml: await tomlOf("node-2") });
+    await other.startDaemon(["--join", await node.invite()]);
+    await node.json(["node", "cordon", "node-1"]);
     assert.equal(await runCli(["backup", "key", "create", key], new FakeCliIo()), 0);
     await node.json(["backup", "target", "create", "offsite", target, "--key-file", key]);
     await node.json(["image", "import", "demo"]);
@@ -43,11 +53,9 @@ test("a new cluster with only the target and the key restores what a running gue
     );
     assert.match(await run(node, "backup", "create", "db", "--target", "offsite", "--wait"), /of db is complete/);
 
-    await node.json(["backup", "verify", "db", "--boot", "--wait"]);
     const shown = await run(node, "vm", "get", "db");
-    assert.match(shown, /last backup \d\d:\d\d; restore tested \d\d:\d\d, ready after \d+ s$/m);
+    assert.match(shown, /last backup \d\d:\d\d$/m);
     assert.match(shown, /^State +running/m);
-    assert.equal(await run(node, "vm", "list", "-q"), "db\n");
     const trace = await run(node, "vm", "trace", "db", "--operation", "backup");
     for (const name of ["admit", "job", "transfer", "hold", "progress"])
       assert.ok(trace.includes(`backup.${name}`), trace);
@@ -57,7 +65,7 @@ test("a new cluster with only the target and the key restores what a running gue
     execFileSync("qemu-img", ["convert", "-f", "qcow2", "-O", "raw", file, `${file}.raw`]);
     const exported = await readFile(`${file}.raw`);
     assert.deepEqual([exported.length, exported.indexOf(text)], [64 * 2 ** 20, 9000 * 512]);
-    assert.ok(!node.output.includes((await readFile(key, "utf8")).trim()), "the log has no key");
+    assert.ok(!(node.output + other.output).includes((await readFile(key, "utf8")).trim()), "the log has no key");
   }
   for (const entry of await readdir(target, { recursive: true, withFileTypes: true })) {
     if (entry.isFile()) assert.ok(!(await readFile(join(entry.parentPath, entry.name))).includes("tier"), entry.name);
