@@ -12,6 +12,7 @@ import { readSelector } from "#model/network/network-texts.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { choiceField, integerField, termsField, textField } from "#model/vm/vm-field-kinds.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import { backupTargetKind } from "./backup-target.ts";
 import { lastResult, minuteText, msOf, newest, timeOf } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
@@ -123,7 +124,7 @@ export function selectedVms(view: KindView, { metadata, spec }: ObjectOf<BackupP
   const selector = readSelector(spec.select);
   return view
     .vmsByName(metadata.project)
-    .filter(({ intent }) => intent.desiredState !== "deleted" && intent.restoreJobId === undefined)
+    .filter(({ intent }) => !isBeingDeleted(intent) && intent.restoreJobId === undefined)
     .filter(({ intent }) => selects(selector, intent.spec.labels));
 }
 

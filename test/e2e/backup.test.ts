@@ -39,8 +39,8 @@ test("a new cluster with only the target and the key restores what a running gue
     assert.equal(await runCli(["backup", "key", "create", key], new FakeCliIo()), 0);
     await node.json(["backup", "target", "create", "offsite", target, "--key-file", key]);
     await node.json(["image", "import", "demo"]);
-    const disk = "name=data,size=64MiB,persistent";
-    await node.json(["vm", "create", "db", "--image", "demo", "--disk", disk, "--label", "tier=db", "--wait"]);
+    await node.json(["volume", "create", "data", "--size", "64MiB"]);
+    await node.json(["vm", "create", "db", "--image", "demo", "--volume", "data", "--label", "tier=db", "--wait"]);
     await run(
       node,
       "vm",
@@ -49,7 +49,7 @@ test("a new cluster with only the target and the key restores what a running gue
       "--",
       "sh",
       "-c",
-      `echo ${text} | dd of=/dev/vda bs=512 seek=9000 conv=sync,fsync`,
+      `echo ${text} | dd of=/dev/sda bs=512 seek=9000 conv=sync,fsync`,
     );
     assert.match(await run(node, "backup", "create", "db", "--target", "offsite", "--wait"), /of db is complete/);
 
@@ -78,6 +78,7 @@ test("a new cluster with only the target and the key restores what a running gue
     /^VM db-2 is restored/,
   );
   assert.equal(await run(node, "vm", "list", "-q", "--label", "tier=db"), "db-2\n");
-  const read = await run(node, "vm", "exec", "db-2", "--", "sh", "-c", "dd if=/dev/vda bs=512 skip=9000 count=1");
+  assert.match(await run(node, "volume", "list"), /^data .*db-2/m);
+  const read = await run(node, "vm", "exec", "db-2", "--", "sh", "-c", "dd if=/dev/sda bs=512 skip=9000 count=1");
   assert.ok(read.startsWith(text), read);
 });

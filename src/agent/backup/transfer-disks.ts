@@ -94,6 +94,12 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
     runtime.backups.read({ vmId, image, tracking }, call.signal),
   );
   const { timeMs, guest, hint } = reading;
+  const missing = transfer.settings?.volumes.find((volume) => !reading.parts.some(({ name }) => name === volume.name));
+  if (missing !== undefined) {
+    throw new BlixardError("VM_STATE_CONFLICT", `volume ${missing.name} is not among the disks of VM ${vmName}`, {
+      hint: "If the VM has got the volume while it was stopped, start it once.",
+    });
+  }
   const settings = { ...create(BackupSettingsSchema), ...transfer.settings, image: describeImage(manifest) };
   const request = {
     description: { id: job.backupId, clusterId, project, vmId, vmName, policy: job.policy, timeMs, guest },

@@ -11,6 +11,7 @@ import { backupTargetKind } from "#kinds/backup-target.ts";
 import { BACKUP_JOBS, hasEnded, kindOfJob, timeOf } from "#kinds/backup-view.ts";
 import { nextRunMs } from "#model/backup/schedule.ts";
 import { intentAttributes } from "#model/telemetry/vm-attributes.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import {
@@ -127,7 +128,7 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
     const leftovers = view()
       .intents.values()
       .map(({ value }) => value)
-      .filter(({ restoreJobId, desiredState }) => restoreJobId !== undefined && desiredState !== "deleted")
+      .filter((intent) => intent.restoreJobId !== undefined && !isBeingDeleted(intent))
       .filter(({ restoreJobId = "" }) => !view().backups.activeJobs.has(restoreJobId));
     for (const intent of leftovers.toArray()) await deleteRestoredVm(environment, intent, term.signal);
     const { inTargets, listings } = view().backups;

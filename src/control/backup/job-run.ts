@@ -9,6 +9,7 @@ import { backupTargetKind } from "#kinds/backup-target.ts";
 import { timeOf } from "#kinds/backup-view.ts";
 import { objectNotFound } from "#kinds/object-errors.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
@@ -94,7 +95,7 @@ export async function waitFor<T>(
 /** @throws BlixardError VM_NOT_FOUND */
 export function requireVm(view: StoreView, vmId: string, name: string): Vm {
   const vm = view.vm(vmId);
-  if (vm !== undefined && vm.intent.desiredState !== "deleted") return vm;
+  if (vm !== undefined && !isBeingDeleted(vm.intent)) return vm;
   throw new BlixardError("VM_NOT_FOUND", `VM ${name} was deleted while the job ran`);
 }
 
@@ -196,4 +197,16 @@ async function transferOnce(run: JobRun, plan: TransferPlan, vm: Vm, onReport: (
     over.abort();
     await watching;
   }
+}
+
+/** The operation ID of what the job creates in this step. */
+export function operationOf({ job }: JobRun, step: string): string {
+  return `${job.id}-${step}`;
+}
+
+/** For `catch`: ignores errors whose code begins like this, because a user was faster. */
+export function unless(prefix: string): (error: unknown) => void {
+  return (error) => {
+    if (!toBlixardError(error).code.startsWith(prefix)) throw error;
+  };
 }

@@ -9,6 +9,7 @@ import type { StoredBackup } from "#backup/archive.ts";
 import { BlixardError } from "#base/errors.ts";
 import { networkKind, objectsIn } from "#kinds/network.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { allRights, type Principal } from "#model/access/principal.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -16,10 +17,12 @@ import { parseImageName } from "#model/names.ts";
 import { selects } from "#model/network/plan-connection.ts";
 import { inProject, projectOption, SHARED } from "#model/project.ts";
 import { usageOfVm } from "#model/quota.ts";
-import type { VmIntent } from "#model/vm/vm.ts";
+import type { Vm, VmIntent } from "#model/vm/vm.ts";
+import { isDiskName, splitVolume } from "#model/vm/vm-disk.ts";
 import type { VmSpecValues } from "#model/vm/vm-fields.ts";
 import type { VmNetworkInput } from "#model/vm/vm-network.ts";
 import { decideVmSpec, type VmSpecInput } from "#model/vm/vm-spec.ts";
+import { areVolumesSettled, findAwaitedVolume, volumeDisksOf, withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -30,9 +33,36 @@ export type RestoreJob = BackupJob & { readonly restore: BackupRestore };
 export type Settings = BackupSettings & { readonly image: BackupImage };
 
 /** The settings with which its guest runs, not the pending ones. The node adds the image. */
-export function settingsOf(_view: StoreView, { spec, isNodeLossDefault }: VmIntent): BackupSettings {
+export function settingsOf(view: StoreView, intent: VmIntent): BackupSettings {
+  const { spec, isNodeLossDefault } = withoutVolumeDisks(intent);
   const onNodeLoss = isNodeLossDefault || spec.diskCopies > 1 ? undefined : spec.onNodeLoss;
-  return create(BackupSettingsSchema, { spec: vmSpecToMessage({ ...spec, onNodeLoss }) });
+  const attached = volumeDisksOf(intent.spec).filter(({ volume }) => volume.state === "attached");
+  const volumes = attached.map(({ name, sizeBytes, volume: { id, copies } }) => {
+    const { metadata, spec: own } = view.objectById(volumeKind, id) ?? {};
+    return {
+      name,
+      sizeBytes: BigInt(sizeBytes),
+      copies,
+      labels: metadata?.labels ?? {},
+      protect: own?.protect ?? false,
+    };
+  });
+  return create(BackupSettingsSchema, { spec: vmSpecToMessage({ ...spec, onNodeLoss }), volumes });
+}
+
+/**
+ * Whether the VM's node has exactly the disks of its settings.
+ * @throws BlixardError VM_STATE_CONFLICT if waiting would not help
+ */
+export function isReadyForBackup({ intent, status }: Vm): boolean {
+  const awaited = findAwaitedVolume(intent.spec);
+  if (awaited?.volume.state === "waiting" && intent.desiredState === "stopped" && status.state === "stopped") {
+    throw new BlixardError("VM_STATE_CONFLICT", `VM ${intent.name} gets volume ${awaited.name} only when it starts`, {
+      hint: `Start it once: \`blixard vm start ${intent.name}\`.`,
+    });
+  }
+  const isBusy = ["pending", "scheduled", "preparing", "stopping"].includes(status.state);
+  return !isBusy && areVolumesSettled(intent.spec, status);
 }
 
 /** @throws BlixardError BACKUP_TOO_NEW, BACKUP_DAMAGED */
@@ -81,7 +111,35 @@ const TEST_IMAGE = "restore-test-";
 export function planSpec(job: RestoreJob, settings: Settings, image: string): VmSpecValues {
   const stored = parseNewVmSpec({ spec: { ...vmSpecInputFromMessage(settings.spec), image } }, undefined);
   const changes = job.kind === "test" ? seal(stored, job.vm) : adapt(stored, job.restore);
-  return parseNewVmSpec({ spec: { ...stored, ...changes } }, undefined);
+  const volumes = stored.volumes.map(splitVolume).map(({ name, path }) => {
+    // Otherwise, the restore would write to a volume that the project already has.
+    if (!settings.volumes.some((volume) => volume.name === name))
+      throw new BlixardError("BACKUP_DAMAGED", `backup ${job.backupId} lacks volume ${name} of its VM`);
+    return `${job.restore.volumes[name] ?? name}${path === undefined ? "" : `:${path}`}`;
+  });
+  return parseNewVmSpec({ spec: { ...stored, ...changes, volumes } }, undefined);
+}
+
+/** Free names for the new volumes, by their names in the backup. @throws BlixardError BACKUP_DAMAGED */
+export function planVolumes(view: StoreView, job: RestoreJob, { spec, volumes }: Settings): Record<string, string> {
+  const names = volumes.map(({ name }) => name);
+  if (names.length !== spec?.volumes.length || new Set(names).size < names.length || !names.every(isDiskName))
+    throw new BlixardError("BACKUP_DAMAGED", `the volumes in backup ${job.backupId} are not those of its VM`);
+  const others = view.backups.activeJobs.values().filter(({ project }) => project === job.project);
+  const taken = new Set([
+    ...view.objects(volumeKind, { project: job.project }).map(({ metadata }) => metadata.name),
+    ...others.flatMap(({ restore }) => Object.values(restore?.volumes ?? {})),
+    ...spec.disks.map(({ name }) => name),
+  ]);
+  const choose = (name: string, index: number): string => {
+    if (job.kind === "test") return `test-${job.id.slice(0, 8)}-${index}`;
+    let chosen = name;
+    for (let number = 2; taken.has(chosen) || (chosen !== name && names.includes(chosen)); number++)
+      chosen = `${name.slice(0, 15).replace(/-+$/, "")}-${number}`;
+    taken.add(chosen);
+    return chosen;
+  };
+  return Object.fromEntries(names.map((name, index) => [name, choose(name, index)]));
 }
 
 /** The options of a restore that tests a backup of this VM. */
@@ -123,6 +181,7 @@ function seal({ network, readyPort, hostname }: VmSpecValues, originalName: stri
     restartPolicy: "never",
     onNodeLoss: "hold",
     acceptDiskLoss: false,
+    protect: false,
   };
 }
 
@@ -154,7 +213,11 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
   if (spec.network.kind === "private") checkNetwork(view, job, spec.network.network, spec.labels);
   const imageDiskBytes = Math.max(Number(settings.image.diskBytes), spec.diskSizeBytes);
   const usage = usageOfVm({ spec: decideVmSpec(spec, { imageHasDisk: imageDiskBytes > 0 }), imageDiskBytes });
-  checkQuota(view, { project, title: `VM ${restore.name}`, usage });
+  const diskBytes = settings.volumes.reduce(
+    (sum, { sizeBytes, copies }) => sum + Number(sizeBytes) * (job.kind === "test" ? 1 : copies),
+    usage.diskBytes,
+  );
+  checkQuota(view, { project, title: `VM ${restore.name}`, usage: { ...usage, diskBytes } });
 }
 
 function checkNetwork(view: StoreView, job: RestoreJob, name: string, labels: VmSpecValues["labels"]): void {

@@ -25,7 +25,7 @@ import { traceContextFromMessage } from "#wire/common-codec.ts";
 import { jobIdOf, newJob } from "./backup-environment.ts";
 import { changeJob, type JobRun, report, succeed, targetOf, transfer, withProgress } from "./job-run.ts";
 import { planExpiredBackups } from "./plan-jobs.ts";
-import { settingsOf, testOf } from "./plan-restore.ts";
+import { isReadyForBackup, settingsOf, testOf } from "./plan-restore.ts";
 import { removeRestored, restoreVm, testBackup } from "./run-restore.ts";
 
 /** These say nothing about the job, which goes on when the store works again. */
@@ -117,7 +117,7 @@ async function backUp(run: JobRun): Promise<void> {
   const backup = await transfer(run, {
     vmId: run.job.vmId,
     vmName: run.job.vm,
-    isReady: ({ status }) => !["pending", "scheduled", "preparing", "stopping"].includes(status.state),
+    isReady: isReadyForBackup,
     fields: ({ intent }, view) => ({ settings: settingsOf(view, intent), imageDigest: intent.imageDigest }),
   });
   if (backup === undefined) throw new BlixardError("INTERNAL", "the node has not described the backup");

@@ -9,17 +9,20 @@
 import { create } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { BackupCheckSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { BlixardError } from "#base/errors.ts";
 import { accessOf } from "#kinds/backup-target.ts";
 import { minuteText, readyText, timeOf } from "#kinds/backup-view.ts";
 import { restoring } from "#model/cluster/join-vm.ts";
 import type { Vm, VmExitCause, VmIntent } from "#model/vm/vm.ts";
+import { areVolumesSettled } from "#model/vm/vm-volumes.ts";
 import { planIntentChange } from "#model/vm/vm-intent.ts";
 import type { JobChange } from "#store/repositories/backup-repository.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import {
   changeJob,
   type JobRun,
+  operationOf,
+  unless,
   report,
   requireVm,
   succeed,
@@ -28,7 +31,16 @@ import {
   waitFor,
   withProgress,
 } from "./job-run.ts";
-import { checkRestore, planImage, planSpec, principalOf, readSettings, type RestoreJob } from "./plan-restore.ts";
+import {
+  checkRestore,
+  planImage,
+  planSpec,
+  planVolumes,
+  principalOf,
+  readSettings,
+  type RestoreJob,
+} from "./plan-restore.ts";
+import { createVolumes, removeVolumes } from "./restored-volumes.ts";
 
 export async function restoreVm(run: JobRun): Promise<void> {
   const { restore, backupId, targetId } = jobOf(run);
@@ -102,19 +114,26 @@ async function createWithDisks(run: JobRun): Promise<void> {
 
 async function createVm(run: JobRun): Promise<void> {
   const { cache, signal } = run;
-  const job = jobOf(run);
-  const { project, restore } = job;
+  const { project, backupId } = run.job;
   const access = accessOf(targetOf(run).spec);
-  const backup = await withProgress(run, "reads the settings", (call) => run.archive.get(access, job.backupId, call));
+  const backup = await withProgress(run, "reads the settings", (call) => run.archive.get(access, backupId, call));
   const settings = readSettings(backup);
-  checkRestore(cache.snapshot(), job, settings);
+  // Only once, because the job's own volumes take names and quota from then on.
+  if (Object.keys(jobOf(run).restore.volumes).length === 0) {
+    checkRestore(cache.snapshot(), jobOf(run), settings);
+    await report(run, {
+      restore: { ...jobOf(run).restore, volumes: planVolumes(cache.snapshot(), jobOf(run), settings) },
+    });
+  }
+  const job = jobOf(run);
   const { name, exists } = planImage(cache.snapshot(), job, settings);
   if (!exists) {
     const image = { project, name, operationId: operationOf(run, "image"), access, backup, image: settings.image };
     await withProgress(run, `restores the image ${name}`, (call) => run.images.restore(image, call));
   }
+  await createVolumes(run, job, settings);
   const request = { project, caller: job.created?.caller, principal: principalOf(job) };
-  const vm = { name: restore.name, spec: planSpec(job, settings, name), stopped: true, restoreJobId: job.id };
+  const vm = { name: job.restore.name, spec: planSpec(job, settings, name), stopped: true, restoreJobId: job.id };
   await run.vms.createVm({ ...request, ...vm, operationId: operationOf(run, "vm") }, signal);
   await report(run, { message: "waits for a node", totalBytes: 0n, doneBytes: 0n });
 }
@@ -124,7 +143,7 @@ function isReadyForDisks({ intent, placement, status }: Vm): boolean {
   const refusals = placement?.nodeId === undefined ? (placement?.refusals ?? []) : [];
   // The nodes of a cluster that has just started may be back soon.
   if (refusals.every(({ reason }) => reason === "not_alive" || reason === "no_nodes"))
-    return status.reason === restoring.reason;
+    return status.reason === restoring.reason && areVolumesSettled(intent.spec, status);
   throw new BlixardError("RESOURCES_EXHAUSTED", `no node can take VM ${intent.name}: ${status.message}`, {
     hint: "Make room or add a node, and try again. A restore with --anywhere leaves out the VM's constraints.",
   });
@@ -139,6 +158,7 @@ export async function removeRestored(run: JobRun): Promise<void> {
   const vm = cache.snapshot().vm(vmId);
   if (vm !== undefined) await deleteRestoredVm(run, vm.intent, signal);
   await waitFor(run, signal, (view) => view.vm(vmId) === undefined || undefined);
+  await removeVolumes(run);
   const image = cache
     .snapshot()
     .images.values()
@@ -148,15 +168,14 @@ export async function removeRestored(run: JobRun): Promise<void> {
 }
 
 export async function deleteRestoredVm({ vms }: Pick<JobRun, "vms">, intent: VmIntent, signal: AbortSignal) {
-  const request = { vm: intent.id, project: intent.project, force: true, caller: `backup job ${intent.restoreJobId}` };
-  await vms.changeVm("delete", request, signal).catch(unless("VM_NOT_FOUND"));
-}
-
-/** Ignores errors whose code begins like this: a user was faster. */
-function unless(prefix: string): (error: unknown) => void {
-  return (error) => {
-    if (!toBlixardError(error).code.startsWith(prefix)) throw error;
+  const request = {
+    vm: intent.id,
+    project: intent.project,
+    force: true,
+    purge: true,
+    caller: `backup job ${intent.restoreJobId}`,
   };
+  await vms.changeVm("delete", request, signal).catch(unless("VM_NOT_FOUND"));
 }
 
 /** @throws BlixardError VM_STATE_CONFLICT if a user has deleted it */
@@ -175,10 +194,6 @@ function started(run: JobRun, vm: VmIntent): VmIntent {
 function jobOf({ job }: JobRun): RestoreJob {
   if (job.restore === undefined) throw new BlixardError("STORE_CORRUPT", `job ${job.id} does not say what to restore`);
   return { ...job, restore: job.restore };
-}
-
-function operationOf({ job }: JobRun, step: string): string {
-  return `${job.id}-${step}`;
 }
 
 function vmIdOfJob(run: JobRun): string {

@@ -25,7 +25,9 @@ export interface ServerBackups {
   readonly reconciler: Reconciler;
   readonly checkTarget: ObjectCheck;
   /** Jobs begin when they have these parts, which start after the control loops. */
-  connect(parts: Pick<ApiServicesOptions, "admission" | "objects" | "images" | "manifests" | "localBackups">): void;
+  connect(
+    parts: Pick<ApiServicesOptions, "admission" | "objects" | "trash" | "images" | "manifests" | "localBackups">,
+  ): void;
 }
 
 export function startBackups(
@@ -56,7 +58,7 @@ export function startBackups(
     nodes,
     checkTarget: catalog.checkTarget,
     reconciler: createBackupReconciler({ ...environment, catalog, jobs: () => later?.jobs }),
-    connect({ localBackups: local, admission: vms, objects, images: files, manifests }) {
+    connect({ localBackups: local, admission: vms, objects, trash, images: files, manifests }) {
       const temporaryDirectory = join(config.node.dataDir, "images", "temporary");
       const images = createRestoredImages({
         images: files,
@@ -67,7 +69,7 @@ export function startBackups(
         newOperationId,
         temporaryDirectory,
       });
-      later = { local, jobs: { ...environment, vms, objects, images } };
+      later = { local, jobs: { ...environment, vms, objects, trash, images } };
     },
   };
 }

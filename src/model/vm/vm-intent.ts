@@ -81,7 +81,8 @@ export function planIntentChange(current: VmIntent, operation: IntentOperation):
 }
 
 function planDeletion(current: VmIntent, purge: boolean, timeMs: number): Partial<VmIntent> {
-  requireUnprotected(current);
+  // Until its restore has succeeded, it has nothing to protect.
+  if (current.restoreJobId === undefined) requireUnprotected(current);
   const goesToTrash = !isBeingDeleted(current) && keptDisk(withoutVolumeDisks(current).spec) !== undefined;
   const purgeTimeMs = purge ? undefined : goesToTrash ? timeMs + TRASH_MS : current.purgeTimeMs;
   return {

@@ -15,6 +15,7 @@ import { anImage } from "#test/support/store-fixtures.ts";
 import { createFakeHost, type FakeHost } from "./fake-host.ts";
 import { completeHypervisor, withHardware } from "./hardware.ts";
 import { createFaultyStore, type StoreFaults } from "./faulty-store.ts";
+import type { SimulatedTarget } from "./simulated-backups.ts";
 import { createSimulatedDaemon } from "./simulated-daemon.ts";
 import { createSimulatedNode, type SimulatedNode, type SimulatedNodeOptions } from "./simulated-node.ts";
 import type { KeyValueStore } from "#store/kv/key-value-store.ts";
@@ -65,6 +66,8 @@ export async function createSimulatedCluster(options: {
   readonly lostAnswers?: number;
   /** Default: nodes get no objects, and VMs cannot have volumes. */
   readonly hasVolumes?: boolean;
+  /** Default: nodes have no backups. */
+  readonly backupTarget?: SimulatedTarget;
   /** Of the first nodes. */
   readonly hypervisors?: readonly SimulatedNodeOptions["hypervisor"][];
 }): Promise<SimulatedCluster> {
@@ -98,6 +101,13 @@ export async function createSimulatedCluster(options: {
         random: random.next,
         telemetry,
         hasVolumes: options.hasVolumes === true,
+        backups: options.backupTarget && {
+          target: options.backupTarget,
+          find: (nodeId) =>
+            clock.now() < faults.outageUntilMs
+              ? undefined
+              : members.find((member) => member.id === nodeId)?.node?.backups?.local,
+        },
         peerNodes: {
           async *readVolume(address, file, signal) {
             await own.delay(random.between(0, 3000), signal);

@@ -32,6 +32,7 @@ import { createOlderDisksRequests, type OlderDisksRequests } from "#control/disk
 import { createScrubRequests, type RequestScrub } from "#control/disks/scrub-requests.ts";
 import { createPlacementRepository } from "#store/repositories/placement-repository.ts";
 import { createObjectDelivery } from "#control/objects/object-delivery.ts";
+import { type BackupPeers, createBackupParts } from "./simulated-backups.ts";
 import type { Hypervisor } from "./hardware.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
 import { followObjects } from "#agent/node/node-objects.ts";
@@ -57,6 +58,8 @@ export interface SimulatedNodeOptions {
   /** Other nodes, to which guests can move. Default: none. */
   readonly peerNodes?: PeerNodes;
   readonly hasVolumes?: boolean;
+  /** Default: the node has no backups. */
+  readonly backups?: BackupPeers | undefined;
   readonly materialize?: (manifest: ImageManifest, signal: AbortSignal) => Promise<MaterializedImage>;
 }
 
@@ -69,6 +72,7 @@ export interface SimulatedNode {
   readonly orphans: Orphans;
   readonly objects: ObjectAdmission;
   readonly trash: Trash;
+  readonly backups: ReturnType<typeof createBackupParts> | undefined;
   readonly cache: WatchCache;
   start(): Promise<void>;
   stop(): Promise<void>;
@@ -96,13 +100,6 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
   const maximumVmsPerNode = 1000;
   let counter = 0;
   const fresh = (kind: string) => (): string => `${kind}-${instanceId}-${counter++}`;
-  const controlLoop = createControlLoop({
-    cache,
-    clock,
-    telemetry,
-    reconcilers: createReconcilers({ store, clock, telemetry, maximumVmsPerNode }),
-  });
-  const leadership = createLeadership({ store, clock, random, logger, nodeId, instanceId });
   const delivery = createObjectDelivery({ store, cache, clock });
   const controlPlane = createNodeGateway({
     turns: createTurns(clock),
@@ -121,6 +118,9 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     cache,
   });
   const peerNodes = options.peerNodes ?? noPeerNodes;
+  const imageSource = {
+    materialize: options.materialize ?? (async (manifest: ImageManifest) => materialized(manifest)),
+  };
   const agent = createAgent({
     registration: aRegistration({
       id: nodeId,
@@ -134,7 +134,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     instanceId,
     capabilities: options.capabilities ?? simulatedCapabilities,
     runtime,
-    images: { materialize: options.materialize ?? (async (manifest) => materialized(manifest)) },
+    images: imageSource,
     controlPlane,
     peerNodes,
     clock,
@@ -145,10 +145,37 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
   });
   const silence = watchSilentServers({ nodeId, nodes, view: () => cache.snapshot(), clock, logger });
   const writing = { cache, clock, newOperationId: fresh("operation"), telemetry };
+  const admission = {
+    ...createVmAdmission({ ...writing, vms, images }),
+    ...createNodeAdmission({ ...writing, nodes }),
+  };
+  const objectAdmission = createObjectAdmission({
+    ...writing,
+    repository: createObjectRepository(store, cache, clock),
+    newObjectId: () => vmIdOf(fresh("object")()),
+  });
+  const trash = createTrash({
+    ...writing,
+    repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
+  });
+  const parts = { ...writing, nodeId, store, agent, runtime, trash, vms: admission, objects: objectAdmission };
+  const backups =
+    options.backups &&
+    createBackupParts({ ...parts, images: imageSource, resolveImage: controlPlane.resolveImage }, options.backups);
+  const controlLoop = createControlLoop({
+    cache,
+    clock,
+    telemetry,
+    reconcilers: [
+      ...createReconcilers({ store, clock, telemetry, maximumVmsPerNode }),
+      ...(backups ? [backups.reconciler] : []),
+    ],
+  });
+  const leadership = createLeadership({ store, clock, random, logger, nodeId, instanceId });
   return {
     agent,
     cache,
-    admission: { ...createVmAdmission({ ...writing, vms, images }), ...createNodeAdmission({ ...writing, nodes }) },
+    admission,
     migrations: createMigrations({
       repository: migrations,
       cache,
@@ -178,15 +205,9 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
       newOperationId: fresh("operation"),
       telemetry,
     }),
-    objects: createObjectAdmission({
-      ...writing,
-      repository: createObjectRepository(store, cache, clock),
-      newObjectId: () => vmIdOf(fresh("object")()),
-    }),
-    trash: createTrash({
-      ...writing,
-      repository: createTrashRepository({ store, cache, clock, writeVm, withinQuota }),
-    }),
+    objects: objectAdmission,
+    trash,
+    backups,
     async start() {
       await cache.start();
       leadership.start((term) => controlLoop.act(term));
