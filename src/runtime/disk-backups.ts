@@ -2,6 +2,7 @@
 import type { BackupGuest, ChangeHint, PartDestination, PartSource, BackupPart } from "#model/backup/archive.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
 import type { VmSpec } from "#model/vm/vm.ts";
+import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
 
 export interface DiskBackups {
   /**
@@ -21,6 +22,8 @@ export interface DiskBackups {
 
 export interface ReadRequest {
   readonly vmId: string;
+  /** Those that are attached. A VM that got one while it was stopped has not taken its file yet. */
+  readonly volumes?: readonly VolumeDisk[] | undefined;
   /** That the root disk was made from. */
   readonly image: MaterializedImage;
   /** Changes are recorded from one backup to the next in each series, such as a target's ID. Undefined: not at all. */

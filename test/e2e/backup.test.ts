@@ -80,5 +80,5 @@ test("a new cluster with only the target and the key restores what a running gue
   assert.equal(await run(node, "vm", "list", "-q", "--label", "tier=db"), "db-2\n");
   assert.match(await run(node, "volume", "list"), /^data .*db-2/m);
   const read = await run(node, "vm", "exec", "db-2", "--", "sh", "-c", "dd if=/dev/sda bs=512 skip=9000 count=1");
-  assert.ok(read.startsWith(text), read);
+  assert.equal(read.replaceAll("\0", ""), `${text}\n`);
 });

@@ -22,6 +22,7 @@ import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
 import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import { findAwaitedVolume, guestSpecOf, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { Runtime } from "#runtime/runtime.ts";
 import type { ActiveSpan, Telemetry } from "#telemetry/port.ts";
 import type { AgentVm } from "../agent.ts";
@@ -91,15 +92,11 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   if (manifest.digest !== transfer.imageDigest) throw hasNewImage(vmName);
   const tracking = { series: job.targetId, backupId: job.backupId };
   await using reading = await telemetry.tracing.span(backupHold, { attributes: vmAttributes(assignment) }, () =>
-    runtime.backups.read({ vmId, image, tracking }, call.signal),
+    runtime.backups.read({ vmId, image, tracking, volumes: attachedVolumes(assignment) }, call.signal),
   );
   const { timeMs, guest, hint } = reading;
   const missing = transfer.settings?.volumes.find((volume) => !reading.parts.some(({ name }) => name === volume.name));
-  if (missing !== undefined) {
-    throw new BlixardError("VM_STATE_CONFLICT", `volume ${missing.name} is not among the disks of VM ${vmName}`, {
-      hint: "If the VM has got the volume while it was stopped, start it once.",
-    });
-  }
+  if (missing !== undefined) throw lacksVolume(vmName, missing.name);
   const settings = { ...create(BackupSettingsSchema), ...transfer.settings, image: describeImage(manifest) };
   const request = {
     description: { id: job.backupId, clusterId, project, vmId, vmName, policy: job.policy, timeMs, guest },
@@ -162,8 +159,13 @@ export async function* exportDisks(
   signal: AbortSignal,
 ): AsyncGenerator<ExportVmResponse> {
   const assignment = requireAssignment(environment, vmId);
+  const awaited = wanted.length === 0 ? findAwaitedVolume(assignment.spec) : undefined;
+  if (awaited !== undefined) throw lacksVolume(assignment.vmName, awaited.name);
   const { image } = await provideImage(environment, assignment, signal);
-  await using reading = await environment.runtime.backups.read({ vmId, image }, signal);
+  await using reading = await environment.runtime.backups.read(
+    { vmId, image, volumes: attachedVolumes(assignment) },
+    signal,
+  );
   const names = reading.parts.filter(({ kind }) => kind === "disk").map(({ name }) => name);
   const unknown = wanted.find((name) => !names.includes(name));
   if (names.length === 0) throw invalid("vm", `VM ${assignment.vmName} has no disk`, "Export a VM with a disk.");
@@ -193,6 +195,16 @@ async function provideImage(environment: TransferEnvironment, assignment: VmAssi
   const { imageDigest = manifest.digest } = (await environment.runtime.describe(assignment.vmId))?.description ?? {};
   if (imageDigest !== manifest.digest) throw hasNewImage(assignment.vmName);
   return { manifest, image: await environment.images.materialize(manifest, signal) };
+}
+
+function attachedVolumes({ spec }: VmAssignment): readonly VolumeDisk[] {
+  return volumeDisksOf(guestSpecOf(spec));
+}
+
+function lacksVolume(vmName: string, name: string): BlixardError {
+  return new BlixardError("VM_STATE_CONFLICT", `volume ${name} is not among the disks of VM ${vmName} yet`, {
+    hint: "If the VM has got the volume while it was stopped, start it once.",
+  });
 }
 
 function hasNewImage(vmName: string): BlixardError {

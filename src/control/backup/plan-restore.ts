@@ -117,7 +117,8 @@ export function planSpec(job: RestoreJob, settings: Settings, image: string): Vm
       throw new BlixardError("BACKUP_DAMAGED", `backup ${job.backupId} lacks volume ${name} of its VM`);
     return `${job.restore.volumes[name] ?? name}${path === undefined ? "" : `:${path}`}`;
   });
-  return parseNewVmSpec({ spec: { ...stored, ...changes, volumes } }, undefined);
+  // Nobody restores data to have it deleted again without notice.
+  return parseNewVmSpec({ spec: { ...stored, ...changes, volumes, lifetimeMs: 0 } }, undefined);
 }
 
 /** Free names for the new volumes, by their names in the backup. @throws BlixardError BACKUP_DAMAGED */

@@ -12,6 +12,7 @@ import { beginRestore, discardRestore } from "./backup/restore-disks.ts";
 import { findLackOfSpace, removeScratchFolder } from "./backup/scratch-space.ts";
 import { holdStoppedDisks } from "./backup/stopped-disks.ts";
 import type { VmFiles } from "./disks/confined-qemu-img.ts";
+import { requireVolume } from "./disks/volume-files.ts";
 import { isVmId, vmDirectoryOf } from "./host/vm-directory.ts";
 
 export interface QemuBackups extends DiskBackups {
@@ -74,14 +75,17 @@ export function createQemuBackups(options: QemuBackupsOptions): QemuBackups {
   }
 
   return {
-    read: ({ vmId, image, tracking }, signal) =>
+    read: ({ vmId, image, tracking, volumes = [] }, signal) =>
       inOrder(
         vmId,
         async () => {
           refuseSecond(vmId);
           const files = filesOf(vmId);
           const machine = findMachine(vmId);
-          if (machine === undefined) await options.settleDisks(vmId);
+          if (machine === undefined) {
+            await options.settleDisks(vmId);
+            for (const disk of volumes) await requireVolume(files.directory, disk);
+          }
           const held = await (machine?.backups.hold(tracking) ?? holdStoppedDisks(files, image, clock));
           const use = beginUse(vmId, async () => {
             await held[Symbol.asyncDispose]();

@@ -7,12 +7,14 @@ import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { PartDestination } from "#model/backup/archive.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { DiskRestore, DiskRestoreRequest } from "../../disk-backups.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
 import { ensureDisks, exists, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
+import { requireVolume } from "../disks/volume-files.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { UEFI_VARIABLES } from "../plan/qemu-arguments.ts";
 import { serveDisks } from "./disk-server.ts";
@@ -42,6 +44,8 @@ export async function beginRestore(
     await syncDirectory(directory.root);
     await discardRestore(directory);
   });
+  // The empty file of a new volume would otherwise take the place of its restored disk at the first launch.
+  for (const disk of volumeDisksOf(request.spec)) await requireVolume(directory, disk);
   await requireRoom(request, folder);
   await using opening = new AsyncDisposableStack();
   opening.defer(async () => void (await succeeds(discardRestore(directory))));
