@@ -7,6 +7,7 @@ import { closeSync, openSync, unlinkSync } from "node:fs";
 import { createServer, type Server, Socket } from "node:net";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import type { KEEP_ALIVE } from "#base/keep-alive.ts";
 
 export interface ChildListener {
   /** For our other processes, until it is closed. */
@@ -83,9 +84,9 @@ function toListener(reference: number): ChildListener {
  * Connections that a child accepts from this TCP server send without delay, and notice a lost peer. They inherit that from
  * the socket. Node.js only sets it on those that it accepts itself.
  */
-export function tuneListener(server: Server, keepAliveMs: number): void {
-  type Handle = { setNoDelay(isOn: boolean): void; setKeepAlive(isOn: boolean, seconds: number): void };
+export function tuneListener(server: Server, { initialDelay, interval, count }: typeof KEEP_ALIVE): void {
+  type Handle = { setNoDelay(isOn: boolean): void; setKeepAlive(isOn: boolean, ...values: number[]): void };
   const { _handle: handle } = server as unknown as { _handle: Handle };
   handle.setNoDelay(true);
-  handle.setKeepAlive(true, keepAliveMs / 1000);
+  handle.setKeepAlive(true, initialDelay / 1000, interval / 1000, count);
 }

@@ -113,7 +113,9 @@ async function spawnServer(
   // Never open the backing file that the header of the disk names.
   const node = { driver: "qcow2", file, backing: base ? baseNode(base.format) : null, ...diskTables, ...more };
   const wrapper = confinement.wrapperFor(vmId, { needsHostNetwork: false, outlivesDaemon: true });
-  const argv: readonly string[] = [...wrapper, ...GATE, program, ...options, `json:${JSON.stringify(node)}`];
+  // For those who read `ps`.
+  const description = `--description=${directory.root}`;
+  const argv: readonly string[] = [...wrapper, ...GATE, program, description, ...options, `json:${JSON.stringify(node)}`];
   const [command = "", ...args] = argv;
   const child = await spawnProcess({
     command,
@@ -150,7 +152,7 @@ async function listenOnFreePort({ host, first, count }: CopyPorts): Promise<{ li
     const listener = createServer((socket) => socket.destroy());
     try {
       await once(listener.listen({ host, port }), "listening");
-      tuneListener(listener, KEEP_ALIVE.initialDelay);
+      tuneListener(listener, KEEP_ALIVE);
       return { listener, port };
     } catch (error) {
       listener.close();

@@ -58,8 +58,7 @@ export async function startRelay(root: string, settings: RelaySettings, clock: C
   await endRelay(root);
   const child = await spawnProcess({
     command: process.execPath,
-    args: [COMPILER_GUARD, ENTRY, JSON.stringify(settings)],
-    cwd: root,
+    args: [COMPILER_GUARD, ENTRY, root, JSON.stringify(settings)],
     stdout: "pipe",
     stderr: "ignore",
     detached: true,

@@ -1,5 +1,5 @@
 /**
- * Entry point of the relay of one guest: `relay-main.ts SETTINGS`, in the VM's directory. It prints one line when it is
+ * Entry point of the relay of one guest: `relay-main.ts VM_DIRECTORY SETTINGS`. It prints one line when it is
  * ready, outlives the daemon, and ends with the guest's QEMU.
  *
  *   QEMU ─► socket ─► relay ═══ TLS ═══► qemu-nbd on the other node ─► the copy
@@ -32,7 +32,10 @@ const MAXIMUM_WAITS = 64;
 const WATCH_INTERVAL_MS = 500;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-const settings = JSON.parse(process.argv[2] ?? "") as RelaySettings;
+const [directory = "", settingsText = ""] = process.argv.slice(2);
+const settings = JSON.parse(settingsText) as RelaySettings;
+// Paths of sockets must be short.
+process.chdir(directory);
 let problem = "";
 let waits: { startTimeMs: number; timeMs: number }[] = [];
 const relayOptions = {
