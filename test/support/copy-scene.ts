@@ -25,7 +25,7 @@ import type { CopyRequest, CopyRoute, MachineEvent } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { launchRequest, never, testCopyPorts, testTools } from "./qemu-scene.ts";
 
-export interface CopyScene extends AsyncDisposable {
+interface CopyScene extends AsyncDisposable {
   readonly hosts: readonly [CopyHost, CopyHost];
 }
 

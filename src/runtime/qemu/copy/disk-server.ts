@@ -115,7 +115,14 @@ async function spawnServer(
   const wrapper = confinement.wrapperFor(vmId, { needsHostNetwork: false, outlivesDaemon: true });
   // For those who read `ps`.
   const description = `--description=${directory.root}`;
-  const argv: readonly string[] = [...wrapper, ...GATE, program, description, ...options, `json:${JSON.stringify(node)}`];
+  const argv: readonly string[] = [
+    ...wrapper,
+    ...GATE,
+    program,
+    description,
+    ...options,
+    `json:${JSON.stringify(node)}`,
+  ];
   const [command = "", ...args] = argv;
   const child = await spawnProcess({
     command,

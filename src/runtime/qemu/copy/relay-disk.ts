@@ -17,7 +17,6 @@ export interface RelayDisk {
   readonly isConnected: boolean;
   /** For how long the oldest request has been waiting. 0: none waits. */
   readonly waitingMs: number;
-  readonly sentBytes: number;
   /** Keeps new writes to this range back. The function sends them, and returns all writes that were under way meanwhile. */
   lock(range: ByteRange): () => readonly ByteRange[];
   /** The copy has ended. From now on, every request succeeds without it. */
@@ -54,12 +53,9 @@ export function createRelayDisk({ clock, onConfirmed, onProblem }: RelayDiskOpti
   let server: Duplex | undefined;
   let lock: { readonly range: ByteRange; touched: ByteRange[] } | undefined;
   let isReleased = false;
-  let sentBytes = 0;
 
   function send({ message }: Request): void {
-    if (server === undefined) return;
-    sentBytes += message.length;
-    server.write(message);
+    server?.write(message);
   }
 
   function onRequest(message: Buffer): boolean {
@@ -133,9 +129,6 @@ export function createRelayDisk({ clock, onConfirmed, onProblem }: RelayDiskOpti
     get waitingMs() {
       const oldest = requests.values().next().value;
       return oldest === undefined ? 0 : clock.monotonicMs() - oldest.sinceMs;
-    },
-    get sentBytes() {
-      return sentBytes;
     },
     lock(range) {
       const own = (lock = { range, touched: [] as ByteRange[] });

@@ -36,7 +36,6 @@ export interface RelayLink extends Disposable {
 const statusSchema = z.object({
   /** Of the oldest write that is not confirmed. */
   waitingMs: z.number(),
-  sentBytes: z.number(),
   isConnected: z.boolean(),
   needTickets: z.array(z.string()),
   /** Why the last connection or write has failed. Empty: a write has succeeded since. */

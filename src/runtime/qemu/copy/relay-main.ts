@@ -141,7 +141,6 @@ function takeStatus(): unknown {
   const all = [...disks];
   const status = {
     waitingMs: Math.max(0, ...all.map(([, { relay }]) => relay.waitingMs)),
-    sentBytes: all.reduce((sum, [, { relay }]) => sum + relay.sentBytes, 0),
     isConnected: all.every(([, { relay }]) => relay.isConnected),
     needTickets: all.filter(([, disk]) => !disk.relay.isConnected && !disk.isConnecting).map(([name]) => name),
     problem,

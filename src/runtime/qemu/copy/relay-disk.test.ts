@@ -1,0 +1,107 @@
+import assert from "node:assert/strict";
+import { type Duplex, duplexPair } from "node:stream";
+import { test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { createRelayDisk } from "./relay-disk.ts";
+
+const NO_SPACE = 28;
+
+function aWrite(cookie: number, offset: number, command = 1): Buffer {
+  const message = Buffer.alloc(28 + 512, cookie).fill(0, 0, 28);
+  message.writeUInt32BE(0x25609513);
+  message.writeUInt16BE(command, 6);
+  message.writeBigUInt64BE(BigInt(cookie), 8);
+  message.writeBigUInt64BE(BigInt(offset), 16);
+  message.writeUInt32BE(512, 24);
+  return message;
+}
+
+function aReply(cookie: number, error = 0): Buffer {
+  const message = Buffer.alloc(16);
+  message.writeUInt32BE(0x67446698);
+  message.writeUInt32BE(error, 4);
+  message.writeBigUInt64BE(BigInt(cookie), 8);
+  return message;
+}
+
+/** One end of a connection to the relay. */
+function connectTo(accept: (stream: Duplex) => void) {
+  const [own, relays] = duplexPair();
+  accept(relays.on("error", () => undefined));
+  const arrived: Buffer[] = [];
+  own.on("error", () => undefined).on("data", (part: Buffer) => arrived.push(part));
+  return {
+    async send(...parts: readonly Buffer[]): Promise<void> {
+      for (const part of parts) own.write(part);
+      await nextTurn();
+    },
+    async received(): Promise<Buffer | undefined> {
+      await nextTurn();
+      return arrived.length === 0 ? undefined : Buffer.concat(arrived.splice(0));
+    },
+    isClosed: () => relays.destroyed,
+  };
+}
+
+function createScene() {
+  const time = { nowMs: 0 };
+  const problems: string[] = [];
+  const clock = { monotonicMs: () => time.nowMs };
+  const relay = createRelayDisk({ clock, onConfirmed() {}, onProblem: (problem) => problems.push(problem) });
+  const connectServer = () => connectTo((stream) => relay.connect(stream));
+  const connectQemu = () => connectTo((stream) => relay.serve(stream));
+  return { relay, time, problems, connectServer, connectQemu, qemu: connectQemu(), server: connectServer() };
+}
+
+test("QEMU never hears of a write that the copy refuses: it waits, and the next server gets it", async () => {
+  const { relay, time, problems, qemu, server, connectServer } = createScene();
+  const writes = Buffer.concat([aWrite(1, 0), aWrite(2, 512)]);
+  await qemu.send(writes.subarray(0, 10), writes.subarray(10, 600), writes.subarray(600));
+  assert.deepEqual(await server.received(), writes);
+  await server.send(aReply(2), aReply(1, NO_SPACE));
+  assert.deepEqual([await qemu.received(), server.isClosed(), problems], [aReply(2), true, ["its disk is full"]]);
+  time.nowMs = 5000;
+  const next = connectServer();
+  assert.deepEqual([await next.received(), relay.waitingMs], [aWrite(1, 0), 5000], "a new connection ends no wait");
+  await next.send(aReply(1));
+  assert.deepEqual([await qemu.received(), relay.waitingMs], [aReply(1), 0]);
+});
+
+test("a write to a locked range reaches the copy only afterwards, and others pass", async () => {
+  const { relay, qemu, server } = createScene();
+  await qemu.send(aWrite(1, 4096));
+  await server.received();
+  const unlock = relay.lock({ offset: 4096, length: 4096 });
+  await qemu.send(aWrite(2, 7680), aWrite(3, 8192));
+  assert.deepEqual(await server.received(), aWrite(3, 8192));
+  assert.deepEqual(
+    unlock(),
+    [4096, 7680].map((offset) => ({ offset, length: 512 })),
+  );
+  assert.deepEqual(await server.received(), aWrite(2, 7680));
+});
+
+test("when the copy has ended, waiting and later writes succeed without it", async () => {
+  const { relay, qemu } = createScene();
+  await qemu.send(aWrite(1, 0));
+  relay.release();
+  await qemu.send(aWrite(2, 0));
+  assert.deepEqual(await qemu.received(), Buffer.concat([aReply(1), aReply(2)]));
+});
+
+test("a reply to an earlier connection of QEMU does not confirm a write of the next one", async () => {
+  const { qemu, server, connectQemu } = createScene();
+  await qemu.send(aWrite(1, 0));
+  const next = connectQemu();
+  await next.send(aWrite(1, 512));
+  await server.send(aReply(1));
+  assert.deepEqual([await next.received(), server.isClosed()], [undefined, true]);
+});
+
+test("a connection ends if it asks to read, or has too many writes under way", async () => {
+  for (const requests of [[aWrite(1, 0, 0)], Array.from({ length: 17 }, (_, index) => aWrite(index, 0))]) {
+    const { qemu } = createScene();
+    await qemu.send(...requests);
+    assert.equal(qemu.isClosed(), true);
+  }
+});
