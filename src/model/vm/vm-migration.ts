@@ -47,7 +47,7 @@ export function currentMigration(
 }
 
 /** The epoch that the VM gets with its new node. */
-export function arrivalEpochOf({ swap, epoch }: VmMigration): number {
+function arrivalEpochOf({ swap, epoch }: VmMigration): number {
   return swap?.copyEpoch ?? epoch;
 }
 

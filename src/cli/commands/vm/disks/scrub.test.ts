@@ -8,7 +8,7 @@ import { judgeVm } from "../../../vm/wait-for-vm.ts";
 type Copy = Omit<MessageInitShape<typeof VmDiskCopySchema>, "$typeName" | "$unknown">;
 
 const [earlier, asked, later] = [timestampFromMs(1000), timestampFromMs(2000), timestampFromMs(3000)];
-const aVm = (copy: Copy, state = VmState.RUNNING) =>
+const aVm = (copy: Copy, state: VmState = VmState.RUNNING) =>
   create(VmSchema, { name: "db", status: { state }, diskCopy: { state: "complete", time: earlier, ...copy } as never });
 
 test("`vm scrub --wait` waits for a new result, and fails if the copies differ or cannot be compared", () => {
