@@ -1,12 +1,14 @@
 /** Kills jobs and takes their target away at random, beside a second cluster. `BLIXARD_TEST_BACKUP_FAULTS`: how often. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import type { TestContext } from "node:test";
 import { openTargetStore } from "#backup/direct-archive.ts";
 import { formatRequest, type WorkerTask } from "#backup/worker-protocol.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
-import { runCommand } from "#process/run.ts";
+import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { archive, type NewTarget, prepareScene } from "./archive-contract.ts";
 import { aRequest, call, chunksOf } from "./archive-scene.ts";
 import { type Fault, FAULT_MARK } from "./faulty-job.ts";
@@ -55,7 +57,8 @@ export async function runFaults(context: TestContext, newTarget: NewTarget): Pro
     const kind = random.pick(["kill", "kill", "error", "outage"] as const);
     const fault: Fault = { kind, request: 1 + random.below(REQUESTS[method]), isAfter: random.chance(0.5) };
     let isOver = false;
-    const faulty = runJob(target, await tasks[method](), fault).finally(() => (isOver = true));
+    const job = await startJob(target, await tasks[method](), fault, folder);
+    const faulty = endOf(job, target).finally(() => (isOver = true));
     // The second cluster works all the time.
     const others: string[] = [];
     do {
@@ -92,15 +95,24 @@ export async function runFaults(context: TestContext, newTarget: NewTarget): Pro
   assert.equal((await archive.prune(target, call)).removedChunks, 0);
 }
 
-async function runJob(target: TargetAccess, task: WorkerTask, fault: Fault) {
-  const request = { version: 1, target, task, fault };
-  const args = [join(import.meta.dirname, "faulty-job.ts")];
-  const { code, stdout } = await runCommand({
+/** Resolves when it is about to make its first request. */
+async function startJob(target: TargetAccess, task: WorkerTask, fault: Fault, folder: string): Promise<ChildHandle> {
+  const job = await spawnProcess({
     command: process.execPath,
-    args,
-    input: formatRequest(request),
-    timeoutMs: 120_000,
+    args: [join(import.meta.dirname, "faulty-job.ts")],
+    environment: { PATH: process.env["PATH"], NODE_COMPILE_CACHE: join(folder, "compiled") },
+    stdin: "pipe",
+    stdout: "pipe",
+    parentDeathSignal: "KILL",
   });
+  const request = { version: 1, target, task, fault };
+  job.stdin?.end(formatRequest(request));
+  await once(job.stdout ?? assert.fail(), "readable");
+  return job;
+}
+
+async function endOf(job: ChildHandle, target: TargetAccess) {
+  const [stdout, { code }] = await Promise.all([text(job.stdout ?? assert.fail()), job.ended]);
   using store = await openTargetStore(target.location);
   // On a server, the lock of a dead job would stay for two minutes.
   for (const { name } of store.isRemote ? (await store.list("locks", undefined, call.signal)).objects : []) {

@@ -34,6 +34,7 @@ if (import.meta.main) {
   const { target, task, fault } = parseRequest(await text(process.stdin)) as WorkerRequest & { fault: Fault };
   // Without repeated requests, each fault ends the job.
   const archive = interceptedArchive(injecting(fault), { clock: createSystemClock(), isRemote: false });
+  process.stdout.write("begun\n");
   if (task.method === "write") await archive.write(target, task.request, call);
   else if (task.method === "restore") await archive.restore(target, task.request, call);
   else if (task.method === "delete")
