@@ -72,7 +72,9 @@ export async function benchGuestCommands(): Promise<BenchmarkRow[]> {
     ...rowsOf("QEMU's CPU time for it", commands, "cpuMs", 1 / 10),
     once(`${AT_ONCE} of them at once`, "ms", together.ms),
     ...rowsOf("copy 64 MiB in", inward, "ms", 0.333),
+    ...rowsOf("QEMU's CPU time for it", inward, "cpuMs"),
     ...rowsOf("copy 64 MiB out", outward, "ms", 0.333),
+    ...rowsOf("QEMU's CPU time for it", outward, "cpuMs"),
   ];
 }
 
@@ -100,7 +102,7 @@ async function startGuest(nodes: AsyncDisposableStack, launcher: string) {
   };
 }
 
-function rowsOf(what: string, pairs: readonly Pair[], figure: keyof Cost, atMost: number): BenchmarkRow[] {
+function rowsOf(what: string, pairs: readonly Pair[], figure: keyof Cost, atMost?: number): BenchmarkRow[] {
   const agent = (sample: readonly Pair[]): number => median(sample.map(([cost]) => cost[figure]));
   const ssh = (sample: readonly Pair[]): number => median(sample.map(([, cost]) => cost[figure]));
   const row = { observations: pairs.length, unit: "ms", budget: undefined };
@@ -108,6 +110,12 @@ function rowsOf(what: string, pairs: readonly Pair[], figure: keyof Cost, atMost
   return [
     { ...row, what: `${what}, p50`, interval: bootstrap(pairs, agent) },
     { ...row, what: "  by SSH", interval: bootstrap(pairs, ssh) },
-    { ...row, what: "  the agent over SSH", unit: "×", interval: ratio, budget: { atMost } },
+    {
+      ...row,
+      what: "  the agent over SSH",
+      unit: "×",
+      interval: ratio,
+      budget: atMost === undefined ? undefined : { atMost },
+    },
   ];
 }

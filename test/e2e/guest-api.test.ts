@@ -103,7 +103,7 @@ test("vm cp copies a folder in and out", async () => {
   for (const path of [join(back, "link"), `${back}.file`]) assert.ok(content.equals(await readFile(path)));
 });
 
-test("its load, disk latency, network bytes and waits are on the metrics page and in vm get", async () => {
+test("its load, disk latency and waits are on the metrics page and in vm get", async () => {
   await vm.run("dd if=/dev/zero of=/dev/vda bs=64k count=16 conv=fsync");
   const { metrics } = await node.endpoints();
   const names = ["cpu_wait_time", "cpu_load_1m", "disk_operation_time"];

@@ -15,6 +15,7 @@ import { guardMessages } from "./guard-messages.ts";
 import { type BodyFraming, createMessageSizer } from "./message-sizes.ts";
 import { readBody } from "./read-body.ts";
 import { contentTypeOf, headerOf } from "./request-headers.ts";
+import { widenWindow } from "./widen-window.ts";
 import { destroy, throwIfGone, writeResponse } from "./write-response.ts";
 
 /** Instead of Connect's reader, which is not used and would keep the request in memory. */
@@ -51,6 +52,7 @@ export async function answerCall(
   try {
     // The caller may have given up while the call waited. On a busy node, work for nobody would delay all others.
     throwIfGone(response);
+    widenWindow(call, request);
     const universal = parseRequest(exchange);
     const framing: BodyFraming = isPlain(call, request) ? "plain" : "enveloped";
     const body = readMessages(exchange, framing, measurement, limits);
