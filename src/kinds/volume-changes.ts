@@ -55,7 +55,7 @@ export function withVolumes(view: KindView, before: VmIntent | undefined, asked:
  * A VM that waits for its volumes in order to be deleted is deleted with the last one.
  * @param mustHold as for `withVolumeDisks`
  */
-export function setVolumeDisks(intent: VmIntent, disks: readonly VolumeDisk[], mustHold: boolean): VmIntent {
+function setVolumeDisks(intent: VmIntent, disks: readonly VolumeDisk[], mustHold: boolean): VmIntent {
   const { pending } = intent;
   const next = {
     ...withVolumeDisks(intent, disks, mustHold),

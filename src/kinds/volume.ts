@@ -191,6 +191,9 @@ function problemOf({ vm, disk }: VolumeUser): string | undefined {
 }
 
 function whyWaiting({ vm, disk }: VolumeUser, data: VolumeAssigned): string | undefined {
+  if (vm.status.state === "paused" && disk.volume.state !== "attached") {
+    return `it waits until VM ${vm.intent.name}, which is paused, runs again`;
+  }
   const own = data.files.find((file) => file.nodeId === vm.placement?.nodeId && isCurrent(data, file));
   if (disk.volume.state !== "waiting" || own?.state !== "wanted") return undefined;
   return completeFilesOf(data).some(({ address }) => address !== "")

@@ -183,7 +183,7 @@ groups:
         annotations:
           summary: 'Volume {{ $labels.blixard_volume_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} of project {{ $labels.blixard_project_name }}{{ end }} lacks a complete copy on a node that answers'
           description: 'With one copy, no VM can use it. With two, it does not survive the loss of another node.'
-          run: blixard volume get {{ $labels.blixard_volume_name }}{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
+          run: blixard volume list{{ if not (match "^(default)?$" $labels.blixard_project_name) }} --project {{ $labels.blixard_project_name }}{{ end }}
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/volume-copy-missing.md'
 
       # The node waits 1, 2, 4, … 300 s between restarts. The first condition detects new loops, the second old ones, and

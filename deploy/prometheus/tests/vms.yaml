@@ -209,13 +209,11 @@ tests:
         eval_time: 62m
         exp_samples: []
 
-  - name: "a volume that lacks a copy for more than an hour, but not one whose copy takes almost an hour"
+  - name: "a volume that lacks a copy for more than an hour"
     interval: 1m
     input_series:
       - series: 'blixard_volume_copy_missing{job="c/blixard",instance="n1",blixard_volume_name="pgdata"}'
         values: 1x90 0x20
-      - series: 'blixard_volume_copy_missing{job="c/blixard",instance="n1",blixard_volume_name="uploads"}'
-        values: 1x58 0x52
     promql_expr_test:
       - expr: ALERTS{alertname="BlixardVolumeCopyMissing",alertstate="firing"}
         eval_time: 59m
@@ -236,8 +234,21 @@ tests:
             exp_annotations:
               summary: "Volume pgdata lacks a complete copy on a node that answers"
               description: "With one copy, no VM can use it. With two, it does not survive the loss of another node."
-              run: blixard volume get pgdata
+              run: blixard volume list
               runbook_url: docs/how-to/runbooks/volume-copy-missing.md
+
+  - name: "a copy of a volume that takes almost an hour causes no alert"
+    interval: 1m
+    input_series:
+      - series: 'blixard_volume_copy_missing{job="c/blixard",instance="n1",blixard_volume_name="uploads"}'
+        values: 1x58 0x10
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardVolumeCopyMissing",alertstate="firing"}
+        eval_time: 58m
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardVolumeCopyMissing",alertstate="firing"}
+        eval_time: 62m
+        exp_samples: []
 
   - name: "the third restart of a new restart loop, until the guest keeps running"
     interval: 15s

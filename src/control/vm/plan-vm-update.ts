@@ -43,9 +43,9 @@ import { pendingOf, placementSnapshot } from "../scheduler/placement-snapshot.ts
 import type { SchedulableNode } from "../scheduler/nodes-and-vms.ts";
 import { createPlacementPlanner } from "../scheduler/plan-placements.ts";
 import { withVolumes } from "#kinds/volume-changes.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { completeFilesOf, dataOf, userOf, volumeKind } from "#kinds/volume.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
-import { withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
+import { volumeDisksOf, withoutVolumeDisks } from "#model/vm/vm-volumes.ts";
 
 /** The whole spec after the changes. @throws BlixardError INVALID_ARGUMENT, VM_STATE_CONFLICT */
 export function mergeVmChanges(intent: VmIntent, changes: VmChanges, image: ImageManifest): VmSpecValues {
@@ -187,7 +187,9 @@ function requireRoom(view: StoreView, next: VmIntent, nodeId: string): void {
   const isCounted = view.vm(next.id)?.status.state === "stopped";
   const snapshot = placementSnapshot(view, [current], Number.POSITIVE_INFINITY);
   const nodes = snapshot.nodes.filter(({ id }) => id === nodeId).map((node) => withoutVm(node, current, isCounted));
-  const wanted = { ...pendingOf(view, next), leavingNodeIds: [], reservedNodeId: undefined };
+  const pending = pendingOf(view, next);
+  const diskBytes = pending.diskBytes - detachedBytesOn(view, next, nodeId);
+  const wanted = { ...pending, diskBytes, leavingNodeIds: [], reservedNodeId: undefined };
   const { refusals } = createPlacementPlanner({ ...snapshot, nodes }).place(wanted);
   if (refusals.length === 0) return;
   const reasons = refusals.map(({ message }) => message).join("; ");
@@ -195,6 +197,15 @@ function requireRoom(view: StoreView, next: VmIntent, nodeId: string): void {
     field: "spec",
     hint: `It keeps its node, ${nodeId}. \`blixard node list\` shows what is free there.`,
   });
+}
+
+/** The volumes that the VM is about to get, as far as the node has them already. */
+function detachedBytesOn(view: StoreView, { spec }: VmIntent, nodeId: string): number {
+  return volumeDisksOf(spec).reduce((sum, { volume: { id }, sizeBytes }) => {
+    const volume = view.objectById(volumeKind, id);
+    const isDetached = volume !== undefined && userOf(view, volume) === undefined;
+    return isDetached && completeFilesOf(dataOf(volume)).some((file) => file.nodeId === nodeId) ? sum + sizeBytes : sum;
+  }, 0);
 }
 
 /** @param isCounted among the stopped VMs */

@@ -408,7 +408,7 @@ function firmwareArguments(plan: QemuPlan): string[] {
     ...(plan.hasContainerSettings === true
       ? ["-fw_cfg", `name=opt/org.blixard/container,file=${openedFile(plan, "container")}`]
       : []),
-    // A guest that moves may have got its first volume since it booted. So this name sorts last, and shifts no other file.
+    // A guest that moves may have got its first volume since it booted. So this name sorts after the files that it reads later.
     ...(guestDisks.length === 0 ? [] : ["-fw_cfg", `name=opt/org.blixard/volumes,string=${guestDisks.join(" ")}`]),
   ];
 }
