@@ -1,11 +1,13 @@
 // Draws the trace in the README:
 //
+//   blixard vm create NAME --image demo --publish 8080:80 --wait && curl localhost:8080
 //   blixard vm trace NAME -o json | node_modules/.bin/node scripts/draw-trace.ts > docs/pictures/trace.svg
 //
 // It shows the tree of `blixard vm trace` on a linear time axis, as plain SVG for light and dark pages.
 
 import { text } from "node:stream/consumers";
 import { fromJsonString } from "@bufbuild/protobuf";
+import { foldSpans } from "../src/view/fold-spans.ts";
 import { shortDuration } from "../src/view/time.ts";
 import { orderSpans, type TreeRow } from "../src/view/span-tree.ts";
 import { toWaterfallSpan } from "../src/view/trace-texts.ts";
@@ -21,6 +23,7 @@ interface Part {
 
 /** Who did the work of a span. The first match counts. */
 const parts: readonly Part[] = [
+  part("application", "application", ["#bf3989", "#f778ba"], ({ guest }) => guest),
   part("cli", "CLI", ["#8250df", "#b083f0"], ({ service }) => service.endsWith("-cli")),
   part("etcd", "etcd", ["#bf8700", "#e0b040"], ({ attributes }) => attributes["db.system.name"] !== undefined),
   part("guest", "guest", ["#1a7f37", "#46c25c"], ({ name }) => name.startsWith("guest.")),
@@ -29,7 +32,7 @@ const parts: readonly Part[] = [
   part("agent", "agent, images", ["#0b8a8f", "#3ccbd0"], () => true),
 ];
 /** In the order in which they take part in creating a VM. */
-const legendOrder = ["cli", "control", "etcd", "agent", "qemu", "guest"];
+const legendOrder = ["cli", "control", "etcd", "agent", "qemu", "guest", "application"];
 
 const WIDTH = 1040;
 const MARGIN = 24;
@@ -44,7 +47,8 @@ const LABEL_ROOM = 56;
 const AXIS_WIDTH = WIDTH - MARGIN - LABEL_ROOM - AXIS_X;
 
 /** @throws TypeError if the trace has no spans */
-export function drawTrace({ traceId, spans }: GetTraceResponse): string {
+export function drawTrace({ traceId, spans: all }: GetTraceResponse): string {
+  const { spans } = foldSpans(all);
   if (spans.length === 0) throw new TypeError("the trace has no spans");
   const start = spans.reduce((least, span) => min(least, span.startTimeUnixNano), spans[0]?.startTimeUnixNano ?? 0n);
   const end = spans.reduce((most, span) => max(most, span.endTimeUnixNano), start);
@@ -84,7 +88,7 @@ function drawRow(row: TreeRow, index: number, span: Span | undefined, start: big
   const durationMs = Number(span.endTimeUnixNano - span.startTimeUnixNano) / 1e6;
   const barWidth = Math.max(LEAST_BAR, durationMs * scale);
   const { key } = partOf(span);
-  const name = `${span.error ? "✗ " : ""}${shortName(span.name)}`;
+  const name = `${span.error ? "✗ " : ""}${shortName(row.span.name)}`;
   return [
     ...guides(row.continues, y),
     `<text class="name" x="${nameX}" y="${round(middle + 4.5)}">${escape(name)}</text>`,

@@ -145,6 +145,7 @@ function listEntries(cacheDir: string): CpioEntry[] {
     { kind: "file", path: "bin/busybox", content: readFileSync(busybox), executable: true },
     { kind: "link", path: "bin/sh", target: "busybox" },
     { kind: "file", path: "etc/passwd", content: Buffer.from(ACCOUNTS), executable: false },
+    { kind: "file", path: "etc/hosts", content: Buffer.from("127.0.0.1 localhost\n"), executable: false },
     { kind: "file", path: "etc/shells", content: Buffer.from("/bin/ssh-session\n"), executable: false },
     {
       kind: "file",

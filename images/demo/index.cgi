@@ -27,7 +27,7 @@ case $QUERY_STRING in
 esac
 
 # OTLP needs no SDK, no network and no credentials. The node adds which VM this is.
-wget -q -T 10 -O /dev/null --header 'Content-Type: application/json' --post-data '{"resourceSpans": [{
+wget -q -O /dev/null --header 'Content-Type: application/json' --post-data '{"resourceSpans": [{
 	"resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "demo"}}]},
 	"scopeSpans": [{"scope": {"name": "index.cgi"}, "spans": [{
 		"traceId": "'$trace'", "spanId": "'$span'", "parentSpanId": "'$parent'", "name": "GET /", "kind": 2,

@@ -369,7 +369,7 @@ groups:
 
       - alert: BlixardNodeDiskFilling
         expr: |
-          system_filesystem_utilization_ratio{system_filesystem_mode="rw"} > 0.9
+          system_filesystem_utilization_ratio{system_filesystem_mode="rw",instance!~".+/.+"} > 0.9
         for: 10m
         labels: { severity: warning }
         annotations:

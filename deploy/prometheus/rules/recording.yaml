@@ -1,4 +1,7 @@
 # Expressions that several alerts and dashboards use.
+#
+# Applications in guests may send metrics with the names of OpenTelemetry, too. Their `instance` contains a slash, so
+# `instance!~".+/.+"` leaves them out, here and in the other files.
 groups:
   - name: blixard-nodes
     rules:
@@ -41,46 +44,46 @@ groups:
         labels: { kind: span_queue }
         expr: |
           sum by (job, instance) (
-            (otel_sdk_processor_span_processed_total{error_type!=""} unless otel_sdk_processor_span_processed_total{error_type!=""} offset 10m)
+            (otel_sdk_processor_span_processed_total{error_type!="",instance!~".+/.+"} unless otel_sdk_processor_span_processed_total{error_type!="",instance!~".+/.+"} offset 10m)
             and on (job, instance) blixard_node_build_info offset 10m
             or
-            increase(otel_sdk_processor_span_processed_total{error_type!=""}[10m])
+            increase(otel_sdk_processor_span_processed_total{error_type!="",instance!~".+/.+"}[10m])
           )
       - record: blixard:telemetry_dropped:increase10m
         labels: { kind: log_queue }
         expr: |
           sum by (job, instance) (
-            (otel_sdk_processor_log_processed_total{error_type!=""} unless otel_sdk_processor_log_processed_total{error_type!=""} offset 10m)
+            (otel_sdk_processor_log_processed_total{error_type!="",instance!~".+/.+"} unless otel_sdk_processor_log_processed_total{error_type!="",instance!~".+/.+"} offset 10m)
             and on (job, instance) blixard_node_build_info offset 10m
             or
-            increase(otel_sdk_processor_log_processed_total{error_type!=""}[10m])
+            increase(otel_sdk_processor_log_processed_total{error_type!="",instance!~".+/.+"}[10m])
           )
       - record: blixard:telemetry_dropped:increase10m
         labels: { kind: span_export }
         expr: |
           sum by (job, instance) (
-            (otel_sdk_exporter_span_exported_total{error_type!=""} unless otel_sdk_exporter_span_exported_total{error_type!=""} offset 10m)
+            (otel_sdk_exporter_span_exported_total{error_type!="",instance!~".+/.+"} unless otel_sdk_exporter_span_exported_total{error_type!="",instance!~".+/.+"} offset 10m)
             and on (job, instance) blixard_node_build_info offset 10m
             or
-            increase(otel_sdk_exporter_span_exported_total{error_type!=""}[10m])
+            increase(otel_sdk_exporter_span_exported_total{error_type!="",instance!~".+/.+"}[10m])
           )
       - record: blixard:telemetry_dropped:increase10m
         labels: { kind: metric_export }
         expr: |
           sum by (job, instance) (
-            (otel_sdk_exporter_metric_data_point_exported_total{error_type!=""} unless otel_sdk_exporter_metric_data_point_exported_total{error_type!=""} offset 10m)
+            (otel_sdk_exporter_metric_data_point_exported_total{error_type!="",instance!~".+/.+"} unless otel_sdk_exporter_metric_data_point_exported_total{error_type!="",instance!~".+/.+"} offset 10m)
             and on (job, instance) blixard_node_build_info offset 10m
             or
-            increase(otel_sdk_exporter_metric_data_point_exported_total{error_type!=""}[10m])
+            increase(otel_sdk_exporter_metric_data_point_exported_total{error_type!="",instance!~".+/.+"}[10m])
           )
       - record: blixard:telemetry_dropped:increase10m
         labels: { kind: log_export }
         expr: |
           sum by (job, instance) (
-            (otel_sdk_exporter_log_exported_total{error_type!=""} unless otel_sdk_exporter_log_exported_total{error_type!=""} offset 10m)
+            (otel_sdk_exporter_log_exported_total{error_type!="",instance!~".+/.+"} unless otel_sdk_exporter_log_exported_total{error_type!="",instance!~".+/.+"} offset 10m)
             and on (job, instance) blixard_node_build_info offset 10m
             or
-            increase(otel_sdk_exporter_log_exported_total{error_type!=""}[10m])
+            increase(otel_sdk_exporter_log_exported_total{error_type!="",instance!~".+/.+"}[10m])
           )
       - record: blixard:telemetry_dropped:increase10m
         labels: { kind: spool }

@@ -47,11 +47,11 @@ groups:
       - record: blixard:api_calls:rate5m
         expr: |
           sum by (job, error_type) (
-            (rpc_server_call_duration_seconds_count{rpc_method=~"blixard[.]v1[.].+"} unless rpc_server_call_duration_seconds_count{rpc_method=~"blixard[.]v1[.].+"} offset 5m)
+            (rpc_server_call_duration_seconds_count{rpc_method=~"blixard[.]v1[.].+",instance!~".+/.+"} unless rpc_server_call_duration_seconds_count{rpc_method=~"blixard[.]v1[.].+",instance!~".+/.+"} offset 5m)
             / 300
             and on (job, instance) blixard_node_build_info offset 5m
             or
-            rate(rpc_server_call_duration_seconds_count{rpc_method=~"blixard[.]v1[.].+"}[5m])
+            rate(rpc_server_call_duration_seconds_count{rpc_method=~"blixard[.]v1[.].+",instance!~".+/.+"}[5m])
           )
       - record: blixard:vm_starts:rate5m
         expr: |

@@ -297,9 +297,11 @@ tests:
         eval_time: 20m
         exp_samples: []
 
-  - name: "a read-only file system, which is always full, and one with space cause no alert"
+  - name: "a read-only file system, which is always full, one with space, and one that a guest reports cause no alert"
     interval: 15s
     input_series:
+      - series: 'system_filesystem_utilization_ratio{job="shop",instance="vm-1/boot",system_filesystem_mode="rw"}'
+        values: 0.95x80
       - series: 'system_filesystem_utilization_ratio{job="c/blixard",instance="n1",system_device_name="sda1",system_filesystem_type="ext4",system_filesystem_mode="ro",system_filesystem_mountpoint="/"}'
         values: 1x80
       - series: 'system_filesystem_utilization_ratio{job="c/blixard",instance="n1",system_device_name="sda1",system_filesystem_type="ext4",system_filesystem_mode="rw",system_filesystem_mountpoint="/"}'

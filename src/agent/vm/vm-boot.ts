@@ -27,7 +27,7 @@ export interface BootAttempt {
   failed(error: unknown, timeMs: number): void;
 }
 
-export type GuestReady = Extract<MachineEvent, { kind: "ready" }>;
+type GuestReady = Extract<MachineEvent, { kind: "ready" }>;
 
 export interface BootAttemptOptions {
   readonly environment: Pick<VmEnvironment, "vmTelemetry" | "capabilities" | "clock">;

@@ -65,6 +65,8 @@ const BURST_SECONDS = 8;
 /** Requests and items cost the node and the backends more than their bytes show. */
 const LEAST_REQUEST_BYTES = 8_192;
 const LEAST_ITEM_BYTES = 64;
+/** Some content is slow to read. A millisecond counts as this much, so at 1 MiB/s a VM gets 4 % of the node's thread. */
+const BYTES_PER_CPU_MS = 26_000;
 const MAXIMUM_HOST_SPANS = 1_024;
 const HOST_ATTRIBUTES = ["service.namespace", "service.instance.id", "host.id", "host.name"];
 
@@ -92,10 +94,12 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     if (!routes.isReady) return refuse("unavailable", "the node is starting");
     if (rate.waitMs() > 0) return refuse("rate_limited", "the VM sends more than its limit allows");
     let costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
+    let cpuBefore: NodeJS.CpuUsage | undefined;
     try {
       const plain = isGzip ? await unpack(body) : body;
       costBytes = plain.length;
       await environment.turns.enter();
+      cpuBefore = process.threadCpuUsage();
       const stamped = pass(signal, encoding === "json" ? jsonToProtobuf(signal, plain) : plain);
       const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
       costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
@@ -106,7 +110,8 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       if (error instanceof TooLargeError) costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
       return refuseFor(error);
     } finally {
-      rate.charge(Math.max(costBytes, LEAST_REQUEST_BYTES));
+      const { user = 0, system = 0 } = cpuBefore === undefined ? {} : process.threadCpuUsage(cpuBefore);
+      rate.charge(Math.max(costBytes, LEAST_REQUEST_BYTES, ((user + system) / 1000) * BYTES_PER_CPU_MS));
     }
   }
 

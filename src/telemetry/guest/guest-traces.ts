@@ -77,14 +77,15 @@ export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAU
   }
 
   function open(vm: VmIdentity): GuestTraceKeeper {
-    let receivedBytes = 0;
+    let [receivedBytes, isOpen] = [0, true];
     const keeper: GuestTraceKeeper = {
       keep(request) {
         for (const { bytes } of splitRequest("traces", request, PIECE_BYTES)) {
-          if (bytes.length <= MAXIMUM_PIECE_BYTES) add(bytes);
+          if (isOpen && bytes.length <= MAXIMUM_PIECE_BYTES) add(bytes);
         }
       },
       [Symbol.dispose]() {
+        isOpen = false;
         const shelf = shelves.get(vm.vmId);
         if (shelf?.keeper === keeper) shelf.keeper = undefined;
       },
@@ -114,7 +115,7 @@ export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAU
     return keeper;
   }
 
-  /** Most pieces are ruled out without reading their spans. */
+  /** Most pieces are ruled out without reading their spans. @param traceIds empty: all pieces */
   async function* piecesWith(traceIds: readonly string[], shelf: Shelf): AsyncGenerator<Buffer> {
     const ids = traceIds.map((id) => Buffer.from(id, "hex"));
     for (const piece of [...shelf.pieces]) {

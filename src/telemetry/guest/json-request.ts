@@ -9,13 +9,16 @@ import type { GuestSignal } from "../guest-port.ts";
 import { type FieldRule, type MessageRule, requestRules } from "../otlp/encode/message-rules.ts";
 import { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
-import { MAXIMUM_DEPTH } from "./stamp-request.ts";
+import { MAXIMUM_DEPTH, TooLargeError } from "./stamp-request.ts";
 
 const HEXADECIMAL = /^[0-9a-f]{0,64}$/i;
 const INTEGER = /^-?\d{1,20}$/;
+/** More than 4 MiB of real telemetry has. */
+const MAXIMUM_VALUES = 400_000;
 const writer = new ProtobufWriter();
+let values = 0;
 
-/** @throws MalformedError */
+/** @throws MalformedError, TooLargeError */
 export function jsonToProtobuf(signal: GuestSignal, body: Buffer): Buffer {
   let json: unknown;
   try {
@@ -24,6 +27,7 @@ export function jsonToProtobuf(signal: GuestSignal, body: Buffer): Buffer {
     throw new MalformedError("it is not JSON", { cause });
   }
   writer.truncate(0);
+  values = 0;
   writeMessage(requestRules[signal], json, 0);
   return writer.toBytes();
 }
@@ -43,6 +47,7 @@ function writeMessage(rule: MessageRule, json: unknown, depth: number): void {
 }
 
 function writeValue(field: FieldRule, value: unknown, depth: number): void {
+  if (++values > MAXIMUM_VALUES) throw new TooLargeError("it has too many values");
   const { number, message, scalar } = field;
   if (message !== undefined) {
     const mark = writer.begin(number);

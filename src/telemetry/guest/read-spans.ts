@@ -1,7 +1,6 @@
 /** Reads the spans of a request that was stamped: a few fields of all of them, or everything of one. Pure. */
 import { fromBinary } from "@bufbuild/protobuf";
 import type { AnyValue, KeyValue } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
-import { ResourceSchema } from "#gen/otlp/opentelemetry/proto/resource/v1/resource_pb.ts";
 import { Span_SpanKind, SpanSchema, Status_StatusCode } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 import {
   type RecordedSpan,
@@ -12,6 +11,7 @@ import {
 } from "#model/telemetry/recorded-span.ts";
 import { WireReader } from "../otlp/encode/wire-reader.ts";
 import { ingestLimits, trimSpan } from "../recorder/ingest.ts";
+import { textsOf } from "./stamp-request.ts";
 
 export interface SpanHead {
   traceId: string;
@@ -30,13 +30,22 @@ const CONTROL = /[^\P{Cc}\t\n]|[\u202A-\u202E\u2066-\u2069]/gu;
 
 export function* readSpanHeads(request: Buffer): Generator<SpanHead> {
   for (const groups = new WireReader(request); groups.find(1);) {
-    const first = groups.message();
-    const attributes = first.find(1) ? attributesOf(fromBinary(ResourceSchema, first.value()).attributes) : {};
-    const resource = { attributes: { ...attributes, "service.name": textOf(attributes["service.name"]) } };
+    const resource = resourceOf(groups.message());
     for (const scopes = groups.message(); scopes.find(2);) {
       for (const spans = scopes.message(); spans.find(2);) yield headOf(spans, resource);
     }
   }
+}
+
+/** Only its service, and its VM if a guest sent it. */
+function resourceOf(group: WireReader): SpanResource {
+  const attributes = { "service.name": "" };
+  if (!group.find(1)) return { attributes };
+  for (const attribute = group.message(); attribute.find(1);) {
+    const [key, value] = textsOf(attribute);
+    if (key === "service.name" || key === "blixard.vm.id") Object.assign(attributes, { [key]: harmless(value) });
+  }
+  return { attributes };
 }
 
 function headOf(at: WireReader, resource: SpanResource): SpanHead {
@@ -100,18 +109,14 @@ function valueOf(anyValue: AnyValue | undefined): SpanAttributeValue {
     case "bytesValue":
       return hexOf(value.value);
     case "arrayValue":
-      return `[${value.value.values.map((element) => textOf(valueOf(element))).join(", ")}]`;
+      return `[${value.value.values.map((element) => String(valueOf(element))).join(", ")}]`;
     case "kvlistValue": {
       const entries = Object.entries(attributesOf(value.value.values));
-      return `{${entries.map(([key, member]) => `${key}: ${textOf(member)}`).join(", ")}}`;
+      return `{${entries.map(([key, member]) => `${key}: ${String(member)}`).join(", ")}}`;
     }
     default:
       return value?.value ?? "";
   }
-}
-
-function textOf(value: SpanAttributeValue | undefined): string {
-  return String(value ?? "");
 }
 
 function hexOf(bytes: Uint8Array): string {

@@ -174,6 +174,12 @@ describe("a request is refused", () => {
     assert.throws(() => jsonToProtobuf("traces", encodeJson("traces", request)), MalformedError);
   });
 
+  test("if it has so many tiny values that it would block the node", () => {
+    const attributes = Buffer.concat(Array.from({ length: 1000 }, () => Uint8Array.of(9 * 8 + 2, 0)));
+    const request = nested(1, nested(2, nested(2, ...Array.from({ length: 140 }, () => attributes))));
+    assert.throws(() => stampRequest("traces", request, stamp), TooLargeError);
+  });
+
   test("if its stamps would make it many times as large", () => {
     const request = Buffer.concat(Array.from({ length: 5000 }, () => nested(1)));
     assert.throws(() => stampRequest("traces", request, stamp), TooLargeError);

@@ -49,6 +49,8 @@ export class TooLargeError extends Error {}
 
 export const MAXIMUM_DEPTH = 32;
 const MAXIMUM_ITEMS = 32_768;
+/** Apart from plain attributes. A request with millions of tiny ones would block the node. */
+const MAXIMUM_MESSAGES = 131_072;
 const MAXIMUM_RESOURCES = 4_096;
 const MAXIMUM_OUTPUT_BYTES = 2 * MAXIMUM_GUEST_REQUEST_BYTES;
 const MAXIMUM_NAME_LENGTH = 255;
@@ -84,6 +86,7 @@ class RequestCopy {
   readonly #isMetrics: boolean;
   #seenItems = 0;
   #resources = 0;
+  #messages = 0;
   /** What the series of the current point has in common with others. */
   readonly #series = { resource: "", scope: "", metric: "", isReserved: false };
 
@@ -115,6 +118,7 @@ class RequestCopy {
   }
 
   #message(rule: MessageRule, at: WireReader, depth: number): void {
+    this.#countMessage();
     if (rule.role === "attribute" && isReservedAttribute(at.message(), this.#isMetrics)) {
       this.removedAttributes++;
       return;
@@ -126,6 +130,10 @@ class RequestCopy {
     if (rule.isItem) this.#endItem(rule, at.message());
     if ((rule.isGroup || rule.isItem) && this.items === itemsBefore) writer.truncate(lengthBefore);
     else writer.end(mark);
+  }
+
+  #countMessage(): void {
+    if (++this.#messages > MAXIMUM_MESSAGES) throw new TooLargeError("it has too many values");
   }
 
   #beginGroup(rule: MessageRule, at: WireReader, depth: number): void {
@@ -152,9 +160,11 @@ class RequestCopy {
     let [service, instance, content] = ["", "", ""];
     while (group.find(1)) {
       checkValue(resourceField, group);
+      this.#countMessage();
       if (this.#isMetrics) content += group.text("latin1");
       for (const attribute = group.message(); attribute.find(1);) {
         checkValue(attributeField, attribute);
+        this.#countMessage();
         const [key, value] = textsOf(attribute);
         if (key === "service.name") service ||= value;
         else if (key === "service.instance.id") instance ||= value;
@@ -210,13 +220,13 @@ class RequestCopy {
     return undefined;
   }
 
-  /** No SDK reads TRACEPARENT by itself. */
+  /** No SDK reads TRACEPARENT by itself. Of many commands, the latest ones are the most likely causes. */
   #link(timeMs: number): void {
-    let links = 0;
-    for (const { relation, context, startTimeMs, endTimeMs } of this.#stamp.causes) {
-      if (timeMs < startTimeMs || timeMs > endTimeMs) continue;
+    const causes = this.#stamp.causes.filter(
+      ({ startTimeMs, endTimeMs }) => startTimeMs <= timeMs && timeMs <= endTimeMs,
+    );
+    for (const { relation, context } of causes.slice(-MAXIMUM_LINKS)) {
       writeLink(writer, 13, { ...context, attributes: { "blixard.link.relation": relation } });
-      if (++links === MAXIMUM_LINKS) return;
     }
   }
 
@@ -298,7 +308,7 @@ function isAscii(bytes: Buffer, start: number, end: number): boolean {
 }
 
 /** The key of the current `KeyValue`, and the beginning of its value if that is a text. */
-function textsOf(attribute: WireReader): readonly [key: string, value: string] {
+export function textsOf(attribute: WireReader): readonly [key: string, value: string] {
   const [key, value] = [attribute.message(), attribute.message()];
   const text = value.find(2) ? value.message() : undefined;
   return [key.find(1) ? key.text() : "", text?.find(1) === true ? text.text().slice(0, MAXIMUM_NAME_LENGTH) : ""];

@@ -1,0 +1,38 @@
+/** The journal of a real Debian guest: `npm run test:images`. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { startOtlpReceiver } from "#test/support/otlp-receiver.ts";
+import { makeSshKey } from "#test/support/ssh-guest.ts";
+import { TestNode } from "#test/support/test-node.ts";
+import { buildDebianImage } from "./debian-image.ts";
+
+test("the journal arrives from the boot on, and continues where it was after a restart of the daemon", async () => {
+  await using receiver = await startOtlpReceiver();
+  await using node = await TestNode.start({ environment: { OTEL_EXPORTER_OTLP_ENDPOINT: receiver.grpcEndpoint } });
+  const { kernelPath, initrdPath, diskPath } = await buildDebianImage("bookworm");
+  const files = ["--kernel", kernelPath, "--initrd", initrdPath, "--disk", diskPath];
+  await node.json(["image", "import", "debian", ...files, "--cmdline", "root=/dev/vda rw console=ttyS0"]);
+  const key = `${makeSshKey(node.directory, "ada@laptop").path}.pub`;
+  const settings = ["--image", "debian", "--memory", "512MiB", "--ssh-key", key, "--guest-telemetry", "journal"];
+  await node.json(["vm", "create", "web", ...settings, "--boot-timeout", "20m", "--timeout", "20m", "--wait"]);
+  const bodiesOf = (service: string) =>
+    receiver.logs
+      .filter(({ resource }) => resource["service.name"] === service && resource["blixard.vm.name"] === "web")
+      .map(({ body }) => String(body));
+  async function log(message: string): Promise<void> {
+    const { exitCode, stderr } = await node.cli(["vm", "exec", "web", "--", "logger", "--tag", "shop", message]);
+    assert.equal(exitCode, 0, stderr);
+    await receiver.waitFor(() => bodiesOf("shop").includes(message));
+  }
+
+  await log("two\nlines");
+  await log("second");
+  await node.endDaemon();
+  await node.startDaemon();
+  await log("third");
+  assert.deepEqual(
+    bodiesOf("shop").filter((body) => body !== "second"),
+    ["two\nlines", "third"],
+  );
+  assert.equal(bodiesOf("kernel").filter((body) => body.startsWith("Linux version")).length, 1);
+});
