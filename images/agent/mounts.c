@@ -48,12 +48,14 @@ static size_t list_mounts(struct mount mounts[static MAXIMUM_MOUNTS]) {
   return count;
 }
 
-// figures → UNIX_MS LOADAVG MEMINFO, and for each file system: DEVICE PATH TYPE TOTAL FREE AVAILABLE
+// figures → UNIX_MS LOADAVG MEMINFO NET_DEV, and for each file system: DEVICE PATH TYPE TOTAL FREE AVAILABLE
 void report_figures(uint32_t stream, char **) {
-  char load[64], memory[256], *payload = next_payload();
+  char load[64], memory[256], network[2048], *payload = next_payload();
   read_text("/proc/loadavg", load, sizeof load);
   read_text("/proc/meminfo", memory, sizeof memory);
-  size_t length = pack(payload, MAXIMUM_DATA, WORDS("done", decimal(now_ms(CLOCK_REALTIME)).text, load, memory));
+  read_text("/proc/net/dev", network, sizeof network);
+  struct digits time = decimal(now_ms(CLOCK_REALTIME));
+  size_t length = pack(payload, MAXIMUM_DATA, WORDS("done", time.text, load, memory, network));
 
   struct mount mounts[MAXIMUM_MOUNTS];
   size_t count = list_mounts(mounts), reported = 0;

@@ -73,6 +73,7 @@ test("the program of a container image runs as its user, writes to the log, and 
   assert.ok(minimum, tooSmall.stderr);
   const settings = ["--env", "GREETING=good morning", "--env", "TOKEN=secret", "--user", "7:8", "--memory", minimum];
   const more = ["--disk", "name=data,size=16MiB", "--entrypoint", "/bin/sh", "--stop-timeout", "4s"];
+  more.push("--guest-telemetry", "off");
   // The first run fails, and the next one finds what it has written.
   const own =
     '[ -e /tmp/kept ] || { echo data >/tmp/kept; exit 1; }; trap "" QUIT; echo "$(id -u):$(id -g) $GREETING $1 $(cat /tmp/kept) $0 $(env | grep HOSTNAME) $(ulimit -n) $(readlink /dev/disk/by-id/virtio-data)"; while :; do sleep 1; done';
@@ -82,6 +83,8 @@ test("the program of a container image runs as its user, writes to the log, and 
   );
   await waitFor("it is ready", async () => (await statusOf(node, "other")).state === "VM_STATE_RUNNING");
   assert.equal(await run("exec", "other", "--", "sh", "-c", "id -u; echo $TOKEN"), "7\nsecret\n");
+  // Without telemetry, the OTLP ports are free for a Collector.
+  await run("exec", "other", "--", "sh", "-c", '[ -z "$OTEL_EXPORTER_OTLP_ENDPOINT" ] && ! grep :10DE /proc/net/tcp');
   assert.doesNotMatch(await run("get", "other", "-o", "json"), /secret/);
   await node.json(["vm", "stop", "other", "--wait"]);
   assert.equal((await statusOf(node, "other")).lastExit?.signal, "SIGKILL", "it ignored its stop signal");

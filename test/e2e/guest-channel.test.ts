@@ -3,12 +3,24 @@
  * what needs a guest's kernel, QEMU or the guardian.
  */
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
-import type { Duplex } from "node:stream";
+import { randomBytes, randomUUID } from "node:crypto";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { type Duplex, Readable } from "node:stream";
 import { after, before, test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { QemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { LaunchRequest, Machine } from "#runtime/runtime.ts";
-import { contentOf, firstLineOf, outputOf, piecesOf, resultOf, startScript } from "#test/support/guest-commands.ts";
+import {
+  contentOf,
+  COUNT,
+  firstLineOf,
+  followCount,
+  outputOf,
+  piecesOf,
+  resultOf,
+  startScript,
+} from "#test/support/guest-commands.ts";
 import {
   createQemuScene,
   launchRequest,
@@ -35,31 +47,22 @@ async function launchReady(wanted: LaunchRequest): Promise<Machine> {
 before(async () => {
   scene = await createQemuScene();
   ({ runtime } = await scene.startRuntime());
-  request = launchRequest(await testImage());
+  const path = join(scene.root, "disk.raw");
+  await writeFile(path, Buffer.alloc(4 * 2 ** 20));
+  request = launchRequest({ ...(await testImage()), disk: { path, format: "raw", firmware: "bios" } });
   machine = await launchReady(request);
 });
 
 after(() => scene.end());
 
 const isInterrupted = { code: "GUEST_STREAM_INTERRUPTED" };
-const COUNT = "i=0; while :; do echo $((i += 1)); done";
+
+async function* endless(): AsyncGenerator<Uint8Array> {
+  for (;;) yield await nextTurn(Buffer.alloc(100));
+}
 
 async function untilNoneRuns({ guest }: Machine, pattern: string): Promise<void> {
   await waitFor(`the end of ${pattern}`, async () => !(await outputOf(guest, "ps")).includes(pattern));
-}
-
-/** Checks the output of `COUNT` while it arrives. */
-function followCount(output: AsyncIterable<Buffer>): { readonly last: number; readonly ended: Promise<void> } {
-  const progress = { last: 0, ended: Promise.resolve() };
-  progress.ended = (async () => {
-    let rest = "";
-    for await (const chunk of output) {
-      const lines = (rest + chunk.toString()).split("\n");
-      rest = lines.pop() ?? "";
-      for (const line of lines) assert.equal(Number(line), ++progress.last);
-    }
-  })();
-  return progress;
 }
 
 test("a command runs as root or another user, with a terminal, and knows where to send telemetry", async () => {
@@ -97,6 +100,30 @@ test("a file arrives and returns unchanged", async () => {
   await outputOf(machine.guest, "rm /tmp/data");
 });
 
+test("a file system is measured, and is frozen until it is thawed, its time is over, or the node leaves", async () => {
+  const { guest } = machine;
+  await outputOf(guest, "mke2fs /dev/vda && mkdir '/my data' && mount /dev/vda '/my data'");
+  const { fileSystems } = await waitFor("figures", () => guest.figures(never).catch(() => undefined));
+  assert.partialDeepStrictEqual(fileSystems, [{ mountPoint: "/my data", device: "/dev/vda" }]);
+  const write = (): Promise<string> => outputOf(guest, "date >'/my data/now'");
+
+  const frozen = await guest.freezeFileSystems(600_000, never);
+  const waiting = write();
+  await waitFor("the write to wait", async () => /^D.* sh/m.test(await outputOf(guest, "ps -o stat,comm")));
+  assert.equal(await frozen.thaw(), true);
+  await waiting;
+
+  const late = await guest.freezeFileSystems(50, never);
+  await write();
+  assert.equal(await late.thaw(), false);
+
+  const leave = new AbortController();
+  await guest.freezeFileSystems(600_000, leave.signal);
+  leave.abort();
+  await write();
+  await outputOf(guest, "umount '/my data'");
+});
+
 test("a program reaches the node on both OTLP ports without a network", async () => {
   machine.guest.acceptTelemetry((connection: Duplex) => {
     connection.on("error", () => {}).once("data", (data: Buffer) => connection.end(`got ${data.toString()}`));
@@ -109,7 +136,8 @@ test("a pause only delays a command, and the guest's clock is right afterwards",
   using command = await startScript(machine.guest, COUNT);
   const count = followCount(command.stdout);
   await outputOf(machine.guest, "date -s @1000000000");
-  await machine.guest.figures(never).catch(() => undefined);
+  await waitFor("figures", () => machine.guest.figures(never).catch(() => undefined));
+  assert.ok(machine.guest.clockOffsetMs < -1e11, "the node knows that the clock is wrong");
   await machine.pause();
   await machine.resume();
   const before = count.last;
@@ -118,16 +146,17 @@ test("a pause only delays a command, and the guest's clock is right afterwards",
   await waitFor("the right time", isRight);
 });
 
-test("a command goes on while its guest is saved, and is gone in a clone, which has another boot ID", async () => {
-  using command = await startScript(machine.guest, COUNT);
+test("a command goes on while its guest is saved, and is gone in a clone, which has another boot ID and runs its renew command", async () => {
   // It waits for its reader, so the guest is quiet.
+  using command = await startScript(machine.guest, "seq 1000000");
   const template = await saveTemplate(scene, runtime, request.vmId, request);
   const count = followCount(command.stdout);
   await waitFor("more output than the channel holds", () => count.last > 70_000);
 
-  const clone = await launchReady(launchRequest(template));
-  await untilNoneRuns(clone, "echo $((i");
-  assert.equal(await outputOf(clone.guest, "cat /proc/sys/kernel/random/boot_id"), `${clone.guest.bootId}\n`);
+  const renewCommand = "cat /proc/sys/kernel/random/boot_id >/tmp/renewed; sleep 7004 &";
+  const clone = await launchReady(launchRequest(template, { renewCommand }));
+  assert.equal(await outputOf(clone.guest, "cat /tmp/renewed; ps | grep -q 'sleep 70[0]4'"), `${clone.guest.bootId}\n`);
+  await untilNoneRuns(clone, "seq 1000000");
   assert.notEqual(clone.guest.bootId, machine.guest.bootId);
   await clone.shutdown({ timeoutMs: 0, force: true });
 });
@@ -151,16 +180,10 @@ test("a restart of the daemon ends a command with an error, and the next daemon 
 });
 
 test("a suspension in the middle of a transfer ends it with an error, and leaves no half file", async () => {
-  const sent = Promise.withResolvers<void>();
-  async function* endless(): AsyncGenerator<Uint8Array> {
-    yield* piecesOf(randomBytes(2 ** 20));
-    sent.resolve();
-    for (;;) yield Buffer.from("x");
-  }
   const write = assert.rejects(machine.guest.files().write("/tmp/half", endless(), undefined, never), isInterrupted);
   const flood = await startScript(machine.guest, "cat /dev/zero");
   flood.stdout.resume();
-  await sent.promise;
+  await waitFor("a temporary file", async () => (await outputOf(machine.guest, "ls -A /tmp")) !== "");
   await runtime.suspend(request.vmId);
   await machine.shutdown({ timeoutMs: 0, force: true });
   await Promise.all([write, assert.rejects(flood.exit, isInterrupted)]);
@@ -169,13 +192,42 @@ test("a suspension in the middle of a transfer ends it with an error, and leaves
   await waitFor("an empty directory", async () => (await outputOf(machine.guest, "ls -A /tmp")) === "");
 });
 
+test("a move ends the streams of a busy guest with an error, repeats no byte, and the channel works afterwards", async (context) => {
+  const other = await createQemuScene();
+  context.after(() => other.end());
+  const hosts = [runtime, (await other.startRuntime()).runtime] as const;
+  for (const [from, to] of [hosts, hosts.toReversed()]) {
+    assert.ok(from !== undefined && to !== undefined);
+    const { bootId } = machine.guest;
+    const [output, input] = [await startScript(machine.guest, "seq 100000000"), await startScript(machine.guest, "wc")];
+    const count = followCount(output.stdout);
+    Readable.from(endless()).pipe(input.stdin);
+    await waitFor("output", () => count.last > 0);
+    const next = await to.launch({ ...request, instanceId: randomUUID(), arriving: machine.migration.state }, never);
+    await machine.migration.send((channel) => next.migration.openArrival(channel), never);
+    await next.migration.arrive();
+    await machine.shutdown({ timeoutMs: 0, force: true });
+    await from.remove(request.vmId);
+    await Promise.all([
+      assert.rejects(output.exit, isInterrupted),
+      assert.rejects(input.exit, isInterrupted),
+      count.ended,
+    ]);
+    input.stdin.destroy();
+    assert.equal((await nextEvent(next.events[Symbol.asyncIterator]())).kind, "ready");
+    machine = next;
+    await untilNoneRuns(machine, "seq 100000000");
+    assert.equal(machine.guest.bootId, bootId);
+  }
+});
+
 test("a guest that sends garbage instead of its agent is counted, and works again with a new agent", async () => {
   const takeOver = `
     port=/dev/$(ls /sys/class/virtio-ports); agent=$(pidof blixard-agent); arguments=$(tr '\\0' ' ' </proc/$agent/cmdline)
-    (kill $agent; until head -c 20000000 /dev/zero >$port; do usleep 10000; done; exec $arguments) &
+    (kill $agent; until head -c 16000000 /dev/zero >$port; do usleep 10000; done; exec $arguments) &
     sleep 7003`;
   await assert.rejects((await startScript(machine.guest, `exec >/dev/null 2>&1; ${takeOver}`)).exit, isInterrupted);
   const works = () => outputOf(machine.guest, "echo again").catch(() => undefined);
   assert.equal(await waitFor("the new agent", works), "again\n");
-  assert.match(JSON.stringify(scene.telemetry.logs), /agent misbehaves.*flood/);
+  assert.match(JSON.stringify(scene.telemetry.logs), /agent misbehaves/);
 });

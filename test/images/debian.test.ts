@@ -115,6 +115,8 @@ for (const { what, importInto, questions, answers, grow, restart } of systems) {
     const guest = await createVm(node, "debian", ["--disk-size", "3GiB", "--user-data", userData]);
     assert.equal(await guest.run("id -un; hostname; cat /etc/motto; sudo id -u"), "debian\nweb\nfrom user data0\n");
     assert.equal(await guest.run(questions), answers);
+    const ssh = await node.cli(["vm", "ssh", "web", "-i", guest.keyPath, "--", "id -un"], { timeoutMs: TIMEOUT_MS });
+    assert.equal(ssh.stdout, "debian\n", ssh.stderr);
     await guest.run(`sudo sh -c '${grow}'`);
     assert.ok(Number(await guest.run("df --output=size / | tail -1")) > FILLED_KIB, "the file system fills the disk");
     await copy(node, guest, userData, "web:kept");
@@ -164,16 +166,24 @@ test("VMs of a template of a running Debian have their own names and keys", asyn
   const key = makeSshKey(node.directory, "ada@laptop");
   const settings = ["--memory", "512MiB", "--network", "user", "--ssh-key", `${key.path}.pub`, "--timeout", "20m"];
   const after = ["--after", "echo prepared >/run/state && systemctl is-active ssh"];
+  const userData = join(node.directory, "user-data");
+  await writeFile(userData, "#!/bin/sh\nenv >/run/boot-variables\n");
+  settings.push("--user-data", userData, "--renew-command", "hostname >>/run/state");
   await node.json(["template", "create", "ready", "--image", "debian", ...settings, ...after]);
   await node.json(["vm", "create", "job", "--template", "ready", "--count", "2", "--wait"]);
   const identities = new Set<string>();
   for (const name of ["job-1", "job-2"]) {
     const questions = "cat /run/state; hostname; cat /etc/hostname; cat /etc/machine-id /etc/ssh/ssh_host_*_key.pub";
-    const [state, host, storedHost, ...identity] = (await runIn(node, name, key.path, questions)).trim().split("\n");
-    assert.deepEqual([state, host, storedHost], ["prepared", name, name]);
+    const [state, renewed, host, storedHost, ...identity] = (await runIn(node, name, key.path, questions))
+      .trim()
+      .split("\n");
+    assert.deepEqual([state, renewed, host, storedHost], ["prepared", name, name, name]);
     for (const line of identity) identities.add(line);
   }
   assert.equal(identities.size, 4, "two machine IDs and two host keys");
+  const variables = await runIn(node, "job-1", key.path, "sudo cat /run/boot-variables; systemctl show-environment");
+  assert.equal(variables.match(/^OTEL_EXPORTER_OTLP_ENDPOINT=http:\/\/127\.0\.0\.1:4318$/gm)?.length, 2, variables);
+  assert.equal(variables.match(/^TRACEPARENT=00-/gm)?.length, 1, "services only have it while the guest boots");
   const trace = await node.cli(["vm", "trace", "job-1"]);
   assert.match(trace.stdout, /continues from a saved state, instead of a boot of/);
 });

@@ -1,4 +1,5 @@
 /** Commands and files in a guest, for tests that only look at the result. */
+import assert from "node:assert/strict";
 import { text } from "node:stream/consumers";
 import type { GuestChannel, GuestCommand, GuestProcess, GuestProcessExit } from "#runtime/guest-channel.ts";
 
@@ -45,4 +46,20 @@ export async function* piecesOf(content: Uint8Array, sizeBytes = 2 ** 16): Async
 
 export async function contentOf(guest: Pick<GuestChannel, "files">, path: string): Promise<Buffer> {
   return Buffer.concat(await Array.fromAsync(guest.files().read(path, never)));
+}
+
+export const COUNT = "i=0; while :; do echo $((i += 1)); done";
+
+/** Checks that the output counts from 1 on, while it arrives. */
+export function followCount(output: AsyncIterable<Buffer>): { readonly last: number; readonly ended: Promise<void> } {
+  const progress = { last: 0, ended: Promise.resolve() };
+  progress.ended = (async () => {
+    let rest = "";
+    for await (const chunk of output) {
+      const lines = (rest + chunk.toString()).split("\n");
+      rest = lines.pop() ?? "";
+      for (const line of lines) assert.equal(Number(line), ++progress.last);
+    }
+  })();
+  return progress;
 }

@@ -5,6 +5,8 @@ import { chmod, mkdtemp, realpath, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Duplex } from "node:stream";
+import { AgentLink, type AgentLinkOptions } from "#runtime/qemu/guest/agent-link.ts";
+import { parseInstanceNote } from "#runtime/qemu/plan/instance-note.ts";
 import { AgentPort, type AgentSession } from "#runtime/qemu/channel/agent-port.ts";
 import { agentProgram } from "#runtime/qemu/seed/agent-program.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -64,4 +66,34 @@ export async function greetAgent(stream: Duplex): Promise<{ readonly session: Ag
   const ignored = { isBusy: () => false, onOldAgent() {}, onFault() {} };
   new AgentPort({ stream, clock: createSystemClock(), onSession, ...ignored }).greet("");
   return { session: await promise };
+}
+
+export interface TestLink {
+  readonly link: AgentLink;
+  /** What the link has reported: "ready", "ssh", a fault or a warning. */
+  readonly reports: readonly string[];
+}
+
+/** The node's end, for a ready guest unless the options say otherwise. */
+export function linkTo(stream: Duplex, options: Partial<AgentLinkOptions> = {}): TestLink {
+  const reports: string[] = [];
+  const link = new AgentLink({
+    vmId: "vm",
+    note: parseInstanceNote({ expectsAgent: true }),
+    ageSeconds: () => 1e9,
+    clock: createSystemClock(),
+    readiness: { isReady: true },
+    beginTimeMs: () => 0,
+    isHalted: () => false,
+    onReport: () => reports.push("ready"),
+    onSsh: () => reports.push("ssh"),
+    onRenewalFailed: () => reports.push("renewal failed"),
+    onFault: (fault) => reports.push(fault),
+    onWarning: (message) => reports.push(message),
+    warn: () => undefined,
+    ...options,
+  });
+  link.connect(stream);
+  link.greet();
+  return { link, reports };
 }

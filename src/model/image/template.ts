@@ -14,11 +14,14 @@ const decidedFields = [
   ...(["environment", "entrypoint", "command", "user", "guestTelemetry"] as const),
 ] satisfies readonly VmFieldName[];
 
+/** A VM gets these from its template, unless it has its own. */
+const inheritedFields = [...decidedFields, "renewCommand"] satisfies readonly VmFieldName[];
+
 /** What a file can say about the VM that is saved for a template. It has no other disks, and always the agent. */
 export const templateFields: readonly VmFieldName[] = [
   "image",
   "network",
-  ...decidedFields.filter((name) => name !== "disks" && name !== "guestAgent"),
+  ...inheritedFields.filter((name) => name !== "disks" && name !== "guestAgent"),
 ];
 
 /** The settings that all VMs of a template share. */
@@ -28,7 +31,7 @@ export function sharedSettings(spec: VmSpecValues): readonly unknown[] {
 
 /** Settings that a request leaves out come from the template. */
 export function fillFromTemplate(input: VmSpecInput, { spec }: SavedGuest): VmSpecInput {
-  const inherited = decidedFields.filter((name) => isAbsent(input, name)).map((name) => [name, spec[name]] as const);
+  const inherited = inheritedFields.filter((name) => isAbsent(input, name)).map((name) => [name, spec[name]] as const);
   return { ...input, ...Object.fromEntries(inherited), network: input.network ?? withoutPorts(spec.network) };
 }
 

@@ -336,6 +336,16 @@ export const vmFields = {
     maximumLength: 1024,
     expectation: "text on one line",
   }),
+  renewCommand: textField({
+    title: "Renew command",
+    change: "next-start",
+    summary:
+      "Shell command that runs once in a guest that continues from a template, for example to restart a program that would repeat its trace IDs",
+    otherwise: "that of the template",
+    placeholder: "COMMAND",
+    maximumLength: 1024,
+    expectation: "text on one line",
+  }),
   watchdog: flagField({
     title: "Watchdog",
     change: "next-start",

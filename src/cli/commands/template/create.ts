@@ -16,6 +16,7 @@ import { bootText } from "#view/image-texts.ts";
 
 /** Of `vm create`: what matters for a VM that only exists until it is saved. */
 const sourceOptions = pick(vmSpecOptions, [
+  "renewCommand",
   ...["image", "vcpus", "memory", "machine", "diskSize", "sshKey", "userData", "cmdline", "network", "egress"],
   ...["env", "user", "constraint", "guestTelemetry"],
 ]);

@@ -183,7 +183,7 @@ class Session implements AgentSession {
   readonly #streams = new Map<number, AgentStream>();
   readonly #counts = { process: 0, connection: 0, request: 0 };
   #lastId = 0;
-  #heardAtMs = 0;
+  #wasHeard = false;
   #isWatched = false;
 
   constructor(firstTrailer: number, connection: PortConnection, options: SessionOptions) {
@@ -219,7 +219,7 @@ class Session implements AgentSession {
   /** False: the frame breaks the protocol. */
   receive(frame: Frame): boolean {
     this.expectedTrailer++;
-    this.#heardAtMs = this.#options.clock.monotonicMs();
+    this.#wasHeard = true;
     const stream = this.#streams.get(frame.stream);
     const isWanted = stream !== undefined && frame.type === "data";
     this.#connection.charge(COST_OF_PIECE_BYTES + (isWanted ? 0 : frame.payload.length));
@@ -245,12 +245,11 @@ class Session implements AgentSession {
   async #watch(): Promise<void> {
     const { clock, isBusy, onSilence } = this.#options;
     this.#isWatched = true;
-    this.#heardAtMs = clock.monotonicMs();
     let silentMs = 0;
     while ((await pause(clock, PING_AFTER_MS, this.signal)) && this.#counts.process + this.#counts.request > 0) {
       // Counted in steps, because the daemon itself may have been held up.
-      const isSilent = clock.monotonicMs() - this.#heardAtMs >= PING_AFTER_MS && !isBusy();
-      silentMs = isSilent ? silentMs + PING_AFTER_MS : 0;
+      silentMs = this.#wasHeard || isBusy() ? 0 : silentMs + PING_AFTER_MS;
+      this.#wasHeard = false;
       if (silentMs >= MAXIMUM_SILENCE_MS) return onSilence();
       if (silentMs === PING_AFTER_MS) this.#ping();
     }

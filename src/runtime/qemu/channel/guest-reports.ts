@@ -40,7 +40,7 @@ export function parseReady(words: readonly string[], ageSeconds: number): GuestR
 
 /** @param memoryBytes of the machine; a higher figure would falsify sums over all guests */
 export function parseFigures(
-  [timeMs, loadavg = "", meminfo = "", ...rest]: readonly string[],
+  [timeMs, loadavg = "", meminfo = "", interfaces = "", ...rest]: readonly string[],
   memoryBytes: number,
 ): { readonly timeMs: number; readonly figures: GuestFigures } {
   const averages = loadavg.split(" ", 3);
@@ -53,8 +53,24 @@ export function parseFigures(
   const fileSystems = [...new Map(all.map((each) => [each.mountPoint, each])).values()];
   return {
     timeMs: parseCount(timeMs),
-    figures: { load: [load(0), load(1), load(2)], memory: { totalBytes, availableBytes }, fileSystems },
+    figures: {
+      load: [load(0), load(1), load(2)],
+      memory: { totalBytes, availableBytes },
+      fileSystems,
+      network: parseNetwork(interfaces),
+    },
   };
+}
+
+/** Only network cards, because a guest's own bridges and tunnels would count packets again. */
+function parseNetwork(interfaces: string): GuestFigures["network"] {
+  const cards = [...interfaces.matchAll(/^ *(?:eth|en)\w*: *(\d+)(?: +\d+){7} +(\d+) /gm)];
+  const sum = (column: number): number =>
+    Math.min(
+      cards.reduce((total, card) => total + parseCount(card[column]), 0),
+      Number.MAX_SAFE_INTEGER,
+    );
+  return cards.length === 0 ? undefined : { receivedBytes: sum(1), sentBytes: sum(2) };
 }
 
 function parseFileSystem([device, path, type, total, free, available]: readonly string[]): GuestFileSystem {

@@ -8,12 +8,12 @@
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
 import type { GuestBoot, MachineConsole } from "../../runtime.ts";
 import type { AgentSession, ChannelFault } from "../channel/agent-port.ts";
-import { unavailable, withoutAgent } from "../channel/channel-errors.ts";
+import { unavailable, withOldAgent, withoutAgent } from "../channel/channel-errors.ts";
 import { type OpenStream, requireSuccess, runCommand } from "../channel/guest-commands.ts";
 import { acceptConnections } from "../channel/guest-connections.ts";
 import { createGuestFiles } from "../channel/guest-files.ts";
@@ -42,6 +42,9 @@ export interface AgentLinkOptions {
   /** The agent refused the new identity. */
   readonly onRenewalFailed: (error: unknown) => void;
   readonly onFault: (fault: ChannelFault) => void;
+  /** For the users of the VM. */
+  readonly onWarning: (message: string) => void;
+  /** For the log of the node. */
   readonly warn: (message: string, error: unknown) => void;
 }
 
@@ -79,7 +82,12 @@ export class AgentLink implements GuestChannel {
       isExpected: note.expectsAgent,
       isBusy: () => this.#isFrozen || options.isHalted(),
       onSession: (session) => void this.#begin(session),
-      onOldAgent: () => this.#origin !== "private" && options.onReport(undefined),
+      onOldAgent: () => {
+        const { message, hint } = withOldAgent();
+        options.onWarning(`Commands, files and SSH do not work: ${message}. ${hint}`);
+        // It cannot renew the identity of a guest from a template.
+        if (this.#origin !== "private") options.onReport(undefined);
+      },
       onFault: options.onFault,
     });
     this.#clock = createGuestClock(async (...words) => ask(this.#requireSession(), ...words), clock);
@@ -273,7 +281,23 @@ export class AgentLink implements GuestChannel {
     // A guest that an earlier daemon has renewed says which ID it got then.
     this.#setIdentity(session, bootId === undefined ? identity.bootId : parseStatus([bootId, "0"]).bootId);
     if (clock.monotonicMs() - askedMs > EXACT_RENEWAL_MS) this.correctClock();
+    await this.#runRenewCommand(session);
     onReport(describeContinuation(this.#bootId ?? identity.bootId, machine, this.#bootTimes()));
+  }
+
+  /** The guest works even if the command fails, so that is only a warning. The boot timeout limits its time. */
+  async #runRenewCommand(session: AgentSession): Promise<void> {
+    const { note, onWarning } = this.#options;
+    if (note.renewCommand === "") return;
+    try {
+      await requireSuccess(
+        session.open({ kind: "request", words: ["hook", "after-renewal", note.renewCommand] }),
+        "it",
+      );
+    } catch (error) {
+      session.signal.throwIfAborted();
+      onWarning(`The renew command has failed: ${toBlixardError(error).message}. The serial log has its output.`);
+    }
   }
 
   #setIdentity(session: AgentSession, bootId: string): void {

@@ -20,7 +20,7 @@ import { descriptionOf, readLastDescription, writeVmDescription } from "../disks
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
 import { readSnapshotRecord } from "../disks/snapshot-record.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import { hasEgress, hasTelemetry, hostnameOf, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
+import { hasEgress, hostnameOf, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
 import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
@@ -257,7 +257,7 @@ async function writeGuestFiles(
     [directory.baggage, plan.hasBaggage ? (trace?.baggage ?? "") : undefined],
     [directory.readyCommand, plan.hasReadyCommand ? spec.readyCommand : undefined],
     [directory.container, containerSettings(spec)],
-    [directory.seed, plan.hasSeed ? buildSeed(request, made) : undefined],
+    [directory.seed, plan.hasSeed ? buildSeed(request, made, plan) : undefined],
   ] as const;
   const user = host.confinement.userOf(vmId);
   await withStorageErrors(async () => {
@@ -269,7 +269,7 @@ async function writeGuestFiles(
   });
 }
 
-function buildSeed(request: LaunchRequest, { network: { network } }: MadeParts): Buffer {
+function buildSeed(request: LaunchRequest, { network: { network } }: MadeParts, plan: QemuPlan): Buffer {
   const { vmId, spec } = request;
   const { sshKeys, userData } = spec;
   return buildCloudInitSeed({
@@ -278,7 +278,7 @@ function buildSeed(request: LaunchRequest, { network: { network } }: MadeParts):
     sshKeys,
     userData,
     network,
-    hasTelemetry: hasTelemetry(request),
+    hasTelemetry: plan.keepsOtlpPorts !== true,
   });
 }
 

@@ -110,6 +110,7 @@ function planMachine(
     hasBaggage: hardware.hasBaggage,
     hasSeed: hasSeed(request),
     hasSsh: hasSsh(request),
+    keepsOtlpPorts: spec.guestAgent === false || spec.guestTelemetry === "off",
     memory: saved === undefined ? undefined : { kind: saved.memory },
   };
 }
@@ -143,6 +144,7 @@ function planNote(
     mayReport: hasSeed(request) && spec.guestAgent !== false,
     readyPort: spec.readyPort === 0 ? undefined : spec.readyPort,
     mustReport: spec.readyPort !== 0 || (image.guestAgent && spec.guestAgent !== false),
+    renewCommand: spec.renewCommand,
     publishedPorts: network.publishedPorts,
     disks: disks.map((disk) => disk.name),
     diskNodes: disks.map(nodeOfDisk),
@@ -215,10 +217,6 @@ export function hostnameOf({ spec, vmName }: LaunchRequest): string {
 
 export function needsUefi({ kernelPath, disk }: MaterializedImage): boolean {
   return kernelPath === undefined && disk?.firmware === "uefi";
-}
-
-export function hasTelemetry({ spec }: LaunchRequest): boolean {
-  return spec.guestAgent !== false;
 }
 
 export function hasEgress({ spec: { network } }: LaunchRequest): boolean {

@@ -336,6 +336,7 @@ function createParts(
     onReport: (boot) => dispatch({ kind: "agent_reported", boot }),
     onSsh: () => dispatch({ kind: "sign", source: "ssh" }),
     onFault: createFaultCounter(options.telemetry, attributes),
+    onWarning: (message) => events.push({ kind: "warned", message, timeMs: clock.now() }),
     onRenewalFailed(cause) {
       logger.error("a guest could not get an identity of its own, and is stopped", attributes, cause);
       dispatch({ kind: "failed", reason: "start_failed" });

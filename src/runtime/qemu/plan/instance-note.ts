@@ -22,6 +22,8 @@ export interface InstanceNote {
   readonly readyPort: number | undefined;
   /** If it is not ready in time, its boot has failed. */
   readonly mustReport: boolean;
+  /** Runs after the renewal of a guest from a template. Empty: none. */
+  readonly renewCommand: string;
   readonly publishedPorts: readonly PublishedPort[];
   /** Names of the disks. In a machine's note, this list and the next change while the guest runs: do not keep them. */
   readonly disks: readonly string[];
@@ -65,6 +67,7 @@ export function parseInstanceNote(value: unknown): InstanceNote {
     mayReport: note.mayReport ?? false,
     readyPort: note.readyPort,
     mustReport: note.mustReport ?? note.expectsAgent ?? false,
+    renewCommand: note.renewCommand ?? "",
     publishedPorts: note.publishedPorts ?? [],
     disks: note.disks ?? [],
     diskNodes: note.diskNodes ?? note.disks?.map((_, index) => diskNode(index)) ?? [],

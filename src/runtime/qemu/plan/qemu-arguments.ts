@@ -64,6 +64,8 @@ export interface QemuPlan {
   readonly hasSeed: boolean;
   /** The guest may serve ssh. */
   readonly hasSsh: boolean;
+  /** The guest's agent leaves the OTLP ports to its programs. */
+  readonly keepsOtlpPorts?: boolean;
   /** The guest continues from a saved state. Otherwise it boots. */
   readonly memory?: SavedMemory | undefined;
 }
@@ -402,6 +404,7 @@ function firmwareArguments(plan: QemuPlan): string[] {
     ...option("-fw_cfg", `name=opt/org.blixard/name,string=${hostname}`),
     ...(traceparent === undefined ? [] : ["-fw_cfg", `name=opt/org.blixard/traceparent,string=${traceparent}`]),
     ...(plan.hasBaggage ? ["-fw_cfg", `name=opt/org.blixard/baggage,file=${openedFile(plan, "baggage")}`] : []),
+    ...(plan.keepsOtlpPorts === true ? ["-fw_cfg", "name=opt/org.blixard/without-telemetry,string=yes"] : []),
     ...(plan.hasReadyCommand === true
       ? ["-fw_cfg", `name=opt/org.blixard/ready-command,file=${openedFile(plan, "readyCommand")}`]
       : []),

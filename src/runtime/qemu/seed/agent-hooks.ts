@@ -51,7 +51,8 @@ before-save)
 	;;
 after-save) [ ! -e "$state/balloon" ] || echo 1 >/sys/bus/pci/rescan ;;
 become-another) become_another ;;
-run-script) run_script "$2" ;;
+# Programs that it starts may keep writing to the log.
+after-renewal) run_script "$2" </dev/null >/dev/console 2>&1 ;;
 power-off) power_off "$2" ;;
 await-ssh) await_ssh ;;
 describe-ssh) describe_ssh ;;

@@ -95,7 +95,7 @@ await_boot() {
 
 # Otherwise, a service that restarts weeks later would join the trace of the boot.
 announced() { ! has_systemd || systemctl unset-environment TRACEPARENT; }
-run_script() { sh -c "$1"; }
+run_script() { env $(cat $state/variables) sh -c "$1"; }
 power_off() { systemctl poweroff 2>/dev/null || poweroff; }
 
 # All other programs are frozen meanwhile, also systemd.
