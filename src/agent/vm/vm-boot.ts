@@ -48,8 +48,7 @@ export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
   const { metrics, tracing } = vmTelemetry.telemetry;
   const identity = vmTelemetry.identify(assignment);
   const recovery = recoveryOf === undefined ? undefined : startRecovery(options, recoveryOf.exit);
-  const times = { startTimeMs: recoveryOf?.exit.timeMs ?? startTimeMs, endTimeMs: startTimeMs };
-  const wait = planWaitSpan({ vm: assignment, reason: "restart_delay", parent: recovery?.context, ...times });
+  const wait = planWaitBefore(options, recovery?.context);
   if (wait !== undefined) tracing.recordSpan(vmWait, wait);
   const start = tracing.startSpan(vmStart, {
     attributes: {
@@ -103,6 +102,15 @@ export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
       if (isOpen) end(timeMs, error);
     },
   };
+}
+
+/** From the end of the last guest, or from the placement. */
+function planWaitBefore(options: BootAttemptOptions, recovery: TraceContext | undefined) {
+  const { assignment: vm, ended, trace, startTimeMs: endTimeMs } = options;
+  if (ended !== undefined)
+    return planWaitSpan({ vm, reason: "restart_delay", parent: recovery, startTimeMs: ended.exit.timeMs, endTimeMs });
+  const parent = trace.parent ?? undefined;
+  return planWaitSpan({ vm, reason: "node", parent, startTimeMs: vm.placedTimeMs ?? endTimeMs, endTimeMs });
 }
 
 /** Starts when the guest ended, so that the span includes the delay before the next start. */

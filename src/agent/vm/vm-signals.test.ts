@@ -44,6 +44,17 @@ describe("the signals of a VM", () => {
     assert.equal(bench.telemetry.value(vmOperationActive, { "blixard.vm.operation": "create" }), 0);
   });
 
+  test("show how long a VM has waited for its node after the placement", async (t) => {
+    const bench = createAgentBench(t);
+    await bench.start({ ...anAssignment(), placedTimeMs: bench.clock.now() - 5_000 });
+    const [wait, ...others] = bench.telemetry.spansNamed("vm.wait");
+    assert.deepEqual(
+      [wait?.traceId, wait?.attributes["blixard.vm.wait_reason"], others],
+      [createTrace.traceId, "node", []],
+    );
+    assert.equal(wait?.endUnixNano, bench.telemetry.spansNamed("vm.start")[0]?.startUnixNano);
+  });
+
   test("have a separate trace for a restart, with a link to the creation", async (t) => {
     const bench = createAgentBench(t);
     await bench.start(anAssignment());

@@ -324,7 +324,7 @@ function beginAttempt(
       assignment:
         nodeId === undefined
           ? undefined
-          : { ...planAssignment(intent, span.context, epoch), ...decided.cpu, ...restored },
+          : { ...planAssignment(intent, span.context, epoch), ...decided.cpu, placedTimeMs: startTimeMs, ...restored },
     },
   };
 }

@@ -770,11 +770,11 @@ export const vmImage = {
   },
 } as const;
 
-/** Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span. */
+/** Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span, and those for the scheduler or the node of less than 100 ms. */
 export const vmWait = {
   name: "vm.wait",
   kind: "internal",
-  brief: "Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span.",
+  brief: "Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span, and those for the scheduler or the node of less than 100 ms.",
   attributes: {
     "blixard.vm.id": { type: "string", requirement: "required" },
     "blixard.vm.wait_reason": { type: "string", requirement: "required", values: attributes["blixard.vm.wait_reason"].values },

@@ -6,6 +6,7 @@ import { vmAttributes, type VmIdentity } from "./vm-attributes.ts";
 export const waitReasons = {
   scheduler: "for the scheduler",
   suitable_node: "for a suitable node",
+  node: "for its node to begin",
   launch_slot: "for its turn to launch",
   free_cpu: "for a free CPU",
   restart_delay: "before the next start",
@@ -13,6 +14,8 @@ export const waitReasons = {
 
 /** Every queue takes a moment. */
 const SHORTEST_WAIT_MS = 10;
+/** A handover through the store is measured from before its write, which has a span of its own. */
+const SHORTEST_HANDOVER_MS = 100;
 
 export interface VmWait {
   readonly vm: VmIdentity;
@@ -24,6 +27,7 @@ export interface VmWait {
 
 /** Options for the span `vm.wait`. Undefined if the wait was short, or belongs to no trace. */
 export function planWaitSpan({ vm, reason, parent, startTimeMs, endTimeMs }: VmWait) {
-  if (parent === undefined || endTimeMs - startTimeMs < SHORTEST_WAIT_MS) return undefined;
+  const shortestMs = reason === "scheduler" || reason === "node" ? SHORTEST_HANDOVER_MS : SHORTEST_WAIT_MS;
+  if (parent === undefined || endTimeMs - startTimeMs < shortestMs) return undefined;
   return { attributes: { ...vmAttributes(vm), "blixard.vm.wait_reason": reason }, parent, startTimeMs, endTimeMs };
 }

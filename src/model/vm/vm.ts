@@ -323,6 +323,8 @@ export interface VmAssignment {
   readonly obsoleteDisks?: readonly number[] | undefined;
   /** The best processor that all suitable nodes can run, for a VM that names none. Absent: the node chooses. */
   readonly commonCpu?: string | undefined;
+  /** When the scheduler chose the node. Absent in the assignments of later operations. */
+  readonly placedTimeMs?: number | undefined;
   /** As in `VmIntent`. The node sets the disks aside, and this assignment outlives the VM. */
   readonly purgeTimeMs?: number | undefined;
 }

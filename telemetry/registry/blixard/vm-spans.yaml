@@ -368,7 +368,7 @@ groups:
     type: span
     span_kind: internal
     stability: development
-    brief: Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span.
+    brief: Nothing is done for a VM, because it waits. Waits of less than 10 ms have no span, and those for the scheduler or the node of less than 100 ms.
     annotations:
       blixard: { span_name: vm.wait }
     attributes:

@@ -168,7 +168,7 @@ export function Loaded<T>({ of: loading, children }: LoadedProps<T>) {
   );
 }
 
-export function Waiting({ arrivedCount = 0 }: { readonly arrivedCount?: number }) {
+function Waiting({ arrivedCount = 0 }: { readonly arrivedCount?: number }) {
   return (
     <p class="loading" role="status">
       Loading…{arrivedCount === 0 ? "" : ` ${arrivedCount.toLocaleString("en")} so far`}
