@@ -188,7 +188,7 @@ function fieldText(name: VmFieldName, spec: VmSpec): string {
     case "limit":
       return value === undefined ? "" : formatLimit(field, Number(value));
     case "duration":
-      return formatDuration(Number(value));
+      return Number(value) === 0 ? "" : formatDuration(Number(value));
     case "flag":
       return value === undefined ? "" : value === true ? "yes" : "no";
     case "labels":
