@@ -223,7 +223,8 @@ test("a move ends the streams of a busy guest with an error, repeats no byte, an
 
 test("a guest that sends garbage instead of its agent is counted, and works again with a new agent", async () => {
   const takeOver = `
-    port=/dev/$(ls /sys/class/virtio-ports); agent=$(pidof blixard-agent); arguments=$(tr '\\0' ' ' </proc/$agent/cmdline)
+    cd /sys/class/virtio-ports; port=/dev/$(dirname $(grep -l org.blixard.agent */name))
+    agent=$(pidof blixard-agent); arguments=$(tr '\\0' ' ' </proc/$agent/cmdline)
     (kill $agent; until head -c 16000000 /dev/zero >$port; do usleep 10000; done; exec $arguments) &
     sleep 7003`;
   await assert.rejects((await startScript(machine.guest, `exec >/dev/null 2>&1; ${takeOver}`)).exit, isInterrupted);
