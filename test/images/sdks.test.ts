@@ -11,7 +11,11 @@ import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { buildSdkImage } from "./sdk-image.ts";
 
-const commands = { python: "python3 shop.py", nodejs: "node shop.cjs", go: "shop" } as const;
+const commands = {
+  python: "python3 -W ignore::DeprecationWarning shop.py",
+  nodejs: "node shop.cjs",
+  go: "shop",
+} as const;
 const languages = Object.keys(commands);
 
 interface TraceReply {
