@@ -41,7 +41,7 @@ export function createNodeBackups(environment: TransferEnvironment): RunningBack
 
   function begin(jobId: string, transfer: Transfer): Running {
     const running: Running = {
-      report: create(TransferReportSchema, { message: `waits for other transfers on ${nodeId}` }),
+      report: create(TransferReportSchema, { message: `waits for its turn on ${nodeId}` }),
       ended: Promise.resolve(),
       stop: new AbortController(),
       callers: new Set(),
