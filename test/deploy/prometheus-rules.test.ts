@@ -297,6 +297,7 @@ describe("the runbooks", () => {
       const first = (alerts.find(({ alert }) => alert === name)?.annotations?.["run"] ?? "")
         .replaceAll(/\{\{ if .*? end \}\}/g, "")
         .replaceAll("{{ $labels.blixard_vm_name }}", "VM")
+        .replaceAll("{{ $labels.blixard_backup_target }}", "TARGET")
         .replaceAll("{{ $labels.blixard_network_name }}", "NETWORK")
         .replaceAll("{{ $labels.blixard_service_name }}", "SERVICE")
         .replaceAll("{{ $labels.blixard_project_name }}", "PROJECT");
