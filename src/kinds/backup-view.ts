@@ -31,7 +31,7 @@ export interface BackupView {
 /** In `StoreChange.objectIds`, and in the `kinds` of a reconciler. */
 export const BACKUP_JOBS = "backup-jobs";
 
-export const backupJobKinds = ["backup", "restore", "verify", "test", "delete", "prune"] as const;
+const backupJobKinds = ["backup", "restore", "verify", "test", "delete", "prune"] as const;
 export type BackupJobKind = (typeof backupJobKinds)[number];
 
 /** Undefined: it is a job of a newer release. */
