@@ -197,15 +197,18 @@ export function checkLogs(request: ExportLogsServiceRequest): string[] {
       ...group.scopeLogs.flatMap(({ scope, logRecords }) => [
         ...checkScope(scope),
         ...notEmpty("log_records", logRecords.length),
-        ...logRecords.flatMap(checkLogRecord),
+        ...logRecords.flatMap((record) => checkLogRecord(record, group.resource)),
       ]),
     ]),
   ];
 }
 
-function checkLogRecord(record: LogRecord): string[] {
+function checkLogRecord(record: LogRecord, resource: Resource | undefined): string[] {
   const found: string[] = [];
-  if (record.timeUnixNano === 0n || record.observedTimeUnixNano === 0n) found.push("log record without a time");
+  // The SDK of an application may set only the time at which it observed the record.
+  const needsTime = !("blixard.vm.id" in plainAttributes(resource?.attributes ?? []));
+  if ((needsTime && record.timeUnixNano === 0n) || record.observedTimeUnixNano === 0n)
+    found.push("log record without a time");
   if (record.severityNumber === 0 || record.severityText === "") found.push("log record without a severity");
   if (record.body === undefined) found.push("log record without a body");
   if (record.traceId.length + record.spanId.length > 0 && !(isId(record.traceId, 16) && isId(record.spanId, 8))) {
