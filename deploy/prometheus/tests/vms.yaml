@@ -165,6 +165,9 @@ tests:
         values: 4096x20 stale
     promql_expr_test:
       - expr: ALERTS{alertname="BlixardVmDiskCopiesDiffer",alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardVmDiskCopiesDiffer",alertstate="firing"}
         eval_time: 10m
         exp_samples:
           - labels: 'ALERTS{alertname="BlixardVmDiskCopiesDiffer",alertstate="firing",severity="warning",job="c/blixard",blixard_vm_id="018f",blixard_vm_name="db"}'
