@@ -65,11 +65,11 @@ function mostly<T>(fitting: fc.Arbitrary<T>): fc.Arbitrary<unknown> {
 function inputOf(field: VmField): fc.Arbitrary<unknown> {
   switch (field.kind) {
     case "integer": {
-      const any = fc.integer({ min: 0, max: field.maximum + 2 });
+      const anyInteger = fc.integer({ min: 0, max: field.maximum + 2 });
       // Most numbers are invalid for a field that depends on others.
       return field.default === 0
-        ? fc.oneof({ weight: 9, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: any })
-        : any;
+        ? fc.oneof({ weight: 9, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: anyInteger })
+        : anyInteger;
     }
     case "size":
       return inputSize;

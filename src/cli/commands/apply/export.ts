@@ -23,7 +23,7 @@ export const exportCommand = defineCommand({
     const lines = writeFile(declarations);
     await printer.lines(lines);
     for (const path of findOutsideFiles(lines)) {
-      const warning = `an apply of this export sends your file ${path} to a VM. Whoever applied that VM chose the path.`;
+      const warning = `if you apply this export, it sends your file ${path} to a VM. The user who applied that VM chose the path.`;
       await io.stderr.write(`warning: ${printable(warning)}\n`);
     }
     if (declarations.length === 0 && !allProjects) {
