@@ -54,6 +54,20 @@ test("a VM that may start elsewhere without its snapshots cannot have any", asyn
   }
 });
 
+test("no snapshot is made that would lack a volume of the VM, or lose one", async (t) => {
+  for (const [state, message] of [
+    ["waiting", /volume pgdata is not yet among the disks/],
+    ["leaving", /volume pgdata is being detached/],
+  ] as const) {
+    const { agent, assign, start } = createAgentBench(t);
+    await start(anAssignment({}, { disks: [data] }));
+    const volume = { id: "volume-1", slot: 0, copies: 1, state, version: 0, timeMs: 1 };
+    const assignment = anAssignment(stop, { disks: [data] });
+    await assign({ ...assignment, spec: { ...assignment.spec, disks: [data, { ...data, name: "pgdata", volume }] } });
+    await assert.rejects(agent.changeSnapshots("vm-1", change("create", "a")), { code: "VM_STATE_CONFLICT", message });
+  }
+});
+
 test("a complete copy gets each snapshot, and stops counting before one is made without it", async (t) => {
   const { agent, assign, controlPlane, runtime, start } = createAgentBench(t);
   const spec = { disks: [data], diskCopies: 2 } as const;

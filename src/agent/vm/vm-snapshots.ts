@@ -5,6 +5,7 @@ import { BlixardError, type ErrorCode, toBlixardError } from "#base/errors.ts";
 import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { DiskCopier } from "./disk-copier.ts";
 
@@ -51,7 +52,21 @@ function checkSnapshotChange(assignment: VmAssignment, kind: SnapshotChange["kin
       hint: `Try again when it is there: \`blixard vm watch ${vmName}\`.`,
     });
   }
-  if (kind === "create" && mayStartWithoutDisks(spec)) throw refuseSnapshot(assignment);
+  if (kind !== "create") return;
+  if (mayStartWithoutDisks(spec)) throw refuseSnapshot(assignment);
+  // The snapshot would lack a volume that arrives. With one that leaves, it could never be restored.
+  const changing = volumeDisksOf(spec).find(({ volume }) => volume.state !== "attached" && volume.state !== "released");
+  if (changing === undefined) return;
+  const { name, volume } = changing;
+  const isLeaving = volume.state === "leaving";
+  const problem = isLeaving ? "is being detached from" : "is not yet among the disks of";
+  throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} ${problem} VM ${vmName}`, {
+    field: "vm",
+    hint:
+      assignment.desiredState === "stopped" && !isLeaving
+        ? `Start the VM once: \`blixard vm start ${vmName}\`.`
+        : `Try again later. \`blixard volume get ${name}\` says what it waits for.`,
+  });
 }
 
 /** If the VM started on another node, its snapshots would be lost, although its user never agreed to that. */
