@@ -145,6 +145,23 @@ test("a backup follows its VM to another node, and a node runs two at a time", a
   for (const job of jobs) assert.equal(await scene.result(job), "succeeded");
 });
 
+test("a stopped VM that has lost its node is backed up from its copy, unless that is damaged", async (context) => {
+  const scene = await start(context);
+  await scene.createVm("db", { ...withData, diskCopies: 2 });
+  await scene.until("its copy", () => scene.vm("db").placement?.diskCopy?.state === "complete");
+  await scene.request(({ admission }) => admission.changeVm("stop", { vm: "db" }));
+  await scene.until("its stop", () => scene.vm("db").status.state === "stopped");
+  const { intent, placement } = scene.vm("db");
+  const second = scene.memberOf(placement?.diskCopy?.toNodeId);
+  scene.memberOf(placement?.nodeId).crash();
+  await scene.until("the failover", () => scene.vm("db").placement?.nodeId === second.id);
+  assert.equal(await scene.result(await scene.backUp("db")), "succeeded");
+  second.host.damageDisks(intent.id);
+  const job = await scene.backUp("db");
+  assert.equal(await scene.result(job), "DISK_MISSING");
+  assert.match(scene.job(job).message, /the copy of the disks of VM db is damaged/);
+});
+
 test("a restore creates new volumes, and its VM cannot start or change before its data is complete", async (context) => {
   const scene = await start(context);
   await scene.add(volumeKind, "pgdata", { sizeBytes: BigInt(sizeBytes), copies: 2, protect: true });

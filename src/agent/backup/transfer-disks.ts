@@ -34,7 +34,7 @@ export interface TransferEnvironment {
   readonly nodeId: string;
   readonly clusterId: string;
   readonly archive: Archive;
-  readonly runtime: Pick<Runtime, "backups" | "describe">;
+  readonly runtime: Pick<Runtime, "backups" | "checkCopy" | "describe" | "diskSets">;
   readonly images: ImageSource;
   readonly resolveImage: ControlPlane["resolveImage"];
   readonly findVm: (vmId: string) => AgentVm | undefined;
@@ -90,6 +90,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   const { vmId, vmName, project } = assignment;
   const { manifest, image } = await provideImage(environment, assignment, call.signal);
   if (manifest.digest !== transfer.imageDigest) throw hasNewImage(vmName);
+  await refuseDamagedCopy(environment, assignment);
   const tracking = { series: job.targetId, backupId: job.backupId };
   await using reading = await telemetry.tracing.span(backupHold, { attributes: vmAttributes(assignment) }, () =>
     runtime.backups.read({ vmId, image, tracking, volumes: attachedVolumes(assignment) }, call.signal),
@@ -162,6 +163,7 @@ export async function* exportDisks(
   const awaited = wanted.length === 0 ? findAwaitedVolume(assignment.spec) : undefined;
   if (awaited !== undefined) throw lacksVolume(assignment.vmName, awaited.name);
   const { image } = await provideImage(environment, assignment, signal);
+  await refuseDamagedCopy(environment, assignment);
   await using reading = await environment.runtime.backups.read(
     { vmId, image, volumes: attachedVolumes(assignment) },
     signal,
@@ -197,13 +199,27 @@ async function provideImage(environment: TransferEnvironment, assignment: VmAssi
   return { manifest, image: await environment.images.materialize(manifest, signal) };
 }
 
+/**
+ * A stopped VM that has lost its node is on its copy, which only a start would check. A truncated file reads as zeros.
+ * @throws BlixardError DISK_MISSING
+ */
+async function refuseDamagedCopy({ runtime }: TransferEnvironment, assignment: VmAssignment): Promise<void> {
+  const { vmId, vmName, desiredState } = assignment;
+  if (desiredState !== "stopped" || (await runtime.diskSets.readMark(vmId))?.hasRun !== false) return;
+  const damage = await runtime.checkCopy(vmId, "start");
+  if (damage === undefined) return;
+  throw new BlixardError("DISK_MISSING", `the copy of the disks of VM ${vmName} is damaged: ${damage}`, {
+    hint: `Start it: \`blixard vm start ${vmName}\`. It then goes back to the disks on its previous node.`,
+  });
+}
+
 function attachedVolumes({ spec }: VmAssignment): readonly VolumeDisk[] {
   return volumeDisksOf(guestSpecOf(spec));
 }
 
 function lacksVolume(vmName: string, name: string): BlixardError {
   return new BlixardError("VM_STATE_CONFLICT", `volume ${name} is not among the disks of VM ${vmName} yet`, {
-    hint: "If the VM has got the volume while it was stopped, start it once.",
+    hint: "If the volume was attached while the VM was stopped, start it once.",
   });
 }
 

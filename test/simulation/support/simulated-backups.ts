@@ -55,6 +55,8 @@ export function createBackupParts(parts: Parts, { target, find }: BackupPeers) {
     findVm: (vmId) => agent.vms.find((vm) => vm.vmId === vmId),
     runtime: {
       describe: runtime.describe,
+      checkCopy: runtime.checkCopy,
+      diskSets: runtime.diskSets,
       backups: {
         read: runtime.backups.read,
         async restore(request, signal) {
