@@ -9,10 +9,13 @@ import { promisify } from "node:util";
 import { createCodec } from "#backup/format/codec.ts";
 import { chunkKey } from "#backup/format/repository.ts";
 import type { MaterializedImage } from "#model/image/image.ts";
+import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { findTool } from "#process/find-tool.ts";
 import { createMachineBackups } from "#runtime/qemu/backup/machine-backups.ts";
+import { readKeptVm } from "#runtime/qemu/disks/vm-description.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
 import { parseQemuVersion } from "#runtime/qemu/host/qemu-version.ts";
+import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
 import { FIRST_VERSION_WITH_DISK_THREAD } from "#runtime/qemu/monitor/nbd-server.ts";
 import { query } from "#runtime/qemu/monitor/qmp-query.ts";
 import { createQemuBackups } from "#runtime/qemu/qemu-backups.ts";
@@ -99,7 +102,7 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
     });
     const read = (backupId: string, series = "target") =>
       node.read({ vmId: "vm", image, tracking: { series, backupId } }, never);
-    return { backups, read };
+    return { backups, read, restore: node.restore };
   }
 
   const { backups, read } = startDaemon();
@@ -122,7 +125,7 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
   }
 
   return {
-    ...{ execute, directory, root, target, content, backups, read, startDaemon, write, assertBackup },
+    ...{ execute, vmsDir, directory, root, target, content, backups, read, startDaemon, write, assertBackup },
     /** Checks its content. @returns the mebibytes that were read */
     async backUp(id: string, { series = "target", during = async () => {}, reader = read } = {}): Promise<number> {
       await using reading = await reader(id, series);
@@ -285,6 +288,18 @@ it("exports the disk of a running guest as it was, whatever the guest writes or 
   assert.ok(sizeBytes < 3 * MEBIBYTE, "zeros take no space");
   await run("qemu-img", ["convert", "-f", "qcow2", "exported", "raw"], { cwd: directory });
   assert.ok((await readFile(join(directory, "raw"))).equals(expected));
+});
+
+it("does not take a disk for lost that a restored VM has only in its settings", async (context) => {
+  const { vmsDir, startDaemon } = await aScene(context);
+  const disks = ["data", "added"].map((name) => ({ name, sizeBytes: MEBIBYTE, kind: "persistent" }));
+  const vm = { vmId: "restored", project: "default", vmName: "db", spec: parseVmSpec({ image: "demo", disks }) };
+  const parts = [{ name: "data", kind: "disk", sizeBytes: MEBIBYTE }] as const;
+  const request = { ...vm, image: { ...image, digest: "sha256:0" }, parts, dataBytes: 0 };
+  await using restore = await startDaemon().restore(request, never);
+  await restore.commit();
+  const { description } = (await readKeptVm(vmDirectoryOf(vmsDir, vm.vmId))) ?? {};
+  assert.deepEqual(description?.spec.disks, disks.slice(0, 1));
 });
 
 it("leaves a guest alone that an older QEMU runs with an I/O thread", async (context) => {

@@ -120,7 +120,9 @@ async function moveIntoPlace({ vmId, directory, host }: VmFiles, request: DiskRe
   await syncDirectory(directory.guest);
   // The saved memory of a template does not match these disks.
   await replaceDurableFile(directory.continued, "");
-  await writeVmDescription(directory.description, descriptionOf(request));
+  // A disk that was added to a stopped VM is only in its settings. The first start creates those that are not named here.
+  const disks = request.spec.disks.filter(({ name }) => request.parts.some((part) => part.name === name));
+  await writeVmDescription(directory.description, descriptionOf({ ...request, spec: { ...request.spec, disks } }));
   await rm(directory.restore, { recursive: true });
 }
 
