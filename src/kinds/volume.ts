@@ -167,7 +167,7 @@ export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
   // The node has not reported the file yet.
   if (user?.disk.volume.state === "released") return { ...known, state, message: "" };
   if (nodeIds.some((nodeId) => view.node(nodeId)?.removed === false)) {
-    const message = `its data is on ${silent.join(" and ")}, which does not answer. It waits, and is never replaced by an empty one`;
+    const message = `its data is on ${silent.join(" and ")}, which does not answer. The volume is never replaced by an empty one`;
     return { ...known, state: "unavailable", message };
   }
   const why = nodeIds.length === 0 ? "no node has its data" : `${nodeIds.join(" and ")} was removed with its data`;

@@ -79,7 +79,7 @@ export function readSettings({ id, settings: json }: Pick<StoredBackup, "id" | "
   if (settings?.spec !== undefined && settings.image !== undefined) return { ...settings, image: settings.image };
   if (settings === undefined && parse(true) !== undefined) {
     throw new BlixardError("BACKUP_TOO_NEW", `backup ${id} has settings that this release does not know`, {
-      hint: "Restore it with the release that has written it, or a newer one.",
+      hint: "Restore it with the release that wrote it, or a newer one.",
     });
   }
   throw new BlixardError("BACKUP_DAMAGED", `the settings in backup ${id} cannot be read`, {

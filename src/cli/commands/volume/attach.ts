@@ -33,7 +33,7 @@ export const volumeAttach = defineCommand({
 
 export const volumeDetach = defineCommand({
   description:
-    "A container image unmounts it, and keeps it for as long as a program uses it. In other guests, unmount it first. The volume keeps its data.",
+    "A container image unmounts it as soon as no program uses it. In other guests, unmount it first. The volume keeps its data.",
   arguments: { volume: { description: "Name or ID of the volume.", complete: { kind: "volume" } } },
   options: operationOptions,
   examples: [{ command: "blixard volume detach uploads --wait", explanation: "Take a volume from its VM" }],
