@@ -8,11 +8,12 @@ import type { GuestChannel } from "#runtime/guest-channel.ts";
 import type { GuestInlet } from "#telemetry/guest-port.ts";
 
 /** Each line of its input is a cursor. `--cursor-file` would be written only if journalctl ended by itself. */
-const SCRIPT = `file=/run/blixard-journal-cursor
+const SCRIPT = `exec 2>/dev/null
+file=/run/blixard-journal-cursor
 command -v journalctl >/dev/null || exit 127
-cursor=$(cat $file 2>/dev/null)
+cursor=$(cat $file)
 exec 3<&0
-while read -r next; do echo "$next" >$file; done <&3 >/dev/null 2>&1 &
+while read -r next; do echo "$next" >$file; done <&3 >/dev/null &
 exec journalctl --output=export --follow --boot --no-tail \${cursor:+"--after-cursor=$cursor"}`;
 const NOT_FOUND = 127;
 const CURSOR = /^[\w=;]{1,300}$/;
@@ -29,7 +30,7 @@ export async function followJournal(
     try {
       using process = await guest.run({ argv: ["sh", "-c", SCRIPT], user: "0", directory: "/" }, signal);
       const exit = process.exit.catch(() => undefined);
-      process.stderr.resume();
+      // Nobody reads stderr. Otherwise, the guest could send there without any limit.
       const confirm = (cursor: string): void => {
         failures = 0;
         if (CURSOR.test(cursor) && !process.stdin.writableNeedDrain) process.stdin.write(`${cursor}\n`);

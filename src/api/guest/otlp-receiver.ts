@@ -10,6 +10,7 @@ import type { Duplex } from "node:stream";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { Code } from "@connectrpc/connect";
 import type { Clock } from "#base/clock.ts";
+import { LimitedBuffer } from "#base/limited-buffer.ts";
 import { createTokenBucket } from "#base/token-bucket.ts";
 import {
   type GuestAnswer,
@@ -62,6 +63,8 @@ const refusals: Readonly<Record<GuestRefusal, { readonly status: number; readonl
 /** An export has 10 s with all its retries. */
 const RETRY_AFTER_SECONDS = 1;
 const GRPC_PREFIX_BYTES = 5;
+/** With room for the headers of gRPC and gzip. */
+const MAXIMUM_BODY_BYTES = MAXIMUM_GUEST_REQUEST_BYTES + 1024;
 /** Of all requests that are being read or wait for their turn. */
 const MAXIMUM_HELD_BYTES = 3 * MAXIMUM_GUEST_REQUEST_BYTES;
 const MAXIMUM_OPEN_REQUESTS = 128;
@@ -112,20 +115,18 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceive
 
   /** Also reads what it refuses: many clients look for the response only after they have sent everything. */
   async function readBody(request: HttpRequest, held: { bytes: number }): Promise<Buffer | GuestAnswer> {
-    const chunks: Buffer[] = [];
+    const body = new LimitedBuffer(MAXIMUM_BODY_BYTES);
     let refusal =
       openRequests > MAXIMUM_OPEN_REQUESTS ? refuse("rate_limited", "too many requests are open") : undefined;
     for await (const chunk of request as AsyncIterable<Buffer>) {
       if (refusal !== undefined) continue;
-      // A small chunk would keep the large buffer alive that it is part of.
-      chunks.push(Buffer.from(chunk));
-      const bytes = Math.max(chunk.length, 256);
-      held.bytes += bytes;
-      heldBytes += bytes;
-      if (held.bytes > MAXIMUM_GUEST_REQUEST_BYTES + 1024) refusal = refuse("too_large", "the request has over 4 MiB");
+      body.add(chunk);
+      held.bytes += chunk.length;
+      heldBytes += chunk.length;
+      if (body.isTruncated) refusal = refuse("too_large", "the request has over 4 MiB");
       else if (heldBytes > MAXIMUM_HELD_BYTES) refusal = refuse("rate_limited", "too many requests are open");
     }
-    return refusal ?? Buffer.concat(chunks);
+    return refusal ?? body.bytes;
   }
 
   async function answer(
@@ -167,7 +168,7 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceive
 }
 
 function formatOf({ headers, httpVersionMajor }: HttpRequest): Format | undefined {
-  const type = (headers["content-type"] ?? "").replace(/\s*;.*/, "").toLowerCase();
+  const type = (headers["content-type"] ?? "").replace(/;.*/, "").trim().toLowerCase();
   if (/^application\/grpc(\+proto)?$/.test(type)) return httpVersionMajor === 2 ? "grpc" : undefined;
   if (type === contentTypes.json) return "json";
   return /^application\/(x-)?protobuf$/.test(type) ? "protobuf" : undefined;

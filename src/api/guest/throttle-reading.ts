@@ -11,6 +11,8 @@ const LEAST_CHUNK_BYTES = 1_024;
 export function throttleReading(connection: Duplex, bytes: TokenBucket, clock: Clock): Duplex {
   const closed = new AbortController();
   const throttled = new Duplex({
+    // One piece at a time. Thousands of tiny ones would need far more memory than their bytes.
+    readableHighWaterMark: 1,
     read: () => void resume(),
     write: (chunk: Buffer, _encoding, done) => void connection.write(chunk, done),
     final: (done) => void connection.end(done),

@@ -17,6 +17,8 @@ export interface StreamCarrier {
 }
 
 const NOTHING = Buffer.alloc(0);
+/** Smaller pieces are joined while they wait. A window of single bytes would need a hundred times its size. */
+const LEAST_PIECE_BYTES = 4096;
 
 /** The streams emit no errors. After a failure, the outputs end early, the input is dropped, and `result` rejects. */
 export class AgentStream {
@@ -146,6 +148,8 @@ class OutputLane extends Readable {
   readonly #grant: (bytes: number) => void;
   /** Bytes that have arrived since the last credit. */
   #owedBytes = 0;
+  /** Bytes behind those in the stream's buffer. Empty while that is empty. */
+  #tail = NOTHING;
   #isFinished = false;
 
   constructor(grant: (bytes: number) => void) {
@@ -158,15 +162,25 @@ class OutputLane extends Readable {
   receive(data: Buffer): boolean {
     this.#owedBytes += data.length;
     if (this.#isFinished || this.#owedBytes > WINDOW_BYTES) return false;
-    // A copy, because one byte would keep the whole buffer that it came in.
     if (this.destroyed) this.#grantOwed();
-    else this.push(Buffer.from(data));
+    else {
+      // A copy, because one byte would keep the whole buffer that it came in.
+      this.#tail = Buffer.concat([this.#tail, data]);
+      if (this.readableLength === 0 || this.#tail.length >= LEAST_PIECE_BYTES) this.#pushTail();
+    }
     return true;
   }
 
   finish(): void {
+    this.#pushTail();
     if (!this.#isFinished) this.push(null);
     this.#isFinished = true;
+  }
+
+  override read(size?: number): unknown {
+    // With 0, the stream only asks itself for more.
+    if (size !== 0) this.#pushTail();
+    return super.read(size);
   }
 
   override _read(): void {
@@ -177,6 +191,12 @@ class OutputLane extends Readable {
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#grantOwed();
     done(error);
+  }
+
+  #pushTail(): void {
+    const tail = this.#tail;
+    this.#tail = NOTHING;
+    if (tail.length > 0) this.push(tail);
   }
 
   #grantOwed(): void {

@@ -35,7 +35,7 @@ export async function runCommand(open: OpenStream, command: GuestCommand, signal
       const size = limitSize(wanted);
       if (terminal !== undefined) stream.control("resize", size.rows * 2 ** 16 + size.columns);
     },
-    [Symbol.dispose]: () => stream.close(interrupted("the command was given up")),
+    [Symbol.dispose]: () => stream.close(interrupted("the command was cancelled")),
   };
 }
 

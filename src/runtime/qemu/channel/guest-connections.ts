@@ -40,6 +40,8 @@ export async function acceptConnections(
 function toDuplex(stream: AgentStream): Duplex {
   const { input, output } = stream;
   const connection = new Duplex({
+    // Data waits in the stream's lane, which joins small pieces.
+    readableHighWaterMark: 1,
     read: () => void output.resume(),
     write: (data: Buffer, _, done) => void input.write(data, done),
     final: (done) => void input.end(done),

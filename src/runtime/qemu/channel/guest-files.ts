@@ -28,7 +28,7 @@ export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
       yield* stream.output as AsyncIterable<Buffer>;
       await finish(stream);
     } finally {
-      stream.close(interrupted("the file was given up"));
+      stream.close(interrupted("the transfer was cancelled"));
     }
   }
 

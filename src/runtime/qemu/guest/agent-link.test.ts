@@ -100,6 +100,19 @@ describe("a hostile agent", () => {
     }
   });
 
+  it("cannot make the node keep an object for each byte that nobody has read", async () => {
+    const { agent, run } = start();
+    const { command, stream } = await run();
+    const sent = Buffer.from(Array.from({ length: 10_000 }, (_, index) => index % 251));
+    for (const byte of sent) agent.send("data", stream, Buffer.of(byte), 1);
+    await settle();
+    const pieces: Buffer[] = [];
+    command.stdout.on("data", (piece: Buffer) => pieces.push(piece));
+    await settle();
+    assert.deepEqual(Buffer.concat(pieces), sent);
+    assert.ok(pieces.length < 10, `${pieces.length} pieces`);
+  });
+
   it("is read at 2 MiB a second when it floods the port", async () => {
     const { agent, clock, reports } = start();
     await settle();
