@@ -1,6 +1,7 @@
 /** Runs a user's command in a guest, as part of the caller's trace. */
 import { posix } from "node:path";
 import { vmExec } from "#gen/telemetry/spans.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { exitCodeOf } from "#model/vm/guest-command.ts";
 import type { GuestChannel, GuestCommand, GuestProcess, GuestProcessExit } from "#runtime/guest-channel.ts";
@@ -32,7 +33,11 @@ export async function runGuestCommand(
     onEnd();
   };
   const fail = (error: unknown): void => {
-    span.setError(signal.aborted ? signal.reason : error);
+    const reason: unknown = signal.aborted ? signal.reason : error;
+    // Closing a terminal is a normal end.
+    const isCancelled = reason instanceof BlixardError && reason.code === "CANCELLED";
+    if (isCancelled) span.setAttributes({ "blixard.error.code": reason.code });
+    else span.setError(reason);
     span.end();
     onEnd();
   };

@@ -7,7 +7,7 @@ import type { Guests } from "#agent/machines.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { MAXIMUM_TIMER_MS, NOT_NEEDED, unlessAborted } from "#base/waiting.ts";
+import { MAXIMUM_TIMER_MS, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import {
   CommandSchema,
@@ -25,6 +25,8 @@ import {
   parseTerminalSize,
 } from "#model/vm/guest-command.ts";
 import type { GuestCommand, GuestProcess } from "#runtime/guest-channel.ts";
+import { CALL_ENDED } from "../../call/call.ts";
+import { statusNameOf, toConnectError } from "../../call/errors.ts";
 import { limitData, outOfOrder, readStart } from "./guest-requests.ts";
 
 /** Hosts and guests run Linux, so their numbers are the same. */
@@ -38,7 +40,12 @@ export async function* execCommand(
   const { start, rest } = await readStart(requests);
   const [command, timeoutMs] = [parseCommand(start), parseTimeout(start)];
   const ended = new AbortController();
-  const until = AbortSignal.any([signal, ended.signal]);
+  const { signal: until } = ended;
+  // A caller that leaves causes several kinds of errors. They become one, which the command's span can recognize.
+  const end = (reason: unknown): void =>
+    ended.abort(statusNameOf(toConnectError(reason)) === "CANCELLED" ? CALL_ENDED : reason);
+  signal.throwIfAborted();
+  signal.addEventListener("abort", () => end(signal.reason), { signal: until });
   if (timeoutMs !== undefined) {
     clock.delay(timeoutMs, until).then(
       () => ended.abort(tookTooLong(timeoutMs)),
@@ -47,14 +54,14 @@ export async function* execCommand(
   }
   try {
     using process = await guests.runCommand(start.vm, command, until);
-    forwardInput(rest, process, until).catch((error: unknown) => ended.abort(error));
+    forwardInput(rest, process, until).catch(end);
     yield create(ExecResponseSchema, { event: { case: "started", value: {} } });
     yield* readOutput(process, clock, until);
     const exit = await unlessAborted(process.exit, until);
     const value = { code: exitCodeOf(exit), signal: exit.kind === "killed" ? nameOfSignal(exit.signal) : "" };
     yield create(ExecResponseSchema, { event: { case: "exit", value } });
   } finally {
-    ended.abort(NOT_NEEDED);
+    ended.abort(CALL_ENDED);
   }
 }
 

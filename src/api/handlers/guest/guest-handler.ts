@@ -77,7 +77,7 @@ export function createGuestHandler(options: GuestHandlerOptions): ServiceImpl<ty
     const { first, start, rest } = await readStart(requests);
     const { vmId, calls, context } = locate(start.vm, first.project, signal);
     const message = { case: "start", value: { ...start, vm: vmId } } as const;
-    yield* withOwnErrors(calls.exec(prepend({ ...first, message }, rest), context));
+    yield* withOwnErrors(calls.exec(prepend({ ...first, message }, rest), context), signal);
   }
 
   return {
@@ -85,7 +85,7 @@ export function createGuestHandler(options: GuestHandlerOptions): ServiceImpl<ty
     runCommand: (request, context) => collectOutput(exec(requestsOf(request), context)),
     async *readFiles(request, { signal }) {
       const { vmId, calls, context } = locate(request.vm, request.project, signal);
-      yield* withOwnErrors(calls.readFiles({ ...request, vm: vmId }, context));
+      yield* withOwnErrors(calls.readFiles({ ...request, vm: vmId }, context), signal);
     },
     async writeFiles(requests, { signal }) {
       const { first, start, rest } = await readStart(requests);
@@ -125,10 +125,12 @@ async function* prepend<T>(first: T, rest: AsyncIterable<T>): AsyncGenerator<T> 
   yield* rest;
 }
 
-async function* withOwnErrors<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
+async function* withOwnErrors<T>(messages: AsyncIterable<T>, signal: AbortSignal): AsyncGenerator<T> {
   try {
     yield* messages;
   } catch (error) {
+    // Otherwise, a caller that has left would look like a node that does not answer.
+    signal.throwIfAborted();
     throw fromRpcError(error);
   }
 }
