@@ -108,6 +108,13 @@ describe("usage metrics of VMs", () => {
     assert.ok((bench.telemetry.value(vmUptime, series("a")) ?? 0) >= 1000);
   });
 
+  test("have the bytes that the host has counted on a tap, whatever the guest says", async () => {
+    const bench = createBench([vm("a", async () => ({ ...usage(5), network: { receivedBytes: 70, sentBytes: 80 } }))]);
+    await bench.collect();
+    assert.equal(bench.telemetry.value(vmNetworkIo, { ...series("a"), "network.io.direction": "receive" }), 70);
+    assert.equal(bench.telemetry.value(vmNetworkIo, { ...series("a"), "network.io.direction": "transmit" }), 80);
+  });
+
   test("show an increasing age for a VM that hangs, and none for the others", async () => {
     let hangs = false;
     const bench = createBench([

@@ -147,14 +147,17 @@ export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<ty
   }
 
   /** One point for each step. Of two points for the same step, the later one in the list counts. */
-  function historyOf(request: HistoryRequest, points: readonly UsageMessage[]) {
+  function historyOf(request: HistoryRequest, points: readonly UsageMessage[], createTimeMs = 0) {
     const historyMs = parseHistoryMs(request);
     if (historyMs === 0) return {};
     const byTime = new Map(points.map((point) => [timeFromMessage(point.time), point]));
-    const all = usageStepTimes(historyMs, clock.now()).map(
-      (timeMs) => byTime.get(timeMs) ?? pointToMessage({ timeMs }),
-    );
-    return { history: { step: durationToMessage(usageResolutionFor(historyMs).stepMs), points: all } };
+    const { stepMs } = usageResolutionFor(historyMs);
+    const all = usageStepTimes(historyMs, clock.now()).map((timeMs) => {
+      const point = byTime.get(timeMs) ?? pointToMessage({ timeMs });
+      const isFirstOfVm = timeMs < createTimeMs && createTimeMs < timeMs + stepMs;
+      return isFirstOfVm ? { ...point, time: timeToMessage(createTimeMs) } : point;
+    });
+    return { history: { step: durationToMessage(stepMs), points: all } };
   }
 
   return {
@@ -169,7 +172,7 @@ export function createUsageHandler(options: UsageHandlerOptions): ServiceImpl<ty
       });
       const { current, fileSystems = [] } = answers.get(placement?.nodeId) ?? {};
       const points = nodeIds.toReversed().flatMap((nodeId) => answers.get(nodeId)?.history?.points ?? []);
-      return { ...(current && { current }), fileSystems, ...historyOf(request, points) };
+      return { ...(current && { current }), fileSystems, ...historyOf(request, points, intent.createTimeMs) };
     },
     async listVmUsage(request, { signal, values }) {
       const ranking = createRanking<VmUsageMessage>(request, ({ name }) => name);

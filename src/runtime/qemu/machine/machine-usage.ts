@@ -55,13 +55,15 @@ async function readWaitSeconds({ pid, execute }: MeasuredMachine): Promise<numbe
   return Number.isNaN(nanos) ? undefined : nanos / 1e9;
 }
 
-/** What the tap sends, the guest receives. */
 async function readNetwork({ vmId, pid, note }: MeasuredMachine): Promise<MachineUsage["network"]> {
   if (note.tapName === undefined && !note.isInPrivateNetwork) return undefined;
   // The hypervisor runs in the namespace of its tap.
-  const interfaces = await readText(`/proc/${pid}/net/dev`);
-  const [, sent, received] =
-    new RegExp(String.raw`\b${tapNameOf(vmId)}: *(\d+)(?: +\d+){7} +(\d+)`).exec(interfaces) ?? [];
+  return parseTapBytes(await readText(`/proc/${pid}/net/dev`), tapNameOf(vmId));
+}
+
+/** What the tap sends, the guest receives. @param interfaces the text of /proc/net/dev */
+export function parseTapBytes(interfaces: string, tapName: string): MachineUsage["network"] {
+  const [, sent, received] = new RegExp(String.raw`\b${tapName}: *(\d+)(?: +\d+){7} +(\d+)`).exec(interfaces) ?? [];
   return sent === undefined ? undefined : { receivedBytes: Number(received), sentBytes: Number(sent) };
 }
 

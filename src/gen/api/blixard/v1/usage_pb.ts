@@ -23,7 +23,7 @@ export const file_blixard_v1_usage: GenFile = /*@__PURE__*/
  */
 export type Usage = Message<"blixard.v1.Usage"> & {
   /**
-   * When it was measured. In a history: when the step begins.
+   * When it was measured. In a history: when the step begins, or when the VM was created if that is within the step.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
