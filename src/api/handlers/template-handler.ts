@@ -29,7 +29,7 @@ export interface TemplateHandlerOptions {
 }
 
 const REPEATED_IDS =
-  "A program in the guest has already sent telemetry. In all VMs from this template, it will use the same trace and span IDs. Save the guest before the program starts, or restart it in each VM.";
+  "A program in the guest has already sent telemetry. In all VMs from this template, it will use the same trace and span IDs. Save the guest before the program starts, or restart it in each VM with --renew-command.";
 
 export function createTemplateHandler(options: TemplateHandlerOptions): ServiceImpl<typeof TemplateService> {
   const { machines, images, manifests, cache, clock } = options;
