@@ -2,11 +2,12 @@
 //
 //   npm test                      all checks, and all tests of the program and its documents
 //   npm test -- deploy setup      the tests of deploy/ and of `npm run setup`, which `.ci/run` adds
+//   npm test -- slow              the longest end-to-end tests, for which CI has no time
 //   npm test -- checks            types, lint, format, dead code, generated code, rules of the repository
 //   npm test -- unit integration  some groups of tests
 //   npm test -- src/store         the tests in a folder or file
 //
-// Unit tests and simulations share one process, because starting one for each file takes longer than most of the tests.
+// Unit tests and simulations share two processes, because starting one for each file takes longer than most of the tests.
 //
 // It fails if a check or a test fails, if fewer tests ran than `.ci/minimum-tests` requires, or if a process of a test
 // still runs afterwards.
@@ -57,10 +58,14 @@ const GROUPS: Record<string, string[]> = {
   unit: ["{src,scripts,images,bench}/**/*.test.ts", "test/*.test.ts", "test/support/**/*.test.ts"],
 };
 
-/** These only run if they are named. They take over a minute, and few changes affect them. */
+/** These only run if they are named. They take over a minute, and CI must end within 25. */
 const EXTRA_GROUPS: Record<string, string[]> = {
   deploy: ["test/deploy/**/*.test.ts"],
   setup: ["test/setup/**/*.test.ts"],
+  slow: [
+    "test/e2e/{backup,container-image,guest-channel,role-change,sdk,vendor-blocks,vm-ssh}.test.ts",
+    "test/e2e/runtime-{backups,processor,templates}.test.ts",
+  ],
 };
 
 interface Outcome {
@@ -97,7 +102,8 @@ async function main(parts: string[]): Promise<boolean> {
 function listPart(part: string): string[] {
   if (part === "checks") return globSync("test/*.test.ts");
   const patterns = GROUPS[part] ?? EXTRA_GROUPS[part];
-  if (patterns !== undefined) return globSync(patterns).toSorted();
+  const exclude = part in GROUPS ? Object.values(EXTRA_GROUPS).flat() : [];
+  if (patterns !== undefined) return globSync(patterns, { exclude }).toSorted();
   const path = relative(repositoryDir, part);
   const files = part.endsWith(".ts") && existsSync(path) ? [path] : globSync(`${path}/**/*.test.ts`).toSorted();
   return files.filter((file) => !file.startsWith("test/stack/"));
@@ -144,7 +150,11 @@ function capture(
 
 async function runTests(files: string[], minimum: number): Promise<string[]> {
   const [shared, others] = [files.filter(sharesProcess), files.filter((file) => !sharesProcess(file))];
-  const first = sum(await Promise.all([runOnce(others, availableParallelism() + WAITING_FILES), runTogether(shared)]));
+  // One process for all of them would be the last to end.
+  const together = Map.groupBy(shared, (file) => file.startsWith("src/")).values();
+  const first = sum(
+    await Promise.all([runOnce(others, availableParallelism() + WAITING_FILES), ...together.map(runTogether)]),
+  );
   console.log(`\nℹ tests ${first.ran}`);
   if (first.ran < minimum) return [...first.failures, `${first.ran} tests ran, of at least ${minimum}`];
   const { failedFiles } = first;

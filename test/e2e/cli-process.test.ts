@@ -247,7 +247,7 @@ test("bash completes nouns, verbs, options, values and names of VMs", async () =
       _blixard
       echo "\${COMPREPLY[*]}"
     }
-    try "blixard v"
+    try "blixard vm"
     try "blixard vm re"
     try "blixard vm create --mem"
     try "blixard vm get w"

@@ -171,7 +171,7 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
     why: "only when a watch breaks before the node notices that its member ended; test/integration/etcd-broken-connections.test.ts",
     varies: true,
   },
-  "attribute process.exit.code": { why: "a member that is killed has none" },
+  "attribute blixard.volume.name": { why: "needs a volume; test/simulation/volumes.test.ts" },
 };
 
 const SCOPE_LABELS = ["otel_scope_name", "otel_scope_version", "otel_scope_schema_url"];

@@ -6,7 +6,8 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cp, mkdtempDisposable } from "node:fs/promises";
+import { randomBytes } from "node:crypto";
+import { cp, mkdtempDisposable, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
@@ -169,7 +170,7 @@ test("PostgreSQL keeps every committed transaction through moves, failovers, sna
     await checkAll("with a new image");
 
     await database.protectedVm();
-    await blixard("backup key create", key);
+    await writeFile(key, randomBytes(32).toString("base64"));
     await blixard(createTarget);
     backedUp = [...database.committed];
     await database.underLoad(() => blixard("backup create db --target offsite --wait"));

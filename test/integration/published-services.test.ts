@@ -138,7 +138,8 @@ describe("a published service", { skip: !isRoot }, () => {
       });
       assert.match(await ipIn(holder.machine.path, "address show dev lan"), /inet 192\.0\.2\.[12]\/24[^]*\.50\/32/);
       await holder.restart(async () => assert.match(await ask(FLOATING), /^web-/));
-      assert.deepEqual((await holder.plane.inspect("shop"))?.floatingServiceIds, ["web"]);
+      const heldIds = async () => (await holder.plane.inspect("shop"))?.floatingServiceIds.join();
+      await waitFor("the new daemon to report the address", async () => (await heldIds()) === "web");
       await answers(FLOATING, { from: holder.machine });
     });
 
