@@ -16,7 +16,7 @@ const complete = (...words: string[]): Promise<readonly string[]> =>
   completeWords(words, async (kind) => (typeof kind === "string" ? names[kind] : [`a-${kind.kind}`]));
 
 test("nouns, verbs and options are completed", async () => {
-  assert.deepEqual(await complete("v"), ["vm"]);
+  assert.deepEqual(await complete("v"), ["vm", "volume"]);
   assert.ok((await complete("")).includes("completion"));
   assert.deepEqual(await complete("vm", "re"), ["restart", "resume"]);
   assert.deepEqual(await complete("vm", "create", "--mem"), ["--memory"]);

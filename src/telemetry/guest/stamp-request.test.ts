@@ -21,13 +21,15 @@ import { decodeSpan, readSpanHeads } from "./read-spans.ts";
 import { createSeriesLimit } from "./series-limit.ts";
 import { type Stamp, stampRequest, TooLargeError } from "./stamp-request.ts";
 
-const NOW_MS = Date.now();
 const IDENTITY = { "blixard.vm.id": "vm-1", "host.id": "vm-1" };
 const stamp: Stamp = {
   attributes: IDENTITY,
   instance: "vm-1/boot",
   serviceName: (claimed) => claimed || "web",
-  nowMs: NOW_MS,
+  // Minutes can pass between loading this file and running its tests.
+  get nowMs() {
+    return Date.now();
+  },
   causes: [],
   admitSeries: () => true,
 };
@@ -123,7 +125,7 @@ describe("the stamp", () => {
 
 describe("what would make a backend refuse the data of others is dropped:", () => {
   test("points from the future and from long ago", () => {
-    const at = (minutes: number) => ({ timeMs: NOW_MS + minutes * 60_000, attributes: { at: `${minutes}` } });
+    const at = (minutes: number) => ({ timeMs: Date.now() + minutes * 60_000, attributes: { at: `${minutes}` } });
     const { points, dropped } = pointsOf(metricsRequest("shop.orders", [-65, -30, 0, 9, 11].map(at)));
     assert.deepEqual(
       [points.map(({ attributes }) => attributes["at"]), dropped],
@@ -199,7 +201,7 @@ describe("compared with the real decoder", () => {
       const fields = value as Record<string, unknown>;
       for (const name of Object.keys(fields)) {
         if (/^(traceId|spanId|parentSpanId)$/.test(name)) fields[name] = random.bytes(name === "traceId" ? 16 : 8);
-        else if (name.endsWith("UnixNano")) fields[name] = BigInt(NOW_MS) * 1_000_000n;
+        else if (name.endsWith("UnixNano")) fields[name] = BigInt(Date.now()) * 1_000_000n;
         else if (name === "key" || name === "name") fields[name] = `k${String(fields[name])}`;
         else repair(fields[name]);
       }

@@ -31,7 +31,9 @@ describe("runtime metrics", () => {
       .map(({ name }) => name)
       .filter((name) => /^(nodejs|v8js|process|system)\./.test(name))
       // A machine of which nothing is on a disk of its own, such as some containers, has none to show.
-      .filter((name) => !/^(system\.disk|system\.filesystem|process\.disk)/.test(name));
+      .filter((name) => !/^(system\.disk|system\.filesystem|process\.disk)/.test(name))
+      // Only guests report it.
+      .filter((name) => name !== "system.memory.linux.available");
     await waitFor("all of them", () => expected.every((name) => namesOf(engine).has(name)));
     assert.deepEqual(errors, []);
     assert.equal(total(engine, "system.memory.limit"), totalmem());
