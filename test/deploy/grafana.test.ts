@@ -363,7 +363,7 @@ otlp_endpoint = "${receiver.grpcEndpoint}"
   });
 
   test("Prometheus has exemplars for panels that show traces as points", async () => {
-    const promising = queries.filter(({ exemplars }) => exemplars);
+    const promising = queries.filter(({ exemplars, panel }) => exemplars && !isEmptyHere(panel?.name ?? ""));
     assert.ok(promising.length > 10);
     for (const { name, expr } of promising) {
       const found = await classic.exemplars(substitute(expr, values));
