@@ -1,4 +1,4 @@
-/** What users are told about targets and restores before any job runs, with real folders and real logins. */
+/** Messages about targets and restores before any job runs, with real folders and real logins. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readdir, readFile, stat, writeFile } from "node:fs/promises";
