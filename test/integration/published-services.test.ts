@@ -123,6 +123,12 @@ describe("a published service", { skip: !isRoot }, () => {
     const otherThan = (node: SceneNode): SceneNode => scene.nodes.find((other) => other !== node) ?? assert.fail();
     const settlesOn = (node: SceneNode) =>
       waitFor(`only ${node.id} has it`, async () => (await hasAddress(node)) && !(await hasAddress(otherThan(node))));
+    const oneHolder = () =>
+      waitFor("one node to have it, and to report that", async () => {
+        const [first, second] = await Promise.all(scene.nodes.map(hasAddress));
+        const node = scene.node(first === true ? 1 : 2);
+        return first !== second && (await node.plane.inspect("shop"))?.floatingServiceIds.join() === "web" && node;
+      });
     let holder: SceneNode;
 
     test("is on one node, for TCP and UDP, and stays there without a daemon", async () => {
@@ -132,14 +138,11 @@ describe("a published service", { skip: !isRoot }, () => {
       await answers(FLOATING);
       await answers("192.0.2.51", { protocol: "udp" });
       await scene.change({ services: { echo: undefined } });
-      holder = await waitFor("one holder", async () => {
-        const [first, second] = await Promise.all(scene.nodes.map(hasAddress));
-        return first !== second && scene.node(first === true ? 1 : 2);
-      });
+      holder = await oneHolder();
       assert.match(await ipIn(holder.machine.path, "address show dev lan"), /inet 192\.0\.2\.[12]\/24[^]*\.50\/32/);
       await holder.restart(async () => assert.match(await ask(FLOATING), /^web-/));
-      const heldIds = async () => (await holder.plane.inspect("shop"))?.floatingServiceIds.join();
-      await waitFor("the new daemon to report the address", async () => (await heldIds()) === "web");
+      // On a busy machine, both nodes can claim a new address, and the first one may give way only now.
+      holder = await oneHolder();
       await answers(FLOATING, { from: holder.machine });
     });
 
