@@ -49,7 +49,7 @@ describe("apply", () => {
     assert.equal((await scene.diff(text)).exitCode, 0);
   });
 
-  test("a user who forgets the file's project is told where its objects are", async (t) => {
+  test("commands without the file's project say that other projects have objects", async (t) => {
     const scene = await createApplyScene(t);
     await scene.succeed("project", "create", "shop");
     await addImages(scene.api, "shop");
