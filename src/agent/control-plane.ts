@@ -11,7 +11,8 @@ import type { PortRoute } from "#model/vm/port-route.ts";
 import type { ConnectChannel, GuestState } from "#runtime/runtime.ts";
 import type { LogDestination, LogPart, LogPiece } from "#model/vm/vm-log.ts";
 import type { MigrationEnd } from "#model/vm/vm-migration.ts";
-import type { VmAssignment, VmMigration, VmStatus } from "#model/vm/vm.ts";
+import type { VmMigration } from "#model/vm/vm-placement.ts";
+import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import type { ObjectUpdate } from "#kinds/delivered-object.ts";
 import type { VolumeChange, VolumeVersion } from "#model/vm/vm-volumes.ts";
 

@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Moment } from "#base/clock.ts";
-import type { VmAssignment, VmMigration, VmPlacement } from "#model/vm/vm.ts";
+import type { VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
 import { changeDiskCopy, completeDiskCopy, diskCopyOfSender } from "#model/vm/disk-copy.ts";
 import { endAssignments, endMigration, isReceiver, type MigrationEnd } from "#model/vm/vm-migration.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";

@@ -1,7 +1,8 @@
 /** The table of commands together with those of all kinds. It loads the kinds, so other commands start without it. */
 import { allKinds } from "#kinds/all-kinds.ts";
 import { type Kind, nounOf } from "#kinds/kind.ts";
-import { commandTable, kindVerbs, type NounEntry, type VerbEntry } from "./command-table.ts";
+import { commandTable, kindVerbs } from "./command-table.ts";
+import type { NounEntry, VerbEntry } from "./command.ts";
 import type { objectCommands } from "./commands/object-commands.ts";
 
 export const allNouns: Readonly<Record<string, NounEntry>> = listNouns();

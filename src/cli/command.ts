@@ -168,3 +168,17 @@ export function anyText(text: string): string {
 export function optionName(property: string): string {
   return property.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
+
+/** A line of `command-table.ts`. */
+export interface VerbEntry {
+  readonly summary: string;
+  readonly load: () => Promise<Command>;
+}
+
+export interface NounEntry {
+  readonly summary: string;
+  /** Kinds add verbs to it. */
+  readonly hasKinds?: true;
+  /** Key is one word or two: `token create`. */
+  readonly verbs: Readonly<Record<string, VerbEntry>>;
+}

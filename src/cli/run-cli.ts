@@ -7,7 +7,8 @@
  * Called by main.ts and by tests. It must load quickly, so each command imports what it needs.
  */
 import { BlixardError } from "#base/errors.ts";
-import { commandTable, type NounEntry, plainCommands, type VerbEntry } from "./command-table.ts";
+import { commandTable, plainCommands } from "./command-table.ts";
+import type { NounEntry, VerbEntry } from "./command.ts";
 import { exitCodes } from "./failure.ts";
 import type { CliIo } from "./io.ts";
 import { moveLeadingOptions } from "./leading-options.ts";

@@ -1,6 +1,6 @@
 /** Suggests a command for words that do not exist: mistyped ones, and those of similar tools. */
 import { suggest } from "#config/suggest.ts";
-import type { NounEntry } from "./command-table.ts";
+import type { NounEntry } from "./command.ts";
 
 /** What docker, kubectl, virsh, incus, multipass and others call these verbs. */
 const OTHER_WORDS: Readonly<Record<string, readonly string[]>> = {

@@ -3,7 +3,8 @@ import { create } from "@bufbuild/protobuf";
 import { type VolumeFile, VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { currentDiskCopy, mayStartElsewhere } from "#model/vm/disk-copy.ts";
-import type { Vm, VmIntent, VmPlacement } from "#model/vm/vm.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import { MAXIMUM_DISKS, type VmDisk, splitVolume } from "#model/vm/vm-disk.ts";
 import { isBeingDeleted, isStopped, isSuspended } from "#model/vm/vm-intent.ts";
 import {

@@ -15,16 +15,9 @@ import type { TraceContext } from "#base/trace-context.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { SnapshotChange, VmSnapshot } from "#model/vm/vm-snapshot.ts";
-import type {
-  Accelerator,
-  DiskDifference,
-  KeptVm,
-  ReadinessSource,
-  RuntimeDriver,
-  SetAsideDisks,
-  VmExit,
-  VmSpec,
-} from "#model/vm/vm.ts";
+import type { DiskDifference } from "#model/vm/vm-placement.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import type { Accelerator, KeptVm, ReadinessSource, RuntimeDriver, SetAsideDisks, VmSpec } from "#model/vm/vm.ts";
 import type { DiskBackups } from "./disk-backups.ts";
 import type { GuestChannel } from "./guest-channel.ts";
 import type { LogFiles } from "./log-files.ts";

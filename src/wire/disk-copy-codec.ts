@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { DiskDifferenceSchema, type DiskScrub, DiskScrubSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type DiskCopyRecord, DiskCopyRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { DiskDifference, VmDiskCopy } from "#model/vm/vm.ts";
+import type { DiskDifference, VmDiskCopy } from "#model/vm/vm-placement.ts";
 import { optionalTimeToMessage, timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 

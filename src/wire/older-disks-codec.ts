@@ -2,7 +2,8 @@
 import { create } from "@bufbuild/protobuf";
 import { type VmOlderDisks, VmOlderDisksSchema } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type SetAsideDisksRecord, SetAsideDisksRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { OlderDisks, SetAsideDisks } from "#model/vm/vm.ts";
+import type { OlderDisks } from "#model/vm/vm-placement.ts";
+import type { SetAsideDisks } from "#model/vm/vm.ts";
 import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 

@@ -10,7 +10,8 @@ import {
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type Change, ChangeSchema, type Metadata, MetadataSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { Vm, VmDiskCopy, VmIntent, VmMigration, VmOperation } from "#model/vm/vm.ts";
+import type { VmDiskCopy, VmMigration } from "#model/vm/vm-placement.ts";
+import type { Vm, VmIntent, VmOperation } from "#model/vm/vm.ts";
 import { requestFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted, needsStop } from "#model/vm/vm-intent.ts";
 import { differingFields, findRootChange } from "#model/vm/vm-update.ts";

@@ -1,7 +1,7 @@
 /** Converts the migration of a VM between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type MigrationRecord, MigrationRecordSchema } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { VmMigration } from "#model/vm/vm.ts";
+import type { VmMigration } from "#model/vm/vm-placement.ts";
 import {
   optionalTimeToMessage,
   timeFromMessage,

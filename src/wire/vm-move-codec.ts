@@ -1,7 +1,7 @@
 /** Converts the last move of a VM between model and messages. */
 import { create } from "@bufbuild/protobuf";
 import { type VmMove as VmMoveMessage, VmMoveSchema } from "#gen/api/blixard/v1/vm_pb.ts";
-import { type VmMove, type VmMoveReason, vmMoveReasons } from "#model/vm/vm.ts";
+import { type VmMove, type VmMoveReason, vmMoveReasons } from "#model/vm/vm-placement.ts";
 import { timeFromMessage, timeToMessage, traceContextFromMessage, traceContextToMessage } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 

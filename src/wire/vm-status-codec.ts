@@ -18,18 +18,9 @@ import {
   type VmStatusRecord,
   VmStatusRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import {
-  type Accelerator,
-  type GuestMachine,
-  type KeptVm,
-  type PlacementRefusal,
-  type RuntimeDriver,
-  type VmCheck,
-  type VmExit,
-  vmExitCauses,
-  type VmStatus,
-} from "#model/vm/vm.ts";
-import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import type { PlacementRefusal } from "#model/vm/vm-placement.ts";
+import { type VmExit, vmExitCauses, MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import type { Accelerator, GuestMachine, KeptVm, RuntimeDriver, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { optionalTimeFromMessage, optionalTimeToMessage, timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { readinessCodec, vmStateCodec } from "./enum-codec.ts";

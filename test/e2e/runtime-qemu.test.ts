@@ -11,7 +11,8 @@ import { describe, it, type TestContext } from "node:test";
 import { connectGuardian } from "#guardian/guardian-client.ts";
 import { findTool } from "#process/find-tool.ts";
 import { isAlive, readIdentity } from "#process/identity.ts";
-import { planChannels, planQemuArguments, type QemuPlan } from "#runtime/qemu/plan/qemu-arguments.ts";
+import { planQemuArguments } from "#runtime/qemu/plan/qemu-arguments.ts";
+import { planChannels, type QemuPlan } from "#runtime/qemu/plan/qemu-plan.ts";
 import type { Machine } from "#runtime/runtime.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import {

@@ -4,7 +4,7 @@ import { test, type TestContext } from "node:test";
 import { explainNode } from "#control/explain/explain-node.ts";
 import { explainVm } from "#control/explain/explain-vm.ts";
 import type { Explanation } from "#control/explain/timeline.ts";
-import type { VmExitCause } from "#model/vm/vm.ts";
+import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import { ask, createSimulatedCluster, type SimulatedCluster } from "./support/cluster.ts";
 
 async function startCluster(t: TestContext): Promise<SimulatedCluster> {

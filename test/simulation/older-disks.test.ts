@@ -6,7 +6,7 @@ import { explainVm } from "#control/explain/explain-vm.ts";
 import { judgeSwitchOff } from "#control/moves/judge-switch-off.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import { exitsOf } from "#model/vm/vm-history.ts";
-import type { OlderDisks } from "#model/vm/vm.ts";
+import type { OlderDisks } from "#model/vm/vm-placement.ts";
 import { kindPrefix } from "#store/kv/keys.ts";
 import { createDiskCopyRepository } from "#store/repositories/disk-copy-repository.ts";
 import type { ClusterMember, SimulatedCluster } from "./support/cluster.ts";

@@ -3,7 +3,7 @@
  * what the host did meanwhile. Callers give the host's times; results have the guest's. Pure.
  */
 import type { TraceContext } from "#base/trace-context.ts";
-import type { VmMigration } from "#model/vm/vm.ts";
+import type { VmMigration } from "#model/vm/vm-placement.ts";
 import type { DiskFault } from "#runtime/runtime.ts";
 import type { GuestCause, Interruption } from "#telemetry/guest-port.ts";
 

@@ -1,8 +1,8 @@
 /** How the state of a VM changes when its guest ends, and the restart policy decides what follows. Pure. */
 import type { Moment } from "#base/clock.ts";
 import { cannotBoot, judgeReboot, planRestart } from "#model/vm/restart-policy.ts";
-import { exitMeanings, isCleanExit, isPlannedExit } from "#model/vm/vm-exit.ts";
-import type { VmAssignment, VmExit, VmState } from "#model/vm/vm.ts";
+import { exitMeanings, isCleanExit, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
+import type { VmAssignment, VmState } from "#model/vm/vm.ts";
 import { enterState, type MachineObservation, type VmObservation } from "./vm-observation.ts";
 
 /** Number of characters that a message quotes from the last output of a guest or its hypervisor. */

@@ -1,8 +1,8 @@
 /** How the state of a VM changes with its machine: from its launch to its stop, by steps and by events. Pure. */
 import type { Moment } from "#base/clock.ts";
-import { exitMeanings, isPlannedExit } from "#model/vm/vm-exit.ts";
+import { exitMeanings, isPlannedExit, type VmExit } from "#model/vm/vm-exit.ts";
 import { limitsOf, type VmLimits } from "#model/vm/vm-limits.ts";
-import type { ReadinessSource, VmAssignment, VmExit } from "#model/vm/vm.ts";
+import type { ReadinessSource, VmAssignment } from "#model/vm/vm.ts";
 import type { DiskFault, MachineEvent } from "#runtime/runtime.ts";
 import { acknowledge, enterState, type NewMachine, type VmObservation } from "./vm-observation.ts";
 

@@ -5,7 +5,8 @@ import fc from "fast-check";
 import type { Moment } from "#base/clock.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
-import type { DesiredVmState, VmAssignment, VmExitCause } from "#model/vm/vm.ts";
+import type { VmExitCause } from "#model/vm/vm-exit.ts";
+import type { DesiredVmState, VmAssignment } from "#model/vm/vm.ts";
 import { supersedes, planVmStep, type VmAction, type VmGoal } from "./plan-vm-step.ts";
 import { guestEnded } from "./guest-end.ts";
 import {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
-import type { VmAssignment, VmExit, VmStatus } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { machineLimited } from "./machine-observation.ts";
 import { planVmStep } from "./plan-vm-step.ts";
 import { type FoundOnHost, restoreObservation } from "./restore-observation.ts";

@@ -6,7 +6,8 @@
 import type { Moment } from "#base/clock.ts";
 import { defaultRestartLimits } from "#model/vm/restart-policy.ts";
 import { mayHaveMachine } from "#model/vm/vm-transitions.ts";
-import type { VmAssignment, VmExit, VmState, VmStatus } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { endedAt, guestEnded } from "./guest-end.ts";
 import {

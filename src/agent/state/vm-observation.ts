@@ -13,14 +13,8 @@ import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
 import type { VmLimits } from "#model/vm/vm-limits.ts";
 import { transition } from "#model/vm/vm-transitions.ts";
-import {
-  type ReadinessSource,
-  type SetAsideDisks,
-  SUSPENDED,
-  type VmAssignment,
-  type VmExit,
-  type VmState,
-} from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import { type ReadinessSource, type SetAsideDisks, SUSPENDED, type VmAssignment, type VmState } from "#model/vm/vm.ts";
 
 export interface MachineObservation {
   readonly instanceId: string;

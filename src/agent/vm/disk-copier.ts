@@ -10,7 +10,8 @@ import { vmDiskCopyComplete, vmDiskCopyEnded, vmDiskCopyScrubbed } from "#gen/te
 import { vmCopy } from "#gen/telemetry/spans.ts";
 import { type DiskCopyChange, diskCopyOfSender, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
-import type { VmAssignment, VmDiskCopy } from "#model/vm/vm.ts";
+import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
+import type { VmAssignment } from "#model/vm/vm.ts";
 import { backoffMs, pause, succeeds } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute, Machine } from "#runtime/runtime.ts";

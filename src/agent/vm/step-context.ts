@@ -1,6 +1,6 @@
 /** What each step of a VM's plan works on: the VM, as its supervisor holds it, and the ports of the node. */
 import { BlixardError } from "#base/errors.ts";
-import type { VmExit } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
 import type { DiskCopier } from "./disk-copier.ts";

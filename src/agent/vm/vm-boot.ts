@@ -5,7 +5,8 @@
 import { vmOperationActive, vmOperationDuration } from "#gen/telemetry/metrics.ts";
 import { guestBoot, guestInit, guestKernel, guestReady, vmRecover, vmStart, vmWait } from "#gen/telemetry/spans.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import type { ReadinessSource, VmAssignment, VmExit } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import type { ReadinessSource, VmAssignment } from "#model/vm/vm.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import type { GuestBoot, Machine, MachineEvent, RuntimeCapabilities } from "#runtime/runtime.ts";

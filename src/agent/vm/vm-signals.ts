@@ -4,7 +4,8 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
-import type { VmAssignment, VmExit, VmStatus } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
 import { createGuestSignals, type GuestSignals } from "../guest/guest-signals.ts";

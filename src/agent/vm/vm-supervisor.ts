@@ -11,7 +11,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import type { VmAssignment, VmCheck, VmExit, VmStatus } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import type { VmAssignment, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
 import { haveSameLimits } from "#model/vm/vm-limits.ts";
 import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";

@@ -16,7 +16,8 @@ import {
 import { vmAdopted, vmDiskFault, vmExited, vmRestarted, vmStateChanged } from "#gen/telemetry/events.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { type VmAssignment, type VmExit, type VmState, vmStates, type ReadinessSource } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import { type VmAssignment, type VmState, vmStates, type ReadinessSource } from "#model/vm/vm.ts";
 import { vmAttributes, type VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { DiskFault } from "#runtime/runtime.ts";
 import type { Attributes, CounterCell, GaugeCell, Telemetry } from "#telemetry/port.ts";

@@ -3,13 +3,11 @@
  * typed. Names of VMs, images and nodes come from the node, with a short timeout.
  */
 import type { NameLookup } from "./name-lookup.ts";
-import type { CompletionKind, OptionDefinition } from "../command.ts";
-import { optionName } from "../command.ts";
+import { type CompletionKind, type OptionDefinition, optionName, type NounEntry, type Command } from "../command.ts";
 import { allNouns } from "../all-nouns.ts";
-import { type NounEntry, plainCommands } from "../command-table.ts";
+import { plainCommands } from "../command-table.ts";
 import type { CliIo } from "../io.ts";
 import { moveLeadingOptions } from "../leading-options.ts";
-import type { Command } from "../command.ts";
 
 /** Tells the shell to complete files or directories. */
 export const FILES = ":files";

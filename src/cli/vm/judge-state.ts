@@ -1,7 +1,8 @@
 /** Decides whether a VM has reached the state that was asked for, or has failed to. Pure. */
 import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { SUSPENDED, type VmExitCause } from "#model/vm/vm.ts";
+import type { VmExitCause } from "#model/vm/vm-exit.ts";
+import { SUSPENDED } from "#model/vm/vm.ts";
 import { timestampMs } from "#view/time.ts";
 
 export type Verdict =

@@ -1,7 +1,8 @@
 /** Decides which VMs get a copy of their disks, on which node, and which copies end. Pure. */
 import { currentDiskCopy } from "#model/vm/disk-copy.ts";
 import type { Node } from "#model/cluster/node.ts";
-import type { PlacementRefusal, Vm, VmDiskCopy, VmPlacement } from "#model/vm/vm.ts";
+import type { PlacementRefusal, VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
 import type { PlannedDiskCopy } from "#store/repositories/disk-copy-repository.ts";

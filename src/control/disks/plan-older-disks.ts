@@ -13,7 +13,8 @@ import {
 } from "#model/vm/older-disks.ts";
 import { addCounts, addExits, exitsOf } from "#model/vm/vm-history.ts";
 import { nextEpoch } from "#model/vm/vm-epoch.ts";
-import type { OlderDisks, Vm, VmDiskCopy, VmIntent, VmPlacement, VmMove } from "#model/vm/vm.ts";
+import type { OlderDisks, VmDiskCopy, VmPlacement, VmMove } from "#model/vm/vm-placement.ts";
+import type { Vm, VmIntent } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { Versioned } from "#store/records/record-codec.ts";
 import type { AssignmentWrite } from "#store/repositories/assignment-repository.ts";

@@ -1,6 +1,6 @@
 /** Explains the state of a node, and what happened to the VMs that left it. Pure. */
 import type { Node } from "#model/cluster/node.ts";
-import type { VmMove, VmMoveReason } from "#model/vm/vm.ts";
+import type { VmMove, VmMoveReason } from "#model/vm/vm-placement.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { nodeEntries } from "./node-events.ts";
 import { actorOf, type Explanation, inOrder, SAME_MOMENT_MS, type TimelineEntry } from "./timeline.ts";

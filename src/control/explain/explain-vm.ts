@@ -2,10 +2,11 @@
  * Explains where a VM is and why, from users' requests, the scheduler's decisions, exits of its guest, and events of
  * its nodes. Pure.
  */
-import type { PlacementEvent, Vm, VmExit, VmMove, VmMoveReason, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
+import type { PlacementEvent, VmMove, VmMoveReason } from "#model/vm/vm-placement.ts";
+import { type VmExit, exitMeanings } from "#model/vm/vm-exit.ts";
+import type { Vm, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { planRestart } from "#model/vm/restart-policy.ts";
-import { exitMeanings } from "#model/vm/vm-exit.ts";
 import { creationOf, exitsOf } from "#model/vm/vm-history.ts";
 import { expireTimeOf } from "#model/vm/vm-lifetime.ts";
 import type { StoreView } from "#store/cache/store-view.ts";

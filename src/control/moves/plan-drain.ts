@@ -10,7 +10,8 @@
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs } from "#base/waiting.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
-import { SUSPENDED, type Vm, type VmIntent, type VmMigration } from "#model/vm/vm.ts";
+import type { VmMigration } from "#model/vm/vm-placement.ts";
+import { SUSPENDED, type Vm, type VmIntent } from "#model/vm/vm.ts";
 import { CANCELLED, currentMigration, GUEST_SENT } from "#model/vm/vm-migration.ts";
 import type { PlannedMigration } from "#store/repositories/migration-repository.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";

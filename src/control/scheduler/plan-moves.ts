@@ -2,7 +2,7 @@
 import type { Node } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { judgeLostVm } from "#model/cluster/node-loss.ts";
-import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm.ts";
+import type { VmDiskCopy, VmMoveReason } from "#model/vm/vm-placement.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export interface PlannedMove {

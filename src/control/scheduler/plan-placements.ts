@@ -9,7 +9,7 @@
  * A VM keeps its node and its resources until it is deleted, even while it is stopped, so that it can always start
  * again. A refusal therefore shows what stopped VMs hold.
  */
-import type { PlacementRefusal } from "#model/vm/vm.ts";
+import type { PlacementRefusal } from "#model/vm/vm-placement.ts";
 import { vmHistoryLimits } from "#model/vm/vm-history.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { Neighbour, NeighbourIndex } from "#store/cache/neighbour-index.ts";

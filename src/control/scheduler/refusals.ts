@@ -1,6 +1,6 @@
 /** Explains in words why nodes do not suit a VM. */
 import { approximateSize } from "#base/quantity.ts";
-import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm.ts";
+import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm-placement.ts";
 import type { PendingVm, StoppedVms } from "./nodes-and-vms.ts";
 import type { Refusal, Room } from "./rooms.ts";
 

@@ -5,7 +5,7 @@
 import type { NodeResources } from "#model/cluster/node.ts";
 import { findLack, type Processor } from "#model/cluster/processor.ts";
 import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
-import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm.ts";
+import type { PlacementRefusal, PlacementRefusalReason } from "#model/vm/vm-placement.ts";
 import { compareStrings } from "#store/cache/sorted-set.ts";
 import { matches, type Neighbours } from "./neighbours.ts";
 import type { PendingVm, SchedulableNode, StoppedVms } from "./nodes-and-vms.ts";

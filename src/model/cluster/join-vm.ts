@@ -2,7 +2,8 @@
 import type { Node } from "./node.ts";
 import { judgeLostVm } from "./node-loss.ts";
 import { summarizeRefusals } from "../vm/refusal-groups.ts";
-import type { PlacementRefusal, Vm, VmIntent, VmPlacement, VmStatus } from "../vm/vm.ts";
+import type { PlacementRefusal, VmPlacement } from "../vm/vm-placement.ts";
+import type { Vm, VmIntent, VmStatus } from "../vm/vm.ts";
 import { MIGRATION_FAILED } from "../vm/vm-migration.ts";
 
 const REASONS_IN_MESSAGE = 3;

@@ -7,7 +7,8 @@
 import { completeDiskCopy, currentDiskCopy } from "../vm/disk-copy.ts";
 import { olderDisksOf } from "../vm/older-disks.ts";
 import type { Node } from "./node.ts";
-import type { VmPlacement, VmSpec } from "../vm/vm.ts";
+import type { VmPlacement } from "../vm/vm-placement.ts";
+import type { VmSpec } from "../vm/vm.ts";
 
 export interface LostVmVerdict {
   readonly mayMove: boolean;

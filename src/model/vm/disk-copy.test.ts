@@ -11,7 +11,7 @@ import {
   currentDiskCopy,
   type DiskCopyChange,
 } from "./disk-copy.ts";
-import type { VmDiskCopy, VmPlacement } from "./vm.ts";
+import type { VmDiskCopy, VmPlacement } from "./vm-placement.ts";
 import { nextEpoch } from "./vm-epoch.ts";
 
 interface World {

@@ -13,7 +13,8 @@
  */
 import { backoffMs } from "#base/waiting.ts";
 import { addOlderDisks, hasDifferences } from "./older-disks.ts";
-import type { DiskDifference, VmAssignment, VmDiskCopy, VmPlacement, VmSpec } from "./vm.ts";
+import type { DiskDifference, VmDiskCopy, VmPlacement } from "./vm-placement.ts";
+import type { VmAssignment, VmSpec } from "./vm.ts";
 
 /** What the first node reports. */
 export type DiskCopyChange =

@@ -19,7 +19,7 @@ import {
 } from "./older-disks.ts";
 import { nextEpoch } from "./vm-epoch.ts";
 import { parseVmSpec } from "./vm-spec.ts";
-import type { OlderDisks, VmPlacement } from "./vm.ts";
+import type { OlderDisks, VmPlacement } from "./vm-placement.ts";
 
 const spec = parseVmSpec({
   image: "demo",

@@ -13,7 +13,8 @@
 import { nextEpoch } from "./vm-epoch.ts";
 import { addPlacement } from "./vm-history.ts";
 import { keptDisk } from "./vm-spec.ts";
-import type { OlderDisks, SetAsideDisks, VmDiskCopy, VmMove, VmPlacement, VmSpec, VmStatus } from "./vm.ts";
+import type { OlderDisks, VmDiskCopy, VmMove, VmPlacement } from "./vm-placement.ts";
+import type { SetAsideDisks, VmSpec, VmStatus } from "./vm.ts";
 
 /** Reason in the status of a node that has found its copy damaged. */
 export const COPY_DAMAGED = "copy_damaged";

@@ -1,5 +1,5 @@
 /** Joins the reasons why nodes do not suit a VM, so that people read each reason once. Pure. */
-import type { PlacementRefusal } from "./vm.ts";
+import type { PlacementRefusal } from "./vm-placement.ts";
 
 /** `message` begins with `nodeId`, unless that is empty. */
 type Refusal = Pick<PlacementRefusal, "nodeId" | "message"> & { readonly reason?: string };

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import fc from "fast-check";
 import { defaultRestartLimits, judgeReboot, planRestart, restartDelayMs } from "./restart-policy.ts";
-import type { RestartPolicy, VmExit, VmExitCause } from "./vm.ts";
+import type { VmExit, VmExitCause } from "./vm-exit.ts";
+import type { RestartPolicy } from "./vm.ts";
 
 const exit = (cause: VmExitCause): VmExit => ({
   cause,

@@ -2,8 +2,8 @@
  * Decides what happens after the end of a guest that should run: a restart after an increasing delay, or none. Pure:
  * the caller provides history and clock.
  */
-import type { RestartPolicy, VmExit } from "./vm.ts";
-import { exitMeanings, isCleanExit, isPlannedExit } from "./vm-exit.ts";
+import { type VmExit, exitMeanings, isCleanExit, isPlannedExit } from "./vm-exit.ts";
+import type { RestartPolicy } from "./vm.ts";
 
 export interface RestartHistory {
   /** Number of previous consecutive exits without a healthy period between them. */

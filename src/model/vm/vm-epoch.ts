@@ -2,7 +2,8 @@
  * Each placement of a VM on a node has a new epoch. Everything with an older epoch is outdated: late reports, and
  * copies of the VM on nodes that it has left. Pure.
  */
-import type { VmPlacement, VmStatus } from "./vm.ts";
+import type { VmPlacement } from "./vm-placement.ts";
+import type { VmStatus } from "./vm.ts";
 
 /** Whether the report is about an earlier placement. */
 export function isOutdated({ epoch: reported }: Pick<VmStatus, "epoch">, epoch: number): boolean {

@@ -1,6 +1,47 @@
 /** Meaning of each cause of a guest's exit, as a table. Pure. */
 import type { ErrorCode } from "#base/errors.ts";
-import type { VmExit, VmExitCause } from "./vm.ts";
+
+export const vmExitCauses = [
+  "shutdown",
+  /** The program of a container image ended with exit code 0. */
+  "completed",
+  /** It ended with another exit code, or by a signal. */
+  "program_failed",
+  /** The guest's kernel killed it for lack of memory. */
+  "out_of_memory",
+  "reboot",
+  /** Another reboot after several in a short time. Only the restart policy reports it. */
+  "reboot_loop",
+  "panic",
+  /** The kernel panicked before it started anything, so it would panic again. */
+  "boot_panic",
+  "no_bootable_device",
+  "crash",
+  "killed",
+  "host_out_of_memory",
+  "watchdog",
+  "boot_timeout",
+  "guardian_lost",
+  /** An operator stopped the guardian, which shut its guests down. */
+  "guardian_stopped",
+  /** The same, because the host was shut down. */
+  "host_shutdown",
+  "host_rebooted",
+  /** The node had lost contact with the cluster, and the VM may run on another one. */
+  "fenced",
+  "start_failed",
+] as const;
+export type VmExitCause = (typeof vmExitCauses)[number];
+
+export interface VmExit {
+  readonly cause: VmExitCause;
+  /** How the program of a container image ended: with an exit code or by a signal. Never those of the hypervisor. */
+  readonly exitCode: number | undefined;
+  readonly signal: string | undefined;
+  readonly timeMs: number;
+  /** Description of the exit, followed by the end of the hypervisor's stderr. At most 4 KiB. */
+  readonly detail: string;
+}
 
 /** Maximum number of characters in `VmExit.detail`. */
 export const MAXIMUM_EXIT_DETAIL_LENGTH = 4096;

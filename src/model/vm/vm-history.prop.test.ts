@@ -3,7 +3,9 @@ import { test } from "node:test";
 import fc from "fast-check";
 import type { NodePolicyEvent } from "../cluster/node-history.ts";
 import { addPolicyEvent, nodeHistoryLimits, nodePolicyChanges, observeNode } from "../cluster/node-history.ts";
-import { type PlacementEvent, placementRefusalReasons, type VmExit, vmExitCauses, type VmStatus } from "./vm.ts";
+import { type PlacementEvent, placementRefusalReasons } from "./vm-placement.ts";
+import { type VmExit, vmExitCauses } from "./vm-exit.ts";
+import type { VmStatus } from "./vm.ts";
 import { addPlacement, earlierExits, exitsOf, vmHistoryLimits } from "./vm-history.ts";
 
 const time = fc.integer({ min: 0, max: 4_000_000_000_000 });

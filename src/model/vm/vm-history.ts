@@ -4,7 +4,9 @@
  * It is part of records that are written anyway: placements in `placements/<vm>`, guest exits in `status/<node>/<vm>`.
  * So it needs no additional writes, and at most a few KiB per VM.
  */
-import type { PlacementEvent, Vm, VmCounts, VmExit, VmStatus, VmIntent, VmOperation } from "./vm.ts";
+import type { PlacementEvent } from "./vm-placement.ts";
+import type { VmExit } from "./vm-exit.ts";
+import type { Vm, VmCounts, VmStatus, VmIntent, VmOperation } from "./vm.ts";
 
 export const vmHistoryLimits = {
   placements: 8,

@@ -6,7 +6,8 @@
  *   <epoch>-<offset>.log    a piece of a part. A gap between pieces is output that was dropped
  *   <epoch>-<offset>.end    empty: the VM left the node of this part when the part had this length
  */
-import type { VmAssignment, VmPlacement } from "./vm.ts";
+import type { VmPlacement } from "./vm-placement.ts";
+import type { VmAssignment } from "./vm.ts";
 import { isSender } from "./vm-migration.ts";
 
 export const vmLogLimits = {

@@ -15,7 +15,8 @@
 import { completeDiskCopy } from "./disk-copy.ts";
 import { leaveDisks } from "./older-disks.ts";
 import { addCounts, addExits, addPlacement, exitsOf } from "./vm-history.ts";
-import type { VmAssignment, VmDiskCopy, VmMigration, VmPlacement, VmSpec, VmStatus } from "./vm.ts";
+import type { VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
+import type { VmAssignment, VmSpec, VmStatus } from "./vm.ts";
 
 /** What node A says about its guest. */
 export type MigrationEnd =

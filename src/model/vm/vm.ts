@@ -1,11 +1,13 @@
 /**
- * A virtual machine: the desired state (`VmIntent`), the scheduler's decision (`VmPlacement`), the task of the node
- * (`VmAssignment`), and the observed state (`VmStatus`). Plain values. The messages are in proto/ and are converted by
- * the store and the API.
+ * A virtual machine: the desired state (`VmIntent`), the scheduler's decision (`vm-placement.ts`), the task of the
+ * node (`VmAssignment`), and the observed state (`VmStatus`). Plain values. The messages are in proto/ and are converted
+ * by the store and the API.
  */
 import type { TraceContext } from "#base/trace-context.ts";
+import type { VmExit } from "./vm-exit.ts";
 import type { VmSpecValues } from "./vm-fields.ts";
 import type { PublishedPort } from "./vm-network.ts";
+import type { VmDiskCopy, VmMigration, VmPlacement } from "./vm-placement.ts";
 
 export const vmStates = [
   "pending",
@@ -113,182 +115,6 @@ export interface VmIntent extends VmSettings {
 }
 export const MAXIMUM_OPERATIONS = 16;
 
-/** placements/<id>. */
-export interface VmPlacement {
-  readonly vmId: string;
-  /** Undefined while pending. */
-  readonly nodeId: string | undefined;
-  readonly refusals: readonly PlacementRefusal[];
-  readonly timeMs: number;
-  readonly attempts: number;
-  /** Increases with every placement on a node. 0 before the first. */
-  readonly epoch: number;
-  /** The last move to another node. */
-  readonly move: VmMove | undefined;
-  /** This decision and earlier ones, newest first. */
-  readonly history: readonly PlacementEvent[];
-  /** Exits of its guest on earlier nodes, newest first. */
-  readonly exits: readonly VmExit[];
-  /** Restarts and reboots on earlier nodes. Undefined: none. */
-  readonly counts?: VmCounts | undefined;
-  /** Under way, or called off. See `vm-migration.ts`. */
-  readonly migration?: VmMigration | undefined;
-  /** On a second node, or ended. See `disk-copy.ts`. */
-  readonly diskCopy?: VmDiskCopy | undefined;
-  /** Kept until their successor has proved good. See `older-disks.ts`. */
-  readonly olderDisks?: readonly OlderDisks[] | undefined;
-  /** Of its earlier placements, newest first. A guest has run on disks with other epochs only if the store forgot it. */
-  readonly earlierEpochs?: readonly number[] | undefined;
-  /** The VM continues from the older disks with this epoch on its node. */
-  readonly restoredEpoch?: number | undefined;
-  /** A guest has reported that it is ready, so a silent one has not booted. Only for VMs with two disk copies. */
-  readonly guestReports?: boolean | undefined;
-}
-
-/** All disks of a VM on one node, which get no more writes. */
-export interface OlderDisks {
-  readonly nodeId: string;
-  /** Of the placement or the copy that they belonged to. */
-  readonly epoch: number;
-  /** They lack what was written after this time. If they are unknown: when they were found. */
-  readonly timeMs: number;
-  /** Why they get no more writes. */
-  readonly reason: string;
-  /** The store has no record of them, so only a user deletes them. */
-  readonly isUnknown: boolean;
-  /** A scrub found that they differ from their successor. Either may be the right one, so only a user deletes them. */
-  readonly differs?: boolean | undefined;
-}
-
-/** Disks of an earlier life of the VM, as their node finds them. */
-export interface SetAsideDisks {
-  readonly epoch: number;
-  /** A guest was started on them. Otherwise they are a copy, which may be incomplete. */
-  readonly hasRun: boolean;
-}
-
-export type VmCounts = Pick<VmStatus, "restarts" | "reboots">;
-
-/** A copy of the VM's disks on a second node, which gets every write of the guest. */
-export interface VmDiskCopy {
-  readonly fromNodeId: string;
-  readonly toNodeId: string;
-  /** `host:port` of the second node's API. */
-  readonly toAddress: string;
-  /** Identifies this copy. The VM gets it as its epoch if it starts from the copy. */
-  readonly epoch: number;
-  readonly state: "copying" | "complete" | "ended";
-  /** When it got this state. */
-  readonly timeMs: number;
-  /** Why it ended. */
-  readonly reason: string;
-  /** Number of the VM's copies that have failed in a row, including this one if it has. */
-  readonly failures?: number | undefined;
-  /** Because of these failures, the next copy does not begin earlier. */
-  readonly retryTimeMs?: number | undefined;
-  /** The guest has moved away from these disks, which had this epoch then. Absent once their node keeps them as the copy. */
-  readonly formerEpoch?: number | undefined;
-  /** It begins from older disks that differed, so their snapshots are not trusted. */
-  readonly isRepair?: boolean | undefined;
-  /** The last comparison of both copies. */
-  readonly scrub?: DiskScrub | undefined;
-  /** A user has requested a scrub at this time, which is not done yet. */
-  readonly scrubRequestTimeMs?: number | undefined;
-}
-
-export interface DiskScrub {
-  readonly timeMs: number;
-  /** Empty: both copies are equal. */
-  readonly differences: readonly DiskDifference[];
-}
-
-export interface DiskDifference {
-  readonly disk: string;
-  /** In whole blocks of 4 KiB. */
-  readonly bytes: number;
-}
-
-/** The guest moves to another node while it runs. */
-export interface VmMigration {
-  readonly fromNodeId: string;
-  readonly toNodeId: string;
-  /** `host:port` of the new node's API. */
-  readonly toAddress: string;
-  /** Identifies this attempt. The VM gets it with its new node. In a swap, the copy on its old node gets it. */
-  readonly epoch: number;
-  /** The new node has the complete copy with this epoch, which the VM gets. The old node then has the copy, at this address. */
-  readonly swap?: { readonly copyEpoch: number; readonly fromAddress: string } | undefined;
-  /** The new node needs a copy of the disks with their snapshots before the guest is sent. */
-  readonly sendsSnapshots?: boolean | undefined;
-  readonly reason: VmMoveReason;
-  readonly timeMs: number;
-  /** Trace of the move. */
-  readonly trace: TraceContext | undefined;
-  /** Who requested it. Absent if the cluster decided it. */
-  readonly caller?: string | undefined;
-  /** Why it was called off. Empty: it is under way. */
-  readonly failure: string;
-  /** When it was called off. */
-  readonly failureTimeMs?: number | undefined;
-  /** Number of migrations of the same drain that have failed before this one. Default 0. */
-  readonly earlierFailures?: number;
-  /** Time at which the guest was halted to move. Only set for its new node. */
-  readonly haltTimeMs?: number | undefined;
-}
-
-/** One decision of the scheduler. */
-export interface PlacementEvent {
-  /** While the VM is pending: since when. */
-  readonly timeMs: number;
-  /** Undefined: no node was suitable. */
-  readonly nodeId: string | undefined;
-  /** Of the placement that it made. Undefined: it made none, or an earlier version stored it. */
-  readonly epoch?: number | undefined;
-  /** Number of suitable nodes. */
-  readonly choiceCount: number;
-  /** Why other nodes were not suitable. */
-  readonly refusals: readonly PlacementRefusal[];
-  /** Why the VM left its previous node. */
-  readonly move: VmMove | undefined;
-}
-
-export const vmMoveReasons = ["node_lost", "drained", "requested", "older_disks"] as const;
-export type VmMoveReason = (typeof vmMoveReasons)[number];
-
-export interface VmMove {
-  readonly fromNodeId: string;
-  readonly reason: VmMoveReason;
-  readonly timeMs: number;
-  /** Trace of the move. */
-  readonly trace: TraceContext | undefined;
-  /** Who requested it. Absent if the cluster decided it. */
-  readonly caller?: string | undefined;
-}
-
-export interface PlacementRefusal {
-  readonly nodeId: string;
-  readonly reason: PlacementRefusalReason;
-  readonly message: string;
-}
-export const placementRefusalReasons = [
-  "no_nodes",
-  "not_alive",
-  "cordoned",
-  "insufficient_vcpus",
-  "insufficient_memory",
-  "insufficient_disk",
-  "too_many_vms",
-  "leaving",
-  "constraint",
-  "affinity",
-  "anti_affinity",
-  "port_taken",
-  "missing_address",
-  "processor",
-  "no_network",
-] as const;
-export type PlacementRefusalReason = (typeof placementRefusalReasons)[number];
-
 /** assign/<node>/<vm>. */
 export interface VmAssignment {
   readonly vmId: string;
@@ -327,48 +153,6 @@ export interface VmAssignment {
   readonly placedTimeMs?: number | undefined;
   /** As in `VmIntent`. The node sets the disks aside, and this assignment outlives the VM. */
   readonly purgeTimeMs?: number | undefined;
-}
-
-export const vmExitCauses = [
-  "shutdown",
-  /** The program of a container image ended with exit code 0. */
-  "completed",
-  /** It ended with another exit code, or by a signal. */
-  "program_failed",
-  /** The guest's kernel killed it for lack of memory. */
-  "out_of_memory",
-  "reboot",
-  /** Another reboot after several in a short time. Only the restart policy reports it. */
-  "reboot_loop",
-  "panic",
-  /** The kernel panicked before it started anything, so it would panic again. */
-  "boot_panic",
-  "no_bootable_device",
-  "crash",
-  "killed",
-  "host_out_of_memory",
-  "watchdog",
-  "boot_timeout",
-  "guardian_lost",
-  /** An operator stopped the guardian, which shut its guests down. */
-  "guardian_stopped",
-  /** The same, because the host was shut down. */
-  "host_shutdown",
-  "host_rebooted",
-  /** The node had lost contact with the cluster, and the VM may run on another one. */
-  "fenced",
-  "start_failed",
-] as const;
-export type VmExitCause = (typeof vmExitCauses)[number];
-
-export interface VmExit {
-  readonly cause: VmExitCause;
-  /** How the program of a container image ended: with an exit code or by a signal. Never those of the hypervisor. */
-  readonly exitCode: number | undefined;
-  readonly signal: string | undefined;
-  readonly timeMs: number;
-  /** Description of the exit, followed by the end of the hypervisor's stderr. At most 4 KiB. */
-  readonly detail: string;
 }
 
 /**
@@ -431,6 +215,15 @@ export interface VmStatus {
   /** Set if the cluster has no record of the VM: the node's own description of it. */
   readonly orphan?: KeptVm;
 }
+
+/** Disks of an earlier life of the VM, as their node finds them. */
+export interface SetAsideDisks {
+  readonly epoch: number;
+  /** A guest was started on them. Otherwise they are a copy, which may be incomplete. */
+  readonly hasRun: boolean;
+}
+
+export type VmCounts = Pick<VmStatus, "restarts" | "reboots">;
 
 /** What a running guest was given. It keeps this until it boots again. */
 export interface GuestMachine {

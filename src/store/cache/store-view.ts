@@ -7,7 +7,8 @@ import type { Node, NodeAllocation, NodeRegistration, VmShare } from "#model/clu
 import type { NodeHistory } from "#model/cluster/node-history.ts";
 import type { SeenHeartbeat } from "#model/cluster/silence.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
-import type { Vm, VmAssignment, VmIntent, VmPlacement, VmStatus } from "#model/vm/vm.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { Vm, VmAssignment, VmIntent, VmStatus } from "#model/vm/vm.ts";
 import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
 import type { Cluster } from "../records/cluster-codec.ts";
 import type { LeaseHolder, NodePolicy } from "../records/node-codec.ts";

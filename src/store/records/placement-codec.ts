@@ -7,7 +7,7 @@ import {
   type PlacementRecord,
   PlacementRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
-import type { PlacementEvent, VmPlacement } from "#model/vm/vm.ts";
+import type { PlacementEvent, VmPlacement } from "#model/vm/vm-placement.ts";
 import { assignmentFromMessage, assignmentToMessage } from "#wire/assignment-codec.ts";
 import { timeFromMessage, timeToMessage } from "#wire/common-codec.ts";
 import { diskCopyFromRecord, diskCopyToRecord } from "#wire/disk-copy-codec.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { beforeEach, describe, test } from "node:test";
 import { completeDiskCopy, type DiskCopyChange } from "#model/vm/disk-copy.ts";
-import type { VmPlacement } from "#model/vm/vm.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import { anAssignment } from "#test/support/agent-fixtures.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";

@@ -9,7 +9,8 @@ import {
   endRecoveredDiskCopy,
   refusedDiskCopy,
 } from "#model/vm/disk-copy.ts";
-import type { Vm, VmAssignment, VmDiskCopy, VmPlacement } from "#model/vm/vm.ts";
+import type { VmDiskCopy, VmPlacement } from "#model/vm/vm-placement.ts";
+import type { Vm, VmAssignment } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { applyControlWrites, type BatchOutcome } from "../writes/control-batch.ts";
 import { assignmentKey, kindPrefix, placementKey } from "../kv/keys.ts";

@@ -3,7 +3,8 @@
  * always agree about who has the VM.
  */
 import { endAssignments, endMigration, type MigrationEnd } from "#model/vm/vm-migration.ts";
-import type { Vm, VmAssignment, VmDiskCopy, VmStatus, VmMigration, VmPlacement } from "#model/vm/vm.ts";
+import type { VmDiskCopy, VmMigration, VmPlacement } from "#model/vm/vm-placement.ts";
+import type { Vm, VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
 import { assignmentKey, placementKey } from "../kv/keys.ts";

@@ -1,5 +1,6 @@
 /** Placements and the resulting assignments. The leader writes them, and a few requests of users. */
-import type { Vm, VmAssignment, VmIntent, VmPlacement } from "#model/vm/vm.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { Vm, VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { applyControlWrites, type BatchOutcome, type ControlWrite } from "../writes/control-batch.ts";
 import { assignmentKey, livenessKey, placementKey, vmKey } from "../kv/keys.ts";
 import type { CallOptions, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";

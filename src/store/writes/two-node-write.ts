@@ -1,5 +1,6 @@
 /** Gives a second node a part in a VM: it receives the guest, or a copy of the disks. */
-import type { VmAssignment, VmIntent, VmPlacement } from "#model/vm/vm.ts";
+import type { VmPlacement } from "#model/vm/vm-placement.ts";
+import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import type { ControlWrite } from "./control-batch.ts";
 import { assignmentKey, placementKey, vmKey } from "../kv/keys.ts";

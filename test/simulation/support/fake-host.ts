@@ -6,7 +6,8 @@
 import { Duplex } from "node:stream";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { VmDescription, VmExit, VmExitCause } from "#model/vm/vm.ts";
+import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
+import type { VmDescription } from "#model/vm/vm.ts";
 import { createMemoryLogFiles, type MemoryLogFiles } from "#runtime/log-files.ts";
 import type { LaunchRequest, RecoveredMachine, Runtime } from "#runtime/runtime.ts";
 import { HostGuest, type World } from "./host-guest.ts";

@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import { mayStartElsewhere } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { VmExit, VmExitCause } from "#model/vm/vm.ts";
+import type { VmExit, VmExitCause } from "#model/vm/vm-exit.ts";
 import type { LaunchRequest, MachineEvent } from "#runtime/runtime.ts";
 import type { SeededRandom } from "#test/support/seeded-random.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";

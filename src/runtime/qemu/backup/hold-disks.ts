@@ -15,7 +15,7 @@ import { pause, succeeds } from "#base/waiting.ts";
 import type { NbdSource } from "#model/backup/archive.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { type BlockTree, query } from "../monitor/qmp-query.ts";
-import { backupFilterNode } from "../plan/qemu-arguments.ts";
+import { backupFilterNode } from "../plan/disk-arguments.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import { createScratchFile, SCRATCH_FOLDER } from "./scratch-space.ts";
 

@@ -16,7 +16,7 @@ import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
 import { ensureDisks, exists, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
 import { requireVolume } from "../disks/volume-files.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { UEFI_VARIABLES } from "../plan/qemu-arguments.ts";
+import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
 import { serveDisks } from "./disk-server.ts";
 import { readSpace, UEFI_PART } from "./scratch-space.ts";
 

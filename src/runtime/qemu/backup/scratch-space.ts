@@ -5,7 +5,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { PartSource } from "#model/backup/archive.ts";
 import { exists, withStorageErrors } from "../disks/vm-disks.ts";
 import type { QemuDirectory } from "../monitor/qemu-socket.ts";
-import { UEFI_VARIABLES } from "../plan/qemu-arguments.ts";
+import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
 
 /** In QEMU's working directory. It exists from before a reading changes anything until all of it is undone. */
 export const SCRATCH_FOLDER = "backup";

@@ -18,7 +18,7 @@ import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { diskFileName } from "../disks/vm-disks.ts";
-import { diskTables } from "../plan/qemu-arguments.ts";
+import { diskTables } from "../plan/disk-arguments.ts";
 import { KEY_IDENTITY } from "./secure-nbd.ts";
 
 export interface ServedDisk {

@@ -7,7 +7,7 @@ import { hostFailureOf, messageOf } from "#process/tool-failure.ts";
 import type { Confinement } from "../host/confinement.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { imageInfo, unreadable } from "../monitor/qmp-query.ts";
-import { diskTables } from "../plan/qemu-arguments.ts";
+import { diskTables } from "../plan/disk-arguments.ts";
 import { diskFileName } from "./vm-disks.ts";
 
 export interface VmFiles {

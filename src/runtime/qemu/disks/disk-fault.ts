@@ -1,6 +1,6 @@
 /** Reads from QEMU which write to a disk failed on the host. Pure. */
 import type { DiskFault } from "../../runtime.ts";
-import { isDiskNode } from "../plan/qemu-arguments.ts";
+import { isDiskNode } from "../plan/disk-arguments.ts";
 import type { QmpReply } from "../monitor/qmp-query.ts";
 
 /** Parses QEMU's event BLOCK_IO_ERROR. Undefined if the guest got the error and keeps running. */

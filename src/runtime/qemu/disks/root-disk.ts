@@ -13,7 +13,7 @@ import { vmFieldEntries } from "#model/vm/vm-fields.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { UEFI_VARIABLES } from "../plan/qemu-arguments.ts";
+import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
 import { descriptionOf, readLastDescription } from "./vm-description.ts";
 import { diskFileName, exists, OVERLAY_NAME, withStorageErrors } from "./vm-disks.ts";
 

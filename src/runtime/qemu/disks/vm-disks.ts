@@ -14,7 +14,7 @@ import { syncDirectory, syncFile } from "#process/durable-file.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { GuestUser } from "../host/confinement.ts";
-import { type QemuDisk, UEFI_VARIABLES } from "../plan/qemu-arguments.ts";
+import { type QemuDisk, UEFI_VARIABLES } from "../plan/qemu-plan.ts";
 
 export interface EnsureDisksOptions {
   /** Working directory of the hypervisor. */

@@ -4,7 +4,7 @@ import { vmDigest } from "#process/vm-digest.ts";
 import type { GuestLease } from "#network/guest-interface.ts";
 import type { GuestBoot } from "../../runtime.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
-import type { QemuPlan } from "../plan/qemu-arguments.ts";
+import type { QemuPlan } from "../plan/qemu-plan.ts";
 
 /** It has a lease in a private network. */
 export interface GuestIdentity extends Partial<GuestLease> {

@@ -4,7 +4,7 @@
  */
 import { agentServiceScript } from "../seed/guest-agent-service.ts";
 import { SETTINGS_SCRIPT, settingsScript } from "../seed/guest-settings-service.ts";
-import type { QemuNetwork } from "../plan/qemu-arguments.ts";
+import type { QemuNetwork } from "../plan/qemu-plan.ts";
 import { buildSeedVolume } from "../seed/seed-volume.ts";
 import { userNetworkAddresses } from "../network/vm-network.ts";
 

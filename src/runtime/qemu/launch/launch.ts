@@ -14,7 +14,7 @@ import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
-import type { QemuDisk, QemuPlan } from "../plan/qemu-arguments.ts";
+import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";

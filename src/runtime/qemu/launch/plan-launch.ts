@@ -16,17 +16,9 @@ import { planDevices } from "../plan/guest-devices.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
 import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
-import {
-  AGENT_CHANNEL,
-  guestDiskWord,
-  machineTypeFor,
-  nodeOfDisk,
-  planChannels,
-  planOpenedFiles,
-  planQemuArguments,
-  type QemuDisk,
-  type QemuPlan,
-} from "../plan/qemu-arguments.ts";
+import { guestDiskWord, nodeOfDisk } from "../plan/disk-arguments.ts";
+import { machineTypeFor, planQemuArguments } from "../plan/qemu-arguments.ts";
+import { AGENT_CHANNEL, planChannels, planOpenedFiles, type QemuDisk, type QemuPlan } from "../plan/qemu-plan.ts";
 import { cpuOf, planBootMachine, planContinuation, planContinuedMachine } from "../plan/machine-compatibility.ts";
 import type { ResumeSource } from "../saved/resume-source.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";

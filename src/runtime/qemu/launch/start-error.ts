@@ -1,7 +1,7 @@
 /** Determines from its last output why a hypervisor could not start a guest. Pure. */
 import { BlixardError } from "#base/errors.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
-import type { VmExit } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
 import { portTaken } from "../network/vm-network.ts";
 
 export function planStartError(exit: VmExit, ports: readonly PublishedPort[]): BlixardError {

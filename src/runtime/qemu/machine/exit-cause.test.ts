@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { GuestExit } from "#guardian/protocol.ts";
-import type { VmExitCause } from "#model/vm/vm.ts";
+import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import { findComplaints, planVmExit } from "./exit-cause.ts";
 
 function exitWith(more: Partial<GuestExit>): GuestExit {

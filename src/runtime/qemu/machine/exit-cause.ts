@@ -5,8 +5,7 @@
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
 import type { ExitReason, GuestExit, MemoryKill } from "#guardian/protocol.ts";
-import type { VmExit } from "#model/vm/vm.ts";
-import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import { type VmExit, MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
 import { findProgramExit } from "./program-exit.ts";
 
 type Verdict = Pick<VmExit, "cause" | "detail"> & Partial<Pick<VmExit, "exitCode" | "signal">>;

@@ -3,7 +3,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { ExitReason } from "#guardian/protocol.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import type { VmExit } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
 import { atMost } from "#base/waiting.ts";
 import type { Machine } from "../../runtime.ts";
 

@@ -5,7 +5,7 @@ import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { groupSupportOf, withMoreDisks } from "../plan/group-limits.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { volumeOfNode } from "../plan/qemu-arguments.ts";
+import { volumeOfNode } from "../plan/disk-arguments.ts";
 
 interface LimitedMachine {
   readonly instanceId: string;

@@ -5,7 +5,7 @@ import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
 import type { AroundSnapshot } from "../copy/copy-snapshots.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
+import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { thawFileSystems, whileFileSystemsFrozen } from "../guest/qemu-guest-agent.ts";
 import { query } from "../monitor/qmp-query.ts";
 

@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import type { GuestBoot } from "../../runtime.ts";
 import { activityOf } from "../monitor/run-state.ts";
 import { parseInstanceNote } from "../plan/instance-note.ts";
-import { QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
+import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 import { bootMsOf, type MachineInput, newMachineState, planAdoption, stepMachine } from "./machine-state.ts";
 
 const begun = { kind: "begun" } as const;

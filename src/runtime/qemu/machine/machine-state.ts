@@ -6,12 +6,13 @@
  *      └──────────────────────────────┴────────────────────────────┴──exited, or let go──► no more effects
  */
 import type { ExitReason } from "#guardian/protocol.ts";
-import type { ReadinessSource, VmExit } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
+import type { ReadinessSource } from "#model/vm/vm.ts";
 import type { GuestBoot, MachineEvent } from "../../runtime.ts";
 import { decideReadiness, type Readiness } from "../guest/guest-readiness.ts";
 import type { GuestActivity } from "../monitor/run-state.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { QEMU_AGENT_CHANNEL } from "../plan/qemu-arguments.ts";
+import { QEMU_AGENT_CHANNEL } from "../plan/qemu-plan.ts";
 
 export interface MachineState {
   readonly note: InstanceNote;

@@ -8,7 +8,7 @@ import { readProcessStat } from "#process/identity.ts";
 import type { DiskUsage, MachineUsage } from "../../runtime.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { isDiskNode } from "../plan/qemu-arguments.ts";
+import { isDiskNode } from "../plan/disk-arguments.ts";
 import { type QmpReply, query } from "../monitor/qmp-query.ts";
 
 // USER_HZ, which is constant for programs, and the page size of x86-64.

@@ -9,7 +9,7 @@ import { diskFileName } from "../disks/vm-disks.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
-import { guestDiskWord, nodeOfDisk, planVolumeDevice, volumeOfNode } from "../plan/qemu-arguments.ts";
+import { guestDiskWord, nodeOfDisk, planVolumeDevice, volumeOfNode } from "../plan/disk-arguments.ts";
 
 export interface MachineVolumes {
   /** The instance's note, with the disks that the machine has now. */

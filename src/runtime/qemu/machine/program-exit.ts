@@ -2,7 +2,7 @@
 import { constants } from "node:os";
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
-import type { VmExit } from "#model/vm/vm.ts";
+import type { VmExit } from "#model/vm/vm-exit.ts";
 
 /** `images/demo/container` writes it. */
 const exitReport = z.object({

@@ -17,7 +17,7 @@ import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { runCommand } from "#process/run.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import type { GuestUser } from "../host/confinement.ts";
-import type { QemuNetwork } from "../plan/qemu-arguments.ts";
+import type { QemuNetwork } from "../plan/qemu-plan.ts";
 
 export interface VmNetworkPlan {
   readonly network: QemuNetwork | undefined;

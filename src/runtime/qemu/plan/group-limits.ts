@@ -1,6 +1,6 @@
 /** What the control group of a guest allows, and what to say if the host cannot enforce it. Pure. */
 import type { GroupLimits, GroupSupport, HelloReply } from "#guardian/protocol.ts";
-import type { QemuPlan } from "./qemu-arguments.ts";
+import type { QemuPlan } from "./qemu-plan.ts";
 
 const MEBIBYTE = 1024 * 1024;
 /**

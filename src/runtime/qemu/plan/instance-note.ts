@@ -2,7 +2,8 @@
 import type { GroupLimits } from "#guardian/protocol.ts";
 import type { SavedMachine } from "#model/image/image.ts";
 import type { PublishedPort } from "#model/vm/vm-network.ts";
-import { diskNode, type QemuPlan } from "./qemu-arguments.ts";
+import { diskNode } from "./disk-arguments.ts";
+import type { QemuPlan } from "./qemu-plan.ts";
 
 export interface InstanceNote {
   readonly version: 1;

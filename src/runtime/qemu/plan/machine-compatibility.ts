@@ -17,7 +17,7 @@ import {
 } from "#model/cluster/processor.ts";
 import { isVersionSuitable, minorVersionOf, type SavedMachine } from "#model/image/image.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
-import type { QemuPlan } from "./qemu-arguments.ts";
+import type { QemuPlan } from "./qemu-plan.ts";
 
 /** Version 7.2 cannot open files for a migration, and version 11 accepts only sockets and pipes as descriptors. */
 const FIRST_VERSION_WITH_STATE_FILES = 10;

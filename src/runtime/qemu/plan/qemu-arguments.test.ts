@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { noDevices } from "./guest-devices.ts";
-import { planChannels, planOpenedFiles, planQemuArguments, type QemuPlan, stateAddress } from "./qemu-arguments.ts";
+import { planQemuArguments, stateAddress } from "./qemu-arguments.ts";
+import { planChannels, planOpenedFiles, type QemuPlan } from "./qemu-plan.ts";
 
 const plan: QemuPlan = {
   vmId: "0c8d6f2e-3e0e-4f0e-9d2a-0d3f6f1c2b3a",

@@ -27,14 +27,9 @@ import { BALLOON_PATH } from "../plan/guest-devices.ts";
 import type { InstanceMachine } from "../plan/instance-note.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
-import {
-  diskNode,
-  planChannels,
-  planOpenedFiles,
-  planQemuArguments,
-  type QemuPlan,
-  stateAddress,
-} from "../plan/qemu-arguments.ts";
+import { diskNode } from "../plan/disk-arguments.ts";
+import { planQemuArguments, stateAddress } from "../plan/qemu-arguments.ts";
+import { planChannels, planOpenedFiles, type QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { connectQmp, type Execute } from "../monitor/qmp-client.ts";
 import { untilQuiet } from "../guest/quiet-guest.ts";

@@ -1,0 +1,105 @@
+/** QEMU's block nodes and devices for the disks of a VM, and their names. Pure. */
+import type { DiskFormat } from "#model/image/image.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
+import { SCSI_CONTROLLER } from "./guest-devices.ts";
+import { openedFile, type QemuDisk, type QemuPlan } from "./qemu-plan.ts";
+
+/** Serves the disks, so that they do not wait for the monitor and the other devices. */
+export const DISK_THREAD = "disk-thread";
+
+/** No name of a disk contains a dot. The name of a node has at most 31 characters. */
+const VOLUME_SUFFIX = ".v";
+
+/**
+ * Keeps the tables of a qcow2 disk of up to 1 TiB in memory. Otherwise, QEMU would write them thousands of times for a
+ * snapshot: with 500 GB of data, the guest would wait for 36 s instead of 2 s. Smaller disks take less memory.
+ */
+export const diskTables = { "l2-cache-size": 128 * 2 ** 20 } as const;
+
+function blockNode(plan: QemuPlan, disk: QemuDisk, id: string) {
+  const { isDirect = false, aio = "threads" } = plan.diskAccess ?? {};
+  return {
+    driver: disk.format,
+    "node-name": id,
+    discard: "unmap",
+    file: { driver: "file", filename: disk.fileName, aio, cache: { direct: isDirect } },
+    // Never use the backing file that the header of the disk names.
+    ...(disk.format === "raw"
+      ? {}
+      : { ...diskTables, backing: disk.base === undefined ? null : baseNode(plan, disk.base.format) }),
+  };
+}
+
+/**
+ * A SCSI controller takes disks while the guest runs, on every machine. PCI would need a bridge for that, and the ACPI
+ * tables of a microvm do not describe one.
+ */
+export function planVolumeDevice(
+  plan: QemuPlan,
+  { name, fileName, slot }: Pick<QemuDisk, "name" | "fileName" | "slot">,
+) {
+  const id = `${name}${VOLUME_SUFFIX}`;
+  const address = { bus: `${SCSI_CONTROLLER}.0`, "scsi-id": slot, lun: 0 };
+  return {
+    node: blockNode(plan, { name, fileName, format: "qcow2", base: undefined }, id),
+    device: { driver: "scsi-hd", id, drive: id, ...address, serial: name, werror: "stop" },
+  };
+}
+
+export function volumeArguments(plan: QemuPlan, disk: QemuDisk): string[] {
+  const { node, device } = planVolumeDevice(plan, disk);
+  const properties = Object.entries(device).map(([key, value]) => `${key}=${value}`);
+  return ["-blockdev", JSON.stringify(node), "-device", properties.join()];
+}
+
+/** `NAME:SLOT:PATH`, as `images/demo/disks` reads it. Only a volume has a slot. */
+export function guestDiskWord({ name, volume, path }: VmDisk): string {
+  return [name, volume?.slot, path].join(":");
+}
+
+export function diskArguments(plan: QemuPlan, disk: QemuDisk, index: number): string[] {
+  const id = diskNode(index);
+  const node = blockNode(plan, disk, id);
+  const thread = plan.hasDiskThread === true ? `,iothread=${DISK_THREAD}` : "";
+  const boot = plan.kernel === undefined && index === 0 ? ",bootindex=0" : "";
+  return [
+    "-blockdev",
+    JSON.stringify(node),
+    "-device",
+    // After a failed write, the guest is halted until the write can be repeated; see disk-fault.ts.
+    `virtio-blk-pci,drive=${id},id=${id},serial=${disk.name},werror=stop${thread}${boot}`,
+  ];
+}
+
+/** Volumes come and go, so their nodes have their names. */
+export function nodeOfDisk({ name, slot }: Pick<QemuDisk, "name" | "slot">, index: number): string {
+  return slot === undefined ? diskNode(index) : `${name}${VOLUME_SUFFIX}`;
+}
+
+/** Name of the volume whose node this is. */
+export function volumeOfNode(node: string): string | undefined {
+  return node.endsWith(VOLUME_SUFFIX) ? node.slice(0, -VOLUME_SUFFIX.length) : undefined;
+}
+
+/** The block node of a disk that is not a volume. For any disk, use `InstanceNote.diskNodes`. */
+export function diskNode(index: number): string {
+  return `disk${index}`;
+}
+
+/** Node above a disk's own, and above that of its copy, while a backup reads it. QEMU then reports this one. */
+export function backupFilterNode(node: string): string {
+  return `${node}-backup`;
+}
+
+/** Whether QEMU reports the disk with this index and name, or a filter above it. */
+export function isDiskNode(node: unknown, index: number, name: string): boolean {
+  const own = [diskNode(index), `${name}${VOLUME_SUFFIX}`];
+  return own.some((each) => node === each || node === `${each}-copied` || node === backupFilterNode(each));
+}
+
+/** All VMs of the image share its pages in the host's cache. */
+function baseNode(plan: QemuPlan, format: DiskFormat): unknown {
+  const filename = openedFile(plan, "disk");
+  const file = { driver: "file", filename, "read-only": true };
+  return { driver: format, "read-only": true, file, ...(format === "qcow2" ? { backing: null } : {}) };
+}

@@ -1,0 +1,151 @@
+/** What QEMU is started with for a VM, and the descriptors that the guardian opens for it. Pure. */
+import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
+import type { GuestLease } from "#network/guest-interface.ts";
+import type { DiskAccess } from "../host/host-io.ts";
+
+/** Channel of Blixard's agent. */
+export const AGENT_CHANNEL = "agent";
+/** Channel of the QEMU guest agent. */
+export const QEMU_AGENT_CHANNEL = "qemu-agent";
+export const FIRST_DESCRIPTOR = 3;
+
+/** Variables of the guest's UEFI, relative to the working directory. */
+export const UEFI_VARIABLES = "uefi-variables.fd";
+
+export interface QemuPlan {
+  readonly vmId: string;
+  readonly vmName: string;
+  readonly hostname: string;
+  readonly accelerator: "kvm" | "tcg";
+  readonly machineType: "q35" | "microvm";
+  /** See `processor.ts`. Absent in plans of older versions, which had one processor for each accelerator. */
+  readonly cpu?: string;
+  /** Version of QEMU whose machine a saved guest knows. Undefined: that of this QEMU. */
+  readonly machineVersion?: string | undefined;
+  /** QEMU opens the file with a saved state by its name. Otherwise, it only accepts the descriptor. */
+  readonly opensStateFiles?: boolean;
+  readonly vcpus: number;
+  readonly memoryBytes: number;
+  readonly kernel: { readonly hasInitrd: boolean } | undefined;
+  /** Firmware that boots the first disk if there is no kernel. */
+  readonly firmware: DiskFirmware;
+  readonly disks: readonly QemuDisk[];
+  /** Undefined: as QEMU does by default. */
+  readonly diskAccess?: DiskAccess | undefined;
+  /** The disks have an I/O thread. */
+  readonly hasDiskThread?: boolean;
+  readonly network: QemuNetwork | undefined;
+  /** Undefined: none of them. */
+  readonly devices?: GuestDevices | undefined;
+  readonly traceparent: string | undefined;
+  /** One of the opened files contains a W3C baggage header. */
+  readonly hasBaggage: boolean;
+  /** One of the opened files contains the command that says whether the guest is ready. */
+  readonly hasReadyCommand?: boolean;
+  /** One of the opened files contains settings for the program of a container image. */
+  readonly hasContainerSettings?: boolean;
+  /** The disks that the guest has to find or mount when it boots, as `guestDiskWord` writes them. */
+  readonly guestDisks?: readonly string[];
+  /** One of the opened files contains data for cloud-init. Such guests may also have the QEMU guest agent. */
+  readonly hasSeed: boolean;
+  /** The guest may serve ssh. */
+  readonly hasSsh: boolean;
+  /** The guest's agent leaves the OTLP ports to its programs. */
+  readonly keepsOtlpPorts?: boolean;
+  /** The guest continues from a saved state. Otherwise it boots. */
+  readonly memory?: SavedMemory | undefined;
+}
+
+/**
+ * Where the memory of the saved guest is. `state`: in its state. `private`: in a file that other guests share, which
+ * their writes do not change. `arriving`: on another host, which sends it.
+ */
+export type SavedMemory =
+  | { readonly kind: "state" }
+  | { readonly kind: "arriving" }
+  | { readonly kind: "private" }
+  | { readonly kind: "shared"; /** Relative to the working directory. */ readonly fileName: string };
+
+export interface QemuDisk {
+  /** Serial number in the guest, at most 20 characters. */
+  readonly name: string;
+  /** Relative to the working directory. */
+  readonly fileName: string;
+  readonly format: DiskFormat;
+  /** Image below an overlay, one of the opened files. */
+  readonly base: { readonly format: DiskFormat } | undefined;
+  /** QEMU makes it this large before the guest starts, because only the confined QEMU may open it. */
+  readonly growToBytes?: number;
+  /** The SCSI target of a volume. Volumes come after the other disks, in the order of their names. */
+  readonly slot?: number;
+}
+
+export type QemuNetwork =
+  | {
+      readonly kind: "user";
+      readonly macAddress: string;
+      readonly forwards: readonly PortForward[];
+      readonly egress?: boolean;
+    }
+  | {
+      readonly kind: "tap";
+      readonly macAddress: string;
+      readonly interfaceName: string;
+      /** Only in a private network. The guest learns it from the device. */
+      readonly mtuBytes?: number;
+      /** Only in a private network. A guest from a template gets it with its identity. */
+      readonly lease?: GuestLease;
+    };
+
+export interface PortForward {
+  readonly protocol: "tcp" | "udp";
+  readonly hostAddress: string;
+  readonly hostPort: number;
+  readonly guestPort: number;
+}
+
+/** Channels that the guardian holds, in the order of their descriptors. */
+export function planChannels({ hasSeed }: Pick<QemuPlan, "hasSeed">): readonly string[] {
+  return ["qmp", AGENT_CHANNEL, ...(hasSeed ? [QEMU_AGENT_CHANNEL] : [])];
+}
+
+export function usesUefi({ kernel, firmware }: QemuPlan): boolean {
+  return kernel === undefined && firmware === "uefi";
+}
+
+type OpenedFile =
+  | "uefi"
+  | "kernel"
+  | "initrd"
+  | "disk"
+  | "baggage"
+  | "readyCommand"
+  | "container"
+  | "seed"
+  | "memory"
+  | "devices";
+
+/** The files that the guardian must open for this plan, in the order of their descriptors. */
+export function planOpenedFiles(plan: QemuPlan): OpenedFile[] {
+  return [
+    ...(usesUefi(plan) ? ["uefi" as const] : []),
+    ...(plan.kernel === undefined || plan.memory !== undefined ? [] : ["kernel" as const]),
+    ...(plan.kernel?.hasInitrd === true && plan.memory === undefined ? ["initrd" as const] : []),
+    ...(plan.disks.some((disk) => disk.base !== undefined) ? ["disk" as const] : []),
+    ...(plan.hasBaggage ? ["baggage" as const] : []),
+    ...(plan.hasReadyCommand === true ? ["readyCommand" as const] : []),
+    ...(plan.hasContainerSettings === true ? ["container" as const] : []),
+    ...(plan.hasSeed ? ["seed" as const] : []),
+    ...(plan.memory?.kind === "private" ? ["memory" as const] : []),
+    ...(plan.memory === undefined || plan.memory.kind === "arriving" ? [] : ["devices" as const]),
+  ];
+}
+
+export function openedFile(plan: QemuPlan, file: OpenedFile): string {
+  return `/proc/self/fd/${descriptorOf(plan, file)}`;
+}
+
+/** Refers to one of the opened files. */
+export function descriptorOf(plan: QemuPlan, file: OpenedFile): number {
+  return FIRST_DESCRIPTOR + planChannels(plan).length + planOpenedFiles(plan).indexOf(file);
+}
