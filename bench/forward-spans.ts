@@ -35,7 +35,7 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
       bytesPerSecond: 2 ** 40,
       maximumSeries: 0,
       routes: { isReady: true, forward: (_vm, _signal, { items }) => void (forwarded = items) },
-      traces: createGuestTraces(createTurns(clock)),
+      traces: createGuestTraces(clock, createTurns(clock)),
       turns: { enter: () => undefined },
       newSpanId: () => boot.spanId,
       clock,

@@ -28,7 +28,7 @@ export function createGuestTelemetry(options: GuestTelemetryOptions): GuestTelem
   const { clock, nodeId, resource, scope } = options;
   const limits = options.limits ?? telemetryDefaults.guests;
   const routes = createGuestRoutes(options);
-  const traces = createGuestTraces(createTurns(clock));
+  const traces = createGuestTraces(clock, createTurns(clock));
   const ids = createRandomIds();
   const environment: InletEnvironment = {
     ...limits,

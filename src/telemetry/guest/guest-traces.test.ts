@@ -7,8 +7,8 @@ import { createGuestTraces, type GuestTraces } from "./guest-traces.ts";
 import { stampRequest } from "./stamp-request.ts";
 
 const TRACE = "a".repeat(32);
-const create = () =>
-  createGuestTraces({ end: () => undefined }, { totalBytes: 30_000, vmBytes: 20_000, firstBytes: 1_000 });
+const create = (now = Date.now) =>
+  createGuestTraces({ now }, { end: () => undefined }, { totalBytes: 30_000, vmBytes: 20_000, firstBytes: 1_000 });
 
 function openVm(traces: GuestTraces, vmName: string, project = "shop", causes: readonly GuestCause[] = []) {
   const keeper = traces.open({ vmId: `id-${vmName}`, vmName, project });
@@ -72,6 +72,15 @@ test("the trace of a boot has the traces that began during it", async () => {
   send({ name: "migrate", traceId, spanId: "d".repeat(16), startTimeMs: 1000 }, { name: "later", startTimeMs: 3000 });
   assert.deepEqual(await namesOf(traces, TRACE), ["query", "migrate"]);
   assert.deepEqual(await search(traces, { text: "query" }), ["web migrate 2"]);
+});
+
+test("a guest whose clock is ahead does not keep its traces at the top of the search", async () => {
+  let nowMs = Date.now();
+  const traces = create(() => nowMs);
+  openVm(traces, "fast")({ name: "first", traceId: TRACE, startTimeMs: nowMs + 3_600_000 });
+  nowMs += 5_000;
+  openVm(traces, "web")({ name: "second", startTimeMs: nowMs - 2_000 });
+  assert.deepEqual(await search(traces, {}), ["web second 1", "fast first 1"]);
 });
 
 test("control characters in spans are replaced, and long values are cut", async () => {

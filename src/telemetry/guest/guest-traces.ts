@@ -4,6 +4,7 @@
  * They are apart from the recorder, because a guest chooses the IDs of its traces: there, it could displace the spans of
  * others, or have their traces exported. Here, each VM displaces only its own, and readers name the projects that count.
  */
+import type { Clock } from "#base/clock.ts";
 import type { Turns } from "#base/turns.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { isInProjects, type TraceQuery, type TraceSearch } from "#model/telemetry/trace-search.ts";
@@ -46,10 +47,16 @@ const MAXIMUM_PIECE_BYTES = 256 * KIBIBYTE;
 const PIECE_OVERHEAD_BYTES = 256;
 const ANSWER = { spans: 2_000, bytes: KIBIBYTE ** 2, linkedTraces: 32 };
 
+interface Piece {
+  readonly bytes: Buffer;
+  /** By the node's clock. */
+  readonly arrivalMs: number;
+}
+
 interface Shelf {
   readonly vm: VmIdentity;
   /** Oldest first. */
-  readonly pieces: Buffer[];
+  readonly pieces: Piece[];
   /** Number of pieces at the beginning that are displaced last. */
   protectedPieces: number;
   bytes: number;
@@ -57,7 +64,11 @@ interface Shelf {
   keeper: GuestTraceKeeper | undefined;
 }
 
-export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAULT_LIMITS): GuestTraces {
+export function createGuestTraces(
+  clock: Pick<Clock, "now">,
+  turns: Turns,
+  limits: GuestTraceLimits = DEFAULT_LIMITS,
+): GuestTraces {
   const shelves = new Map<string, Shelf>();
   let totalBytes = 0;
 
@@ -93,8 +104,8 @@ export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAU
 
     function add(bytes: Uint8Array): void {
       // A small buffer may be part of a pool, which it would keep alive.
-      const piece = Buffer.allocUnsafeSlow(bytes.length);
-      piece.set(bytes);
+      const piece = { bytes: Buffer.allocUnsafeSlow(bytes.length), arrivalMs: clock.now() };
+      piece.bytes.set(bytes);
       const shelf = shelves.getOrInsertComputed(vm.vmId, () => ({
         vm,
         pieces: [],
@@ -116,11 +127,11 @@ export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAU
   }
 
   /** Most pieces are ruled out without reading their spans. @param traceIds empty: all pieces */
-  async function* piecesWith(traceIds: readonly string[], shelf: Shelf): AsyncGenerator<Buffer> {
+  async function* piecesWith(traceIds: readonly string[], shelf: Shelf): AsyncGenerator<Piece> {
     const ids = traceIds.map((id) => Buffer.from(id, "hex"));
     for (const piece of [...shelf.pieces]) {
       await turns.end();
-      if (ids.every((id) => !piece.includes(id)) && ids.length > 0) continue;
+      if (ids.every((id) => !piece.bytes.includes(id)) && ids.length > 0) continue;
       yield piece;
     }
   }
@@ -129,7 +140,7 @@ export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAU
     const [found, id] = [new Set<string>(), Buffer.from(traceId, "hex")];
     for await (const piece of piecesWith([traceId], shelf)) {
       found.add(traceId);
-      for (const head of readSpanHeads(piece)) {
+      for (const head of readSpanHeads(piece.bytes)) {
         if (found.size > ANSWER.linkedTraces) return found;
         if (found.has(head.traceId) || !head.bytes.includes(id)) continue;
         const link = decodeSpan(head).links.findLast((each) => each.traceId === traceId);
@@ -155,7 +166,7 @@ export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAU
         // Each VM has the same share of the answer.
         const room = { spans: ANSWER.spans / found.length, bytes: ANSWER.bytes / found.length };
         for await (const piece of piecesWith([...traceIds], shelf)) {
-          for (const head of readSpanHeads(piece).filter((each) => traceIds.has(each.traceId))) {
+          for (const head of readSpanHeads(piece.bytes).filter((each) => traceIds.has(each.traceId))) {
             if (room.spans-- <= 0 || room.bytes <= 0) {
               droppedSpans++;
               continue;
@@ -172,8 +183,8 @@ export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAU
       for (const shelf of [...shelves.values()]) {
         if (!isInProjects(projects, shelf.vm.project) || (vmId !== "" && vmId !== shelf.vm.vmId)) continue;
         for await (const piece of piecesWith([], shelf)) {
-          for (const { traceId, name, startTimeMs, endTimeMs, isFailed, resource } of readSpanHeads(piece)) {
-            const times = { startTimeMs, endTimeMs: Math.max(startTimeMs, endTimeMs) };
+          for (const { traceId, name, startTimeMs, endTimeMs, isFailed, resource } of readSpanHeads(piece.bytes)) {
+            const times = timesUntil(piece.arrivalMs, startTimeMs, endTimeMs);
             const service = resource.attributes["service.name"];
             search.add({ ...shelf.vm, ...times, traceId, name, service, isFailed, spans: 1, isOfApplication: true });
           }
@@ -183,6 +194,13 @@ export function createGuestTraces(turns: Turns, limits: GuestTraceLimits = DEFAU
   };
 }
 
-function spaceOf(piece: Buffer | undefined): number {
-  return piece === undefined ? 0 : piece.length + PIECE_OVERHEAD_BYTES;
+/** A span has ended before it arrives. One that claims a later time would stay the newest of every search. */
+function timesUntil(arrivalMs: number, startTimeMs: number, claimedEndMs: number) {
+  const endTimeMs = Math.max(startTimeMs, claimedEndMs);
+  const aheadMs = Math.max(0, endTimeMs - arrivalMs);
+  return { startTimeMs: startTimeMs - aheadMs, endTimeMs: endTimeMs - aheadMs };
+}
+
+function spaceOf(piece: Piece | undefined): number {
+  return piece === undefined ? 0 : piece.bytes.length + PIECE_OVERHEAD_BYTES;
 }
