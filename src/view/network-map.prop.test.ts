@@ -11,7 +11,8 @@ const flow = (source: string, target: string, refused = false) =>
 test("a map leads from the clients through a service and its VMs to the database, even if something is refused", () => {
   const { ends, links } = planNetworkMap({
     flows: [flow("db", "web-2", true), flow("web-1", "db"), flow("web-2", "db"), flow("outside", "web")],
-    vms: new Set(["db", "web-1", "web-2"]),
+    vms: ["db", "web-1", "web-2"],
+    vmCount: 3,
     services: new Map([["web", ["web-1", "web-2"]]]),
   });
   assert.deepEqual(Object.fromEntries(ends.map(({ name, kind, column }) => [name, `${column} ${kind}`])), {
@@ -27,12 +28,23 @@ test("a map leads from the clients through a service and its VMs to the database
   );
 });
 
+test("in a large network, VMs with flows are on the map, and the others are counted", () => {
+  const flows = [flow("zebra", "203.0.113.9")];
+  const { ends, hiddenCount } = planNetworkMap({ flows, vms: ["ant"], vmCount: 5_000, services: new Map() });
+  assert.deepEqual([ends.map(({ kind }) => kind), hiddenCount], [["vm", "address", "vm"], 4_998]);
+});
+
 test("whatever talks to whatever, the map is small, nothing overlaps, and every line connects its ends", () => {
   const name = fc.nat(50).map((number) => `vm-${number}`);
   const flows = fc.array(fc.tuple(name, name, fc.boolean()), { maxLength: 200, size: "max" });
   fc.assert(
     fc.property(flows, fc.array(name), (given, vms) => {
-      const map = planNetworkMap({ flows: given.map((each) => flow(...each)), vms: new Set(vms), services: new Map() });
+      const map = planNetworkMap({
+        flows: given.map((each) => flow(...each)),
+        vms,
+        vmCount: vms.length,
+        services: new Map(),
+      });
       const placeOf = new Map(map.ends.map(({ name, column, row }) => [name, { column, row }]));
       assert.ok(map.ends.length <= 30);
       const places = [...placeOf.values(), ...map.links.flatMap(({ way }) => way.slice(1, -1))];

@@ -9,7 +9,9 @@ import { OUTSIDE } from "#model/network/network-texts.ts";
 
 export interface MapSubjects {
   readonly flows: readonly Flow[];
-  readonly vms: ReadonlySet<string>;
+  /** Names of the first VMs in the network. Others appear only if they have flows. */
+  readonly vms: readonly string[];
+  readonly vmCount: number;
   /** The names of each service's VMs. */
   readonly services: ReadonlyMap<string, readonly string[]>;
 }
@@ -47,7 +49,7 @@ export interface NetworkMap {
   readonly hiddenCount: number;
 }
 
-const MAXIMUM_ENDS = 30;
+export const MAXIMUM_ENDS = 30;
 const MAXIMUM_LINKS = 60;
 
 type Edge = Omit<MapLink, "way" | "isBackwards">;
@@ -72,6 +74,7 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
     ...subjects.services.keys(),
     ...subjects.vms,
   ]);
+  const knownVmCount = [...known].filter((name) => kindOf(name, subjects) === "vm").length;
   for (const name of known) if (names.size < MAXIMUM_ENDS) names.add(name);
 
   const columnOf = assignColumns(names, edges);
@@ -106,14 +109,15 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
     })),
     columnCount: columns.length,
     rowCount,
-    hiddenCount: known.size - names.size,
+    hiddenCount: known.size - names.size + Math.max(0, subjects.vmCount - knownVmCount),
   };
 }
 
-function kindOf(name: string, { vms, services }: MapSubjects): MapEnd["kind"] {
-  if (vms.has(name)) return "vm";
-  if (services.has(name)) return "service";
-  return name === OUTSIDE ? "outside" : "address";
+/** Names have no dots. A VM and a service may have the same one. */
+export function kindOf(name: string, { vms, services }: Pick<MapSubjects, "vms" | "services">): MapEnd["kind"] {
+  if (name === OUTSIDE) return "outside";
+  if (services.has(name) && !vms.includes(name)) return "service";
+  return /[.:]/.test(name) ? "address" : "vm";
 }
 
 function edgesOf({ flows, services }: MapSubjects): readonly Edge[] {

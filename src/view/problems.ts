@@ -1,15 +1,14 @@
 /** What needs somebody's attention, with its reason: the most urgent first. Pure. */
 import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts";
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
-import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { scrubText } from "./vm-texts.ts";
-import { CANCELLED } from "#model/vm/vm-migration.ts";
+import { type Vm, type VmTrouble, VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
 import { joiningServer, toleranceText } from "./cluster-texts.ts";
-import { someNames } from "./counts.ts";
+import { countText } from "./counts.ts";
 import { clockText, hasWrongClock, healthOf } from "./node-texts.ts";
 import { nodePath, vmPath } from "./paths.ts";
 import { timestampMs } from "./time.ts";
-import { stateName } from "./vm-texts.ts";
+import { allVms, formatSelection, WITH_PROBLEMS } from "./vm-selection.ts";
+import { scrubText, stateName } from "./vm-texts.ts";
 
 export interface Problem {
   /** Stays the same while the problem does. */
@@ -24,15 +23,17 @@ export interface Problem {
 }
 
 export interface Observed {
-  readonly vms: Iterable<Vm>;
+  readonly troubles: readonly VmTrouble[];
   readonly nodes: readonly Node[];
   readonly cluster: GetClusterStatusResponse | undefined;
 }
 
-const SHOWN_NAMES = 3;
-
-export function listProblems({ vms, nodes, cluster }: Observed): readonly Problem[] {
-  const all = [...(cluster === undefined ? [] : clusterProblems(cluster)), ...nodeProblems(nodes), ...vmProblems(vms)];
+export function listProblems({ troubles, nodes, cluster }: Observed): readonly Problem[] {
+  const all = [
+    ...(cluster === undefined ? [] : clusterProblems(cluster)),
+    ...nodeProblems(nodes),
+    ...troubles.flatMap(vmProblem),
+  ];
   return [
     ...all.filter(({ severity }) => severity === "failure"),
     ...all.filter(({ severity }) => severity === "warning"),
@@ -80,71 +81,47 @@ function nodeProblems(nodes: readonly Node[]): readonly Problem[] {
 }
 
 /** VMs with the same trouble are one problem: a lost node can have a thousand. */
-function vmProblems(vms: Iterable<Vm>): readonly Problem[] {
-  const groups = Map.groupBy(
-    [...vms].filter((vm) => troubleOf(vm) !== undefined),
-    (vm) => `${troubleOf(vm)?.title.many}/${vm.status?.state}/${vm.status?.reason}`,
-  );
-  return [...groups].flatMap(([key, group]): readonly Problem[] => {
-    const [first] = group.toSorted((left, right) => (left.name < right.name ? -1 : 1));
-    const trouble = first === undefined ? undefined : troubleOf(first);
-    if (first === undefined || trouble === undefined) return [];
-    const { severity, title, reason } = trouble;
-    // Not `Math.max(...times)`, which fails for a hundred thousand VMs.
-    const times = group.map(({ status }) => timestampMs(status?.stateTime) ?? 0);
-    const sinceMs = times.reduce((last, timeMs) => Math.max(last, timeMs), 0) || undefined;
-    if (group.length === 1)
-      return [
-        {
-          id: `vm/${first.id}`,
-          severity,
-          title: `${first.name} ${title.one}`,
-          reason,
-          path: vmPath(first.name),
-          sinceMs,
-        },
-      ];
-    const names = group.map(({ name }) => name).toSorted();
-    return [
-      {
-        id: `vms/${key}`,
-        severity,
-        title: `${group.length} VMs ${title.many}`,
-        reason: `${someNames(names, SHOWN_NAMES)}. ${first.name}: ${reason}`,
-        path: `/vms?state=${stateName(first.status?.state)}`,
-        sinceMs,
-      },
-    ];
-  });
+function vmProblem({ kind, count, vms, stateTime }: VmTrouble): readonly Problem[] {
+  const [first] = vms;
+  if (first === undefined) return [];
+  const [one, many, reason] = troubleTexts(kind, first);
+  const severity = kind === VmTroubleKind.FAILED || kind === VmTroubleKind.LOST ? "failure" : "warning";
+  const known = { severity, sinceMs: timestampMs(stateTime) } as const;
+  if (count === 1)
+    return [{ ...known, id: `vm/${first.id}`, title: `${first.name} ${one}`, reason, path: vmPath(first.name) }];
+  const others = count > vms.length ? ` and ${(count - vms.length).toLocaleString("en")} more` : "";
+  const state = stateName(first.status?.state);
+  return [
+    {
+      ...known,
+      id: `vms/${kind}/${state}/${first.status?.reason}`,
+      title: `${countText(count, "VM")} ${many}`,
+      reason: `${vms.map(({ name }) => name).join(", ")}${others}. ${first.name}: ${reason}`,
+      path: `/vms${formatSelection({ ...allVms, state: severity === "failure" ? state : WITH_PROBLEMS })}`,
+    },
+  ];
 }
 
-interface Trouble {
-  readonly severity: Problem["severity"];
-  readonly title: { readonly one: string; readonly many: string };
-  readonly reason: string;
-}
-
-/** Undefined if nobody needs to look at the VM. */
-function troubleOf({ status, migration, olderDisks, diskCopy }: Vm): Trouble | undefined {
+function troubleTexts(kind: VmTroubleKind, vm: Vm): readonly [one: string, many: string, reason: string] {
+  const { status, migration, olderDisks, diskCopy } = vm;
   const reason = status?.message || status?.reason || status?.errorCode || "no reason is known";
-  const trouble = (severity: Problem["severity"], one: string, many: string, why = reason): Trouble => ({
-    severity,
-    title: { one, many },
-    reason: why,
-  });
-  if (status?.state === VmState.FAILED) return trouble("failure", "has failed", "have failed");
-  if (status?.state === VmState.LOST) return trouble("failure", "is lost", "are lost");
-  if (status?.nextRestartTime !== undefined) return trouble("warning", "waits for a restart", "wait for a restart");
-  if (status?.state === VmState.PENDING && status.refusals.length > 0)
-    return trouble("warning", "waits for a node", "wait for a node");
-  if (diskCopy?.state === "complete" && (diskCopy.scrub?.differences.length ?? 0) > 0)
-    return trouble("warning", "has copies that differ", "have copies that differ", scrubText(diskCopy));
-  if (migration !== undefined && migration.failure !== "" && migration.failure !== CANCELLED)
-    return trouble("warning", `has not moved to ${migration.toNodeId}`, "have not moved", migration.failure);
-  const [warning] = status?.warnings ?? [];
-  if (warning !== undefined) return trouble("warning", "has a warning", "have warnings", warning);
   const unknown = olderDisks.find((older) => older.unknown);
-  if (unknown !== undefined)
-    return trouble("warning", `has other disks on ${unknown.nodeId}`, "have other disks", unknown.reason);
-  return undefined;
+  switch (kind) {
+    case VmTroubleKind.FAILED:
+      return ["has failed", "have failed", reason];
+    case VmTroubleKind.LOST:
+      return ["is lost", "are lost", reason];
+    case VmTroubleKind.WAITS_FOR_RESTART:
+      return ["waits for a restart", "wait for a restart", reason];
+    case VmTroubleKind.WAITS_FOR_NODE:
+      return ["waits for a node", "wait for a node", reason];
+    case VmTroubleKind.COPIES_DIFFER:
+      return ["has copies that differ", "have copies that differ", diskCopy ? scrubText(diskCopy) : reason];
+    case VmTroubleKind.NOT_MOVED:
+      return [`has not moved to ${migration?.toNodeId}`, "have not moved", migration?.failure ?? reason];
+    case VmTroubleKind.UNKNOWN_DISKS:
+      return [`has other disks on ${unknown?.nodeId}`, "have other disks", unknown?.reason ?? reason];
+    default:
+      return ["has a warning", "have warnings", status?.warnings[0] ?? reason];
+  }
 }

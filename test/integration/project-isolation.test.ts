@@ -91,6 +91,8 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["TelemetryService/RecordSpans", nothing],
   ["ImageService/ListCatalogImages", nothing],
   ["VmService/ListVms", () => [{}, { pageSize: 1 }, { filter: { labels: { tier: "secret" } } }]],
+  ["VmService/SearchVms", () => [{}, { text: "secret" }, { filter: { labels: { tier: "secret" } } }]],
+  ["VmService/SummarizeVms", nothing],
   ["VmService/WatchVms", ({ vm }) => [{}, { vm }]],
   ...withNames("VmService", "GetVm StartVm StopVm RestartVm PauseVm ResumeVm SuspendVm MigrateVm", aboutVm()),
   ...withNames("VmService", "CancelVmMigration ScrubVm ListVmSnapshots ReadVmLog DeleteVm", aboutVm()),

@@ -211,6 +211,7 @@ test("several VMs are changed together, but not one that the filter hides", asyn
   await page.goto(`${origin}/vms`);
   await page.getByLabel("Select all on this page").check();
   await page.getByRole("searchbox").fill("tier=");
+  await see("2 of 3");
   await press("Delete 2");
   await page.getByRole("dialog").getByText("blixard vm delete made web").waitFor();
   await page.keyboard.press("Escape");

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
+import { VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { objectPath } from "#view/paths.ts";
 import { launchBrowser } from "./browser.ts";
@@ -99,6 +100,7 @@ test("markup, escape sequences and endless words of a guest are only text", asyn
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
     WatchVms: (request: never) => watchOf([vm], request),
+    SummarizeVms: () => ({ troubles: [{ kind: VmTroubleKind.WARNING, count: 1, vms: [vm] }] }),
     ReadVmLog: () => [{ data: Buffer.from(`\u001B]0;title\u0007\u001B[2J${text}\u202Eend`) }],
     ExplainVm: () => ({ entries: [{ message: text, reasons: [text] }] }),
     GetVmUsage: () => ({ current: { usage: {} }, fileSystems: [{ mountPoint: text, usedBytes: Number.NaN }] }),

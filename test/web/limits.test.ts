@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
-import type { StopVmRequest, WatchVmsRequest } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { SearchVmsRequest, StopVmRequest, WatchVmsRequest } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { searchVms, summarizeVms } from "#api/handlers/search-vms.ts";
+import { aStoredVm } from "#test/support/stored-vm.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { launchBrowser } from "./browser.ts";
 import { settle } from "./page-checks.ts";
@@ -25,18 +27,16 @@ async function measure(page: Page) {
   return { nodes, listeners: jsEventListeners, heapMib: Math.round((usedSize / 2 ** 20) * 10) / 10 };
 }
 
-test("100,000 VMs are read once, and can be searched, sorted and changed together", async (context) => {
-  const vms = Array.from({ length: 100_000 }, (_, index) =>
-    shopVm(`vm-${(index * 7_919) % 100_000}`, { nodeId: `node-${index % 1_000}` }),
-  );
+test("100,000 VMs can be searched, sorted and changed together, and the browser holds only a page of them", async (context) => {
+  const names = Array.from({ length: 100_000 }, (_, index) => `vm-${index}`).sort();
+  const vms = names.map((name, index) => aStoredVm(name, { status: { nodeId: `node-${index % 1_000}` } }));
+  const turns = { end: () => undefined };
   const stopped = new Set<string>();
-  let readCount = 0;
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
-    WatchVms(request: WatchVmsRequest) {
-      if (request.vm === undefined) readCount++;
-      return watchOf(vms, request);
-    },
+    SearchVms: (request: SearchVmsRequest) => searchVms(vms, request, turns),
+    SummarizeVms: () => summarizeVms(vms, turns),
+    WatchVms: (request: WatchVmsRequest) => watchOf([shopVm("vm-99999")], request),
     StopVm({ vm }: StopVmRequest) {
       if (vm === "id-vm-777") throw new BlixardError("VM_STATE_CONFLICT", "it is moving");
       stopped.add(vm);
@@ -61,10 +61,10 @@ test("100,000 VMs are read once, and can be searched, sorted and changed togethe
   await page.getByRole("dialog").getByRole("button", { name: "Stop" }).click();
   await page.getByText("the cluster has accepted 110 of 111 requests, and 1 failed.").waitFor();
   await page.getByText("vm-777: it is moving").waitFor();
-  assert.deepEqual([stopped.size, readCount], [110, 1]);
+  assert.equal(stopped.size, 110);
   const { nodes, heapMib } = await measure(page);
   context.diagnostic(`${nodes} nodes, ${heapMib} MiB`);
-  assert.ok(nodes < 20_000 && heapMib < 400);
+  assert.ok(nodes < 20_000 && heapMib < 30);
 });
 
 test("a page that stays open does not grow, although its guest floods the log and its connections break", async (context) => {

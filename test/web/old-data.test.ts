@@ -7,7 +7,7 @@ import { BlixardError } from "#base/errors.ts";
 import { writeDataTime } from "#wire/data-time.ts";
 import { launchBrowser } from "./browser.ts";
 import { openScriptedConsole } from "./scripted-console.ts";
-import { shopScript, shopVm, watchOf } from "./shop-script.ts";
+import { shopScript } from "./shop-script.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -40,7 +40,7 @@ test("nobody reads that all is well when the node does not answer any more", asy
   };
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
-    WatchVms: (request: never) => watchOf([shopVm("web")], request),
+    SummarizeVms: () => ({}),
     ListNodes: answer,
     ListProjects: answer,
   });

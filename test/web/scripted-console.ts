@@ -32,7 +32,7 @@ export async function openScriptedConsole(browser: Browser, script: Script): Pro
     node: {
       async unary(method, request, { onHeader }) {
         const header = new Headers();
-        const response = script[method.name]?.(request as never, header) ?? {};
+        const response = await Promise.resolve(script[method.name]?.(request as never, header) ?? {});
         onHeader(header);
         return toMessage(method, response);
       },

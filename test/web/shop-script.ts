@@ -7,11 +7,13 @@ import { ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { CheckOutcome } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import {
+  type SearchVmsRequest,
   SnapshotGuest,
   type Vm,
   VmSchema,
   VmState,
   type VmStatusSchema,
+  VmTroubleKind,
   type WatchVmsRequest,
 } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Script } from "./scripted-console.ts";
@@ -67,11 +69,8 @@ const vms = [
   }),
 ];
 
-export function* watchOf(all: readonly Vm[], { vm, filter }: WatchVmsRequest) {
-  for (const value of all) {
-    if ((vm ?? value.name) === value.name && (filter?.nodeId ?? value.status?.nodeId) === value.status?.nodeId)
-      yield { event: { case: "changed", value } };
-  }
+export function* watchOf(all: readonly Vm[], { vm }: WatchVmsRequest) {
+  for (const value of all) if (value.name === vm) yield { event: { case: "changed", value } };
   yield { event: { case: "synced", value: {} } };
 }
 
@@ -155,6 +154,21 @@ const flow = (source: string, target: string, port: number, bytes: number, refus
 
 export const shopScript: Script = {
   WatchVms: (request: WatchVmsRequest) => watchOf(vms, request),
+  SearchVms({ text, hasSnapshots }: SearchVmsRequest) {
+    const found = vms.filter(({ name, status }) => name.includes(text) && (!hasSnapshots || status?.snapshots.length));
+    return { vms: found, matchCount: found.length };
+  },
+  SummarizeVms: () => ({
+    states: [...Map.groupBy(vms, ({ status }) => status?.state)].map(([state, { length }]) => ({
+      state,
+      count: length,
+    })),
+    nodeIds,
+    troubles: [
+      { kind: VmTroubleKind.FAILED, count: 1, vms: vms.slice(-2, -1) },
+      { kind: VmTroubleKind.WAITS_FOR_NODE, count: 1, vms: vms.slice(-1) },
+    ],
+  }),
   ReadVmLog: () => [{ data: Buffer.from("Debian GNU/Linux 13 db ttyS0\n\ndb login: ") }],
   ExplainVm: () => ({ entries }),
   ExplainNode: () => ({ summary: "node-1 is ready, and has 5 VMs", entries }),

@@ -4,14 +4,16 @@ import { invalid, parseLabels, parseNodeId } from "#model/names.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
 import { type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
+import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmStateCodec } from "#wire/enum-codec.ts";
+import { pageNameOf } from "./pages.ts";
 
 export interface VmFilter {
   /** Undefined: on any node or none. */
   readonly nodeId: string | undefined;
   readonly isSelected: (project: string) => boolean;
-  matches(vm: Vm): boolean;
+  readonly matches: (vm: Vm) => boolean;
 }
 
 /** @throws BlixardError INVALID_ARGUMENT, NODE_NOT_FOUND */
@@ -47,6 +49,15 @@ export function* vmsInOrder(view: StoreView, isSelected: VmFilter["isSelected"],
   const projects = [...view.vmUsage.keys()].filter((project) => project >= firstProject && isSelected(project));
   for (const project of projects.toSorted())
     yield* view.vmsByName(project, project === firstProject ? afterName : undefined);
+}
+
+/** All that match, sorted by project and name. */
+export function matchingVms(view: StoreView, { nodeId, isSelected, matches }: VmFilter): Vm[] {
+  if (nodeId === undefined) return [...vmsInOrder(view, isSelected)].filter(matches);
+  const onNode = [...view.vmIdsOnNode(nodeId)].flatMap((id) => view.vm(id) ?? []);
+  return onNode
+    .filter(matches)
+    .sort((left, right) => compareStrings(pageNameOf(left.intent), pageNameOf(right.intent)));
 }
 
 function parseState(wire: number, index: number): VmState {

@@ -24,7 +24,8 @@ import { attachConsole } from "./attach-console.ts";
 import { findVm } from "#store/cache/find.ts";
 import { followVmLog, readStoredLog } from "./follow-vm-log.ts";
 import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
-import { parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
+import { searchVms, summarizeVms } from "./search-vms.ts";
+import { matchingVms, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
 import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import type { RequestScrub } from "#control/disks/scrub-requests.ts";
@@ -60,12 +61,17 @@ export function createVmHandler({
 }: VmHandlerOptions): ServiceImpl<typeof VmService> {
   const find = ({ vm, project }: VmRequest): Vm => findVm(cache.snapshot(), vm, project);
 
-  function readVms({ nodeId, matches, isSelected }: VmFilter, request: PageRequest): Page<Vm> {
+  function readVms(filter: VmFilter, request: PageRequest): Page<Vm> {
+    const { nodeId, matches, isSelected } = filter;
     const view = cache.snapshot();
     const rules = { nameOf: ({ intent }: Vm) => pageNameOf(intent), matches, bytesOf: estimateVmBytes };
     if (nodeId === undefined) return readPage(vmsInOrder(view, isSelected, request.after), request, rules);
-    const onNode = [...view.vmIdsOnNode(nodeId)].flatMap((id) => view.vm(id) ?? []);
-    return selectPage(onNode.filter(matches), request, rules);
+    return selectPage(matchingVms(view, filter), request, rules);
+  }
+
+  function selectVms(request: Parameters<typeof parseVmFilter>[0], { values }: HandlerContext): readonly Vm[] {
+    const view = cache.snapshot();
+    return matchingVms(view, parseVmFilter(request, principalOf(values), view));
   }
 
   const change =
@@ -107,6 +113,10 @@ export function createVmHandler({
       const vms = await flatMapInTurns(page.items, createTurns(clock, signal), listedVmToMessage);
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },
+    searchVms: (request, context) =>
+      searchVms(selectVms(request, context), request, createTurns(clock, context.signal)),
+    summarizeVms: ({ project }, context) =>
+      summarizeVms(selectVms({ project, allProjects: false }, context), createTurns(clock, context.signal)),
     async *watchVms(request, context) {
       const { matches, onlyVmId } = planWatch(request, principalOf(context.values));
       for await (const event of watchVms(cache, matches, context.signal)) {

@@ -1,12 +1,11 @@
-/** Puts the console together: the frame, the page for the address, and the data that pages share. */
+/** Puts the console together: the frame, and the page for the address. */
 import { type ComponentChildren, Fragment } from "preact";
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { networkKind } from "#kinds/network.ts";
 import { objectPath } from "#view/paths.ts";
 import { BackupsPage } from "./backup/backups.tsx";
 import { type Address, useAddress } from "./data/address.ts";
-import { type LiveVms, useVms } from "./data/live-data.ts";
 import { Calls, createNodeCalls } from "./data/node-calls.ts";
 import { Navigation, titleOfPath } from "./frame/navigation.tsx";
 import { NodeStanding } from "./frame/node-standing.tsx";
@@ -26,9 +25,6 @@ import { SnapshotsPage } from "./vm/snapshots.tsx";
 import { isVmTab, VmPage } from "./vm/vm-page.tsx";
 import { VmsPage } from "./vm/vms-page.tsx";
 
-/** Reading more VMs again, whenever somebody returns to a list, takes longer than following them all the time. */
-const MANY_VMS = 1_000;
-
 export function App() {
   const address = useAddress();
   const [isSessionOver, setSessionOver] = useState(false);
@@ -47,10 +43,6 @@ export function App() {
 function Console({ address }: { readonly address: Address }) {
   const { parts, project } = address;
   const [noun = "", name] = parts;
-  const hasMany = useRef(false);
-  const needsAll = name === undefined ? ["", "vms", "snapshots"].includes(noun) : noun === networkKind.plural;
-  const all = useVms({}, needsAll || hasMany.current);
-  hasMany.current = (all.value?.length ?? 0) > MANY_VMS;
   useEffect(() => {
     document.title = `${name ?? titleOfPath(`/${noun}`)} · Blixard`;
   }, [noun, name]);
@@ -62,7 +54,7 @@ function Console({ address }: { readonly address: Address }) {
       <Navigation address={address} />
       <main id="main" tabIndex={-1}>
         <NodeStanding>
-          <Fragment key={`${project}/${noun}/${name}`}>{pageOf(address, all) ?? <NotFound />}</Fragment>
+          <Fragment key={`${project}/${noun}/${name}`}>{pageOf(address) ?? <NotFound />}</Fragment>
         </NodeStanding>
       </main>
     </>
@@ -70,23 +62,23 @@ function Console({ address }: { readonly address: Address }) {
 }
 
 /** Undefined if there is no such page. */
-function pageOf({ parts, search }: Address, all: LiveVms): ComponentChildren {
+function pageOf({ parts, search }: Address): ComponentChildren {
   const [noun = "", name, tab = "", ...rest] = parts;
   if (noun === "vms" && name !== undefined && isVmTab(tab) && rest.length === 0)
-    return <VmPage name={name} tab={tab} listed={all.value} />;
+    return <VmPage name={name} tab={tab} />;
   if (tab !== "") return undefined;
   const kind = allKinds.find((each) => objectPath(each) === `/${noun}`);
   if (name !== undefined) {
     if (noun === "nodes") return <NodePage id={name} search={search} />;
     if (noun === "traces") return <TracePage traceId={name} />;
-    const details = kind === networkKind ? <NetworkDetails name={name} all={all} /> : null;
+    const details = kind === networkKind ? <NetworkDetails name={name} /> : null;
     return kind && <ObjectPage kind={kind} name={name} details={details} />;
   }
   switch (noun) {
     case "":
-      return <OverviewPage all={all} search={search} />;
+      return <OverviewPage />;
     case "vms":
-      return <VmsPage all={all} search={search} />;
+      return <VmsPage search={search} />;
     case "create":
       return <CreatePage search={search} />;
     case "images":
@@ -94,7 +86,7 @@ function pageOf({ parts, search }: Address, all: LiveVms): ComponentChildren {
     case "templates":
       return <TemplatesPage />;
     case "snapshots":
-      return <SnapshotsPage all={all} />;
+      return <SnapshotsPage />;
     case "backups":
       return <BackupsPage />;
     case "trash":

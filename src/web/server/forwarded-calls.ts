@@ -35,6 +35,8 @@ const STALL_TIMEOUT_MS = 60_000;
 
 const unaryMethods: readonly DescMethodUnary[] = [
   VmService.method.getVm,
+  VmService.method.searchVms,
+  VmService.method.summarizeVms,
   VmService.method.createVm,
   VmService.method.startVm,
   VmService.method.stopVm,

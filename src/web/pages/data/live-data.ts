@@ -1,13 +1,9 @@
 /** Data that stays up to date while the page is visible. A hidden page has no connections: browsers allow only six. */
-import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { type NodeCalls, toFailure, useCalls } from "./node-calls.ts";
 
-/** Changes that arrive within this time are shown together. */
-const RENDER_INTERVAL_MS = 500;
-/** Pages sort and count all VMs after each change, so the interval grows with their number. */
-const VMS_PER_INTERVAL = 25_000;
 const POLL_INTERVAL_MS = 4_000;
 const SETTLE_MS = 250;
 const LEAST_RETRY_DELAY_MS = 500;
@@ -22,37 +18,25 @@ export interface Loading<T> {
   readonly failure: BlixardError | undefined;
 }
 
-export interface LiveVms extends Loading<readonly Vm[]> {
-  /** How many have arrived, until all are known. */
-  readonly arrivedCount: number;
-}
-
-const NO_VMS: LiveVms = { value: undefined, failure: undefined, arrivedCount: 0 };
-
-/** @param which one VM by its name or ID, or those of all projects on a node. Default: all of the project */
-export function useVms({ vm, nodeId }: { readonly vm?: string; readonly nodeId?: string }, isNeeded = true): LiveVms {
+/** Follows one VM. Its value is null when it has been deleted. */
+export function useVm(name: string): Loading<Vm | null> {
   const calls = useCalls();
-  // The VMs of an earlier request must not be shown.
-  const request = useMemo(() => ({ calls, vm, nodeId }), [calls, vm, nodeId]);
   const isVisible = useVisibility();
-  const [live, setLive] = useState({ ...NO_VMS, of: request });
+  const [live, setLive] = useState<Loading<Vm | null>>({ value: undefined, failure: undefined });
   useEffect(() => {
-    if (!isNeeded || !isVisible) return undefined;
+    if (!isVisible) return undefined;
     const end = new AbortController();
-    const { signal } = end;
-    const update = (part: Partial<LiveVms>): void => {
-      if (!signal.aborted) setLive((last) => ({ ...(last.of === request ? last : NO_VMS), ...part, of: request }));
+    const watch = async (onProgress: () => void): Promise<void> => {
+      for await (const { event } of calls.vms.watchVms({ vm: name }, { signal: end.signal })) {
+        onProgress();
+        if (event.case !== "synced")
+          setLive({ value: event.case === "changed" ? event.value : null, failure: undefined });
+      }
     };
-    const wanted = nodeId === undefined ? (vm === undefined ? {} : { vm }) : { allProjects: true, filter: { nodeId } };
-    const watch = (onProgress: () => void): Promise<void> =>
-      followVms(calls.vms.watchVms(wanted, { signal }), (part) => {
-        if (part.value !== undefined) onProgress();
-        update(part);
-      });
-    void followStream(signal, watch, (failure) => update({ failure }));
+    void followStream(end.signal, watch, (failure) => setLive(({ value }) => ({ value, failure })));
     return () => end.abort();
-  }, [request, calls, vm, nodeId, isNeeded, isVisible]);
-  return live.of === request ? live : NO_VMS;
+  }, [calls, name, isVisible]);
+  return live;
 }
 
 /** Repeats `attempt` until the signal, at longer and longer intervals while there is no progress. */
@@ -72,32 +56,6 @@ export async function followStream(
     }
     await new Promise((resolve) => setTimeout(resolve, delayMs));
     delayMs = Math.min(delayMs * 2, MAXIMUM_RETRY_DELAY_MS);
-  }
-}
-
-/** Publishes all VMs when they are known, and then again after changes. */
-async function followVms(
-  events: ReturnType<NodeCalls["vms"]["watchVms"]>,
-  publish: (part: Partial<LiveVms>) => void,
-): Promise<void> {
-  const vms = new Map<string, Vm>();
-  let isComplete = false;
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const publishNow = (): void => {
-    clearTimeout(timer);
-    timer = undefined;
-    publish(isComplete ? { value: [...vms.values()], failure: undefined } : { arrivedCount: vms.size });
-  };
-  try {
-    for await (const { event } of events) {
-      if (event.case === "changed") vms.set(event.value.id, event.value);
-      if (event.case === "deleted") vms.delete(event.value);
-      isComplete ||= event.case === "synced";
-      if (event.case === "synced") publishNow();
-      else timer ??= setTimeout(publishNow, RENDER_INTERVAL_MS * (isComplete ? 1 + vms.size / VMS_PER_INTERVAL : 1));
-    }
-  } finally {
-    clearTimeout(timer);
   }
 }
 

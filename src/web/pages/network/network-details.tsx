@@ -7,8 +7,8 @@ import { approximateSize } from "#base/quantity.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { OUTSIDE } from "#model/network/network-texts.ts";
 import { countText } from "#view/counts.ts";
-import { flowPortText, planNetworkMap } from "#view/network-map.ts";
-import { type LiveVms, usePolled } from "../data/live-data.ts";
+import { flowPortText, kindOf, MAXIMUM_ENDS, planNetworkMap } from "#view/network-map.ts";
+import { usePolled } from "../data/live-data.ts";
 import { listAll } from "../data/node-calls.ts";
 import { Loaded, Section, Sentence, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -19,11 +19,12 @@ const INTERVAL_MS = 10_000;
 /** An explanation opens a connection, so it is not repeated often. */
 const EXPLAIN_INTERVAL_MS = 60_000;
 
-export function NetworkDetails({ name, all }: { readonly name: string; readonly all: LiveVms }) {
+export function NetworkDetails({ name }: { readonly name: string }) {
   const inspected = usePolled(
-    async ({ connections, objects }, call) => {
-      const [report, { items }] = await Promise.all([
+    async ({ connections, objects, vms }, call) => {
+      const [report, inside, { items }] = await Promise.all([
         connections.inspectNetwork({ name }, call),
+        vms.searchVms({ network: name, pageSize: MAXIMUM_ENDS }, call),
         listAll(
           (pageToken) => objects(serviceKind).list({ pageToken }, call),
           (page) => page.items.filter((item) => isMessage(item, ServiceSchema)),
@@ -31,27 +32,23 @@ export function NetworkDetails({ name, all }: { readonly name: string; readonly 
       ]);
       const own = items.filter(({ spec }) => spec?.network === name);
       const membersOf = ({ status }: Service): readonly string[] => status?.members.map(({ vmName }) => vmName) ?? [];
-      return { report, services: new Map(own.map((service) => [service.metadata?.name ?? "", membersOf(service)])) };
+      const services = new Map(own.map((service) => [service.metadata?.name ?? "", membersOf(service)]));
+      return { report, services, vms: inside.vms.map((vm) => vm.name), vmCount: inside.matchCount };
     },
     { intervalMs: INTERVAL_MS },
   );
-  const vms = useMemo(() => {
-    const inside = all.value?.filter(
-      ({ spec }) => spec?.network?.kind.case === "private" && spec.network.kind.value.network === name,
-    );
-    return new Set(inside?.map((vm) => vm.name).toSorted());
-  }, [all.value, name]);
-  return <Loaded of={inspected}>{(value) => <Details {...value} vms={vms} />}</Loaded>;
+  return <Loaded of={inspected}>{(value) => <Details {...value} />}</Loaded>;
 }
 
 interface DetailsProps {
   readonly report: InspectNetworkResponse;
   readonly services: ReadonlyMap<string, readonly string[]>;
-  readonly vms: ReadonlySet<string>;
+  readonly vms: readonly string[];
+  readonly vmCount: number;
 }
 
-function Details({ report: { flows, nodes, truncated }, services, vms }: DetailsProps) {
-  const map = useMemo(() => planNetworkMap({ flows, services, vms }), [flows, services, vms]);
+function Details({ report: { flows, nodes, truncated }, services, vms, vmCount }: DetailsProps) {
+  const map = useMemo(() => planNetworkMap({ flows, services, vms, vmCount }), [flows, services, vms, vmCount]);
   const [asked, setAsked] = useState<Flow>();
   const keyOf = (flow: Flow): string => `${flow.source} ${flow.target} ${flowPortText(flow)} ${flow.refused}`;
   const columns: readonly Column<Flow>[] = [
@@ -69,7 +66,7 @@ function Details({ report: { flows, nodes, truncated }, services, vms }: Details
       title: "Actions",
       kind: "controls",
       cell: (flow) =>
-        (vms.has(flow.source) || flow.source === OUTSIDE) && (
+        ["vm", "outside"].includes(kindOf(flow.source, { vms, services })) && (
           <button
             type="button"
             aria-label={`Why: ${flow.source} to ${flow.target} ${flowPortText(flow)}`}

@@ -1,5 +1,4 @@
 /** One node: its state and why, what it uses, its VMs, and what happened to it. */
-import { useMemo } from "preact/hooks";
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import {
   clockText,
@@ -11,8 +10,8 @@ import {
   switchOffTitle,
   whyInState,
 } from "#view/node-texts.ts";
-import { parseSelection, selectVms } from "#view/vm-selection.ts";
-import { usePolled, useVms } from "../data/live-data.ts";
+import { parseSelection } from "#view/vm-selection.ts";
+import { usePolled } from "../data/live-data.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import {
   Empty,
@@ -28,7 +27,7 @@ import {
 import { Timeline } from "../parts/timeline.tsx";
 import { BytesUsed, CpuUsed, Titled } from "../usage/usage-bars.tsx";
 import { UsageSection } from "../usage/usage-section.tsx";
-import { VmTable } from "../vm/vm-table.tsx";
+import { useVmList, VmTable } from "../vm/vm-table.tsx";
 import { NodeMark, Reserved } from "./node-table.tsx";
 
 const EXPLAIN_INTERVAL_MS = 15_000;
@@ -63,8 +62,7 @@ function NodeDetails({
     revision: `${node.state}/${node.schedulable}/${node.draining}`,
     intervalMs: EXPLAIN_INTERVAL_MS,
   });
-  const live = useVms({ nodeId: id });
-  const sorted = useMemo(() => live.value && selectVms(live.value, parseSelection(search)), [live.value, search]);
+  const list = useVmList(parseSelection(search), id);
   return (
     <>
       <NodeHeader node={node} summary={explained.value?.summary ?? ""} onChange={onChange} />
@@ -96,16 +94,7 @@ function NodeDetails({
             </Titled>
           ))}
         </div>
-        <Loaded of={{ ...live, value: sorted }}>
-          {(vms) => (
-            <VmTable
-              vms={vms}
-              selection={parseSelection(search)}
-              hidesNode
-              whenEmpty={<p class="muted">No VM is on this node.</p>}
-            />
-          )}
-        </Loaded>
+        <VmTable list={list} hidesNode whenEmpty={<p class="muted">No VM is on this node.</p>} />
       </Section>
       <div class="columns">
         <Timeline explained={explained} />

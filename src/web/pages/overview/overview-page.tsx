@@ -1,82 +1,91 @@
 /** What needs attention, then the VMs and the nodes. */
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { useMemo } from "preact/hooks";
 import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
-import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { SummarizeVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
+import { projectOrDefault } from "#model/project.ts";
 import { toleranceText } from "#view/cluster-texts.ts";
 import { countText } from "#view/counts.ts";
 import { listProblems, type Problem } from "#view/problems.ts";
-import { countStates } from "#view/vm-selection.ts";
+import { stateName } from "#view/vm-texts.ts";
 import { projectOfAddress } from "../data/address.ts";
-import { type LiveVms, usePolled } from "../data/live-data.ts";
+import { usePolled } from "../data/live-data.ts";
+import { useVmSummary } from "../data/vm-search.ts";
 import { type ClusterState, NodeTable, useCluster } from "../node/node-table.tsx";
 import { Loaded, PageHeader, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
 import { VmLink } from "../vm/vm-table.tsx";
-import { CreateLink, NoVms, VmsPage } from "../vm/vms-page.tsx";
+import { CreateLink, NoVms } from "../vm/vms-page.tsx";
 
 const SHOWN_PROBLEMS = 20;
 const BUSIEST_VMS = 5;
 
-export function OverviewPage({ all, search }: { readonly all: LiveVms; readonly search: string }) {
+export function OverviewPage() {
+  const summary = useVmSummary();
   const state = useCluster();
   // Users of single projects do not see the cluster.
-  if (state.failure?.code === "PERMISSION_DENIED") return <VmsPage all={all} search={search} />;
-  const failure = all.failure ?? state.failure;
-  const value = all.value && state.value && { vms: all.value, ...state.value };
+  const isOfProject = state.failure?.code === "PERMISSION_DENIED";
+  const failure = summary.failure ?? (isOfProject ? undefined : state.failure);
+  const value = isOfProject || state.value !== undefined ? summary.value : undefined;
+  const title = isOfProject
+    ? `Project ${projectOrDefault(projectOfAddress())}`
+    : `Cluster ${state.value?.cluster.name ?? ""}`;
   return (
     <>
-      <PageHeader
-        title={state.value === undefined ? "Cluster" : `Cluster ${state.value.cluster.name}`}
-        aside={<CreateLink />}
-      />
-      <Loaded of={{ ...all, value, failure }}>
-        {(known) => <Overview {...known} isCurrent={failure === undefined} />}
+      <PageHeader title={title} aside={<CreateLink />} />
+      <Loaded of={{ value, failure }}>
+        {(vms) => <Overview vms={vms} state={state.value} isCurrent={failure === undefined} />}
       </Loaded>
     </>
   );
 }
 
-function Overview({
-  vms,
-  nodes,
-  cluster,
-  isCurrent,
-}: ClusterState & { readonly vms: readonly Vm[]; readonly isCurrent: boolean }) {
-  const problems = useMemo(() => listProblems({ vms, nodes, cluster }), [vms, nodes, cluster]);
-  const counts = useMemo(() => countStates(vms), [vms]);
-  const tolerance = (
-    <p>
-      <Sentence text={`The cluster tolerates ${toleranceText(cluster)}.`} />
-    </p>
-  );
+interface OverviewProps {
+  readonly vms: SummarizeVmsResponse;
+  readonly state: ClusterState | undefined;
+  readonly isCurrent: boolean;
+}
+
+function Overview({ vms: { states, troubles }, state, isCurrent }: OverviewProps) {
+  const problems = listProblems({ troubles, nodes: state?.nodes ?? [], cluster: state?.cluster });
   return (
     <>
+      {problems.length > 0 ? <Problems problems={problems} /> : null}
       {/* With old data, nobody knows that there is no problem. */}
-      {problems.length === 0 && !isCurrent ? null : <Problems problems={problems} />}
-      {vms.length === 0 ? (
-        <NoVms />
-      ) : (
-        <ul class="counts" aria-label="VMs by state">
-          {counts.map(([state, count]) => (
-            <li key={state}>
-              <a href={`/vms?state=${state}`}>
-                <span>
-                  <strong>{count.toLocaleString("en")}</strong> {count === 1 ? "VM" : "VMs"}
-                </span>{" "}
-                <StateMark state={state} />
-              </a>
-            </li>
-          ))}
-        </ul>
+      {problems.length === 0 && isCurrent ? <NoProblems knowsNodes={state !== undefined} /> : null}
+      {states.length === 0 ? <NoVms /> : <StateCounts states={states} />}
+      {state && (
+        <Section
+          title="Nodes"
+          aside={
+            <p>
+              <Sentence text={`The cluster tolerates ${toleranceText(state.cluster)}.`} />
+            </p>
+          }
+        >
+          <NodeTable {...state} />
+        </Section>
       )}
-      <Section title="Nodes" aside={tolerance}>
-        <NodeTable nodes={nodes} cluster={cluster} />
-      </Section>
       <BusiestVms />
     </>
+  );
+}
+
+function StateCounts({ states }: Pick<SummarizeVmsResponse, "states">) {
+  return (
+    <ul class="counts" aria-label="VMs by state">
+      {states.map(({ state, count }) => (
+        <li key={state}>
+          <a href={`/vms?state=${stateName(state)}`}>
+            <span>
+              <strong>{count.toLocaleString("en")}</strong> {count === 1 ? "VM" : "VMs"}
+            </span>{" "}
+            <StateMark state={stateName(state)} />
+          </a>
+        </li>
+      ))}
+    </ul>
   );
 }
 
@@ -105,17 +114,19 @@ function BusiestVms() {
   );
 }
 
-function Problems({ problems }: { readonly problems: readonly Problem[] }) {
+function NoProblems({ knowsNodes }: { readonly knowsNodes: boolean }) {
   const project = projectOfAddress();
-  if (problems.length === 0)
-    return (
-      <div class="notice" data-kind="fine">
-        <p>
-          <strong>No problems.</strong> Every node responds, and every VM
-          {project === "" ? "" : ` of project ${project}`} is in the state that was requested.
-        </p>
-      </div>
-    );
+  return (
+    <div class="notice" data-kind="fine">
+      <p>
+        <strong>No problems.</strong> {knowsNodes ? "Every node responds, and every" : "Every"} VM
+        {project === "" ? "" : ` of project ${project}`} is in the state that was requested.
+      </p>
+    </div>
+  );
+}
+
+function Problems({ problems }: { readonly problems: readonly Problem[] }) {
   return (
     <Section title={countText(problems.length, "problem")}>
       <ul class="problems">

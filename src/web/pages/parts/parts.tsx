@@ -153,25 +153,25 @@ export function LoadFailure({ of: { value, failure } }: { readonly of: Loading<u
 }
 
 interface LoadedProps<T> {
-  readonly of: Loading<T> & { readonly arrivedCount?: number };
+  readonly of: Loading<T>;
   readonly children: (value: T) => ComponentChildren;
 }
 
 /** Shows a value when it has arrived, and why it is missing or old. */
 export function Loaded<T>({ of: loading, children }: LoadedProps<T>) {
-  const { value, failure, arrivedCount = 0 } = loading;
+  const { value, failure } = loading;
   return (
     <>
       <LoadFailure of={loading} />
-      {value !== undefined ? children(value) : failure === undefined && <Waiting arrivedCount={arrivedCount} />}
+      {value !== undefined ? children(value) : failure === undefined && <Waiting />}
     </>
   );
 }
 
-function Waiting({ arrivedCount = 0 }: { readonly arrivedCount?: number }) {
+function Waiting() {
   return (
     <p class="loading" role="status">
-      Loading…{arrivedCount === 0 ? "" : ` ${arrivedCount.toLocaleString("en")} so far`}
+      Loading…
     </p>
   );
 }

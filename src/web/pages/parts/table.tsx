@@ -1,8 +1,8 @@
-/** Every table. Long ones have pages, so that a hundred thousand rows stay fast. Narrow ones leave out columns. */
+/** Every table. Long ones have pages. Narrow ones leave out columns. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 
-const PAGE_LENGTH = 100;
+export const PAGE_LENGTH = 100;
 
 export interface Column<T> {
   readonly title: string;
@@ -21,27 +21,26 @@ interface TableProps<T> {
   readonly columns: readonly Column<T>[];
   readonly rows: readonly T[];
   readonly keyOf: (row: T) => string;
-  /** Default: the table keeps its page itself. */
-  readonly paging?: readonly [page: number, setPage: (page: number) => void];
+  /** The rows are one page of a longer list. Default: they are all, and the table divides them into pages. */
+  readonly paging?: Paging;
 }
 
-/** @param page from 0. Beyond the end, it is the last one */
-export function rowsOfPage<T>(rows: readonly T[], page: number): readonly T[] {
-  const start = Math.min(page, lastPageOf(rows)) * PAGE_LENGTH;
-  return rows.slice(start, start + PAGE_LENGTH);
-}
-
-function lastPageOf({ length }: readonly unknown[]): number {
-  return Math.max(0, Math.ceil(length / PAGE_LENGTH) - 1);
+interface Paging {
+  /** From 0. Beyond the end, it is the last one. */
+  readonly page: number;
+  readonly setPage: (page: number) => void;
+  /** Rows on all pages. */
+  readonly count: number;
 }
 
 export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>) {
-  const ownPaging = useState(0);
-  const [wantedPage, setPage] = paging ?? ownPaging;
-  const lastPage = lastPageOf(rows);
+  const [ownPage, setOwnPage] = useState(0);
+  const { page: wantedPage, setPage, count } = paging ?? { page: ownPage, setPage: setOwnPage, count: rows.length };
+  const lastPage = Math.max(0, Math.ceil(count / PAGE_LENGTH) - 1);
   const page = Math.min(wantedPage, lastPage);
+  const shown = paging === undefined ? rows.slice(page * PAGE_LENGTH, (page + 1) * PAGE_LENGTH) : rows;
   const classOf = ({ kind, shownFrom }: Column<T>): string => [kind, shownFrom].join(" ").trim();
-  const numbers = [page * PAGE_LENGTH + 1, Math.min(rows.length, (page + 1) * PAGE_LENGTH), rows.length];
+  const numbers = [page * PAGE_LENGTH + 1, Math.min(count, (page + 1) * PAGE_LENGTH), count];
   const [first, last, total] = numbers.map((number) => number.toLocaleString("en"));
   return (
     <div class="table">
@@ -58,7 +57,7 @@ export function Table<T>({ label, columns, rows, keyOf, paging }: TableProps<T>)
             </tr>
           </thead>
           <tbody>
-            {rowsOfPage(rows, page).map((row) => (
+            {shown.map((row) => (
               <tr key={keyOf(row)}>
                 {columns.map((column) =>
                   column.kind === "name" ? (

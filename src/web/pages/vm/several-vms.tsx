@@ -1,9 +1,10 @@
 /** Changes the chosen VMs together. A VM for which that fails does not stop the others. */
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { countText, someNames } from "#view/counts.ts";
 import { actionsOfSeveral, type VmAction } from "#view/vm-actions.ts";
+import type { VmSearch } from "#view/vm-selection.ts";
 import { commandInProject } from "../data/address.ts";
 import { type NodeCalls, toFailure } from "../data/node-calls.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
@@ -11,6 +12,8 @@ import { Sentence } from "../parts/parts.tsx";
 
 /** Browsers have six connections, and the page needs some to follow the VMs. */
 const CONCURRENT_CALLS = 3;
+/** The largest page of a search. */
+const MAXIMUM_CHOSEN = 1_000;
 const NAMED_VMS = 8;
 const SHOWN_FAILURES = 10;
 
@@ -34,18 +37,41 @@ export function changeVm(
 }
 
 interface SeveralVmsProps {
-  readonly chosen: readonly Vm[];
-  /** Those that match the filter, on all pages. */
-  readonly all: readonly Vm[];
-  readonly onChoose: (vms: readonly Vm[]) => void;
+  /** On this page. */
+  readonly ticked: readonly Vm[];
+  /** Those that match the filter: how to find them, their number on all pages, and those on this one. */
+  readonly all: { readonly request: VmSearch; readonly count: number; readonly shown: readonly Vm[] };
+  readonly onTick: (vms: readonly Vm[]) => void;
+  readonly onChanged: () => void;
 }
 
-export function SeveralVms({ chosen, all, onChoose }: SeveralVmsProps) {
+export function SeveralVms({ ticked, all, onTick, onChanged }: SeveralVmsProps) {
+  // Those of all pages count until the filter or a tick changes.
+  const [ofAllPages, setOfAllPages] = useState<{ readonly search: string; readonly vms: readonly Vm[] }>();
+  const search = JSON.stringify(all.request);
+  const isBeyondPage = ofAllPages?.search === search && ticked.length === all.shown.length;
+  if (ofAllPages !== undefined && !isBeyondPage) setOfAllPages(undefined);
+  const chosen = isBeyondPage ? ofAllPages.vms : ticked;
   const changes = useChanges();
   const [progress, setProgress] = useState<Progress>();
   const running = useRef<AbortController>(undefined);
   useEffect(() => () => running.current?.abort(), []);
-  const possible = useMemo(() => actionsOfSeveral(chosen), [chosen]);
+  const possible = actionsOfSeveral(chosen);
+  const selectableCount = Math.min(all.count, MAXIMUM_CHOSEN);
+  const selectingAll: Change = {
+    title: "Select all VMs",
+    consequence: undefined,
+    command: () => commandInProject("vm", "list"),
+    answer: `Select ${all.count > MAXIMUM_CHOSEN ? "the first" : "all"} ${selectableCount.toLocaleString("en")}`,
+    async run(calls) {
+      const isOnePage = all.count === all.shown.length;
+      const found = isOnePage
+        ? undefined
+        : await calls.vms.searchVms({ ...all.request, page: 0, pageSize: MAXIMUM_CHOSEN });
+      onTick(all.shown);
+      setOfAllPages(found && { search, vms: found.vms });
+    },
+  };
 
   async function changeAll(calls: NodeCalls, action: VmAction, vms: readonly Vm[]): Promise<void> {
     const { signal } = (running.current = new AbortController());
@@ -63,6 +89,9 @@ export function SeveralVms({ chosen, all, onChoose }: SeveralVmsProps) {
       }
     });
     report({ isOver: true });
+    // Their states are no longer those that were read.
+    setOfAllPages(undefined);
+    onChanged();
   }
 
   function changeOf(action: VmAction, vms: readonly Vm[]): Change {
@@ -88,16 +117,16 @@ export function SeveralVms({ chosen, all, onChoose }: SeveralVmsProps) {
       {chosen.length === 0 || progress?.isOver === false ? null : (
         <div class="several" role="group" aria-label="Selected VMs">
           <strong role="status">{chosen.length.toLocaleString("en")} selected</strong>
-          <button type="button" class="quiet" onClick={() => onChoose([])}>
+          <button type="button" class="quiet" onClick={() => onTick([])}>
             Clear
           </button>
           <button
             type="button"
             class="quiet"
-            aria-disabled={chosen.length === all.length}
-            onClick={() => onChoose(all)}
+            aria-disabled={chosen.length === selectableCount}
+            onClick={() => changes.begin(selectingAll)}
           >
-            Select all {all.length.toLocaleString("en")}
+            {selectingAll.answer}
           </button>
           <div class="actions">
             {possible.map(([action, vms]) => (

@@ -1,29 +1,22 @@
 /** Snapshots of a VM's disks, and the VMs that have some. */
-import { useMemo } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { type Vm, type VmSnapshot, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { someNames } from "#view/counts.ts";
 import { snapshotGuestText } from "#view/image-texts.ts";
 import { vmPath } from "#view/paths.ts";
-import { allVms, selectVms } from "#view/vm-selection.ts";
 import { commandInProject, navigate } from "../data/address.ts";
-import { type LiveVms, usePolled } from "../data/live-data.ts";
+import { usePolled } from "../data/live-data.ts";
+import { useVmSearch } from "../data/vm-search.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import { Empty, Loaded, PageHeader, Section, Sentence, Time } from "../parts/parts.tsx";
-import { type Column, Table } from "../parts/table.tsx";
+import { type Column, PAGE_LENGTH, Table } from "../parts/table.tsx";
 
 const INTERVAL_MS = 30_000;
 const NAMED_SNAPSHOTS = 8;
 
-export function SnapshotsPage({ all }: { readonly all: LiveVms }) {
-  const vms = useMemo(
-    () =>
-      all.value &&
-      selectVms(
-        all.value.filter(({ status }) => status?.snapshots.length),
-        allVms,
-      ),
-    [all.value],
-  );
+export function SnapshotsPage() {
+  const [page, setPage] = useState(0);
+  const found = useVmSearch({ hasSnapshots: true, page, pageSize: PAGE_LENGTH });
   const columns: readonly Column<Vm>[] = [
     { title: "VM", kind: "name", cell: ({ name }) => <a href={`${vmPath(name)}/storage`}>{name}</a> },
     {
@@ -40,12 +33,18 @@ export function SnapshotsPage({ all }: { readonly all: LiveVms }) {
           A snapshot has all disks of a VM at one moment. Create and restore it on the VM's tab Storage.
         </p>
       </PageHeader>
-      <Loaded of={{ ...all, value: vms }}>
-        {(rows) =>
-          rows.length === 0 ? (
+      <Loaded of={found}>
+        {({ vms, matchCount: count }) =>
+          count === 0 ? (
             <Empty>No VM has a snapshot.</Empty>
           ) : (
-            <Table label="VMs with snapshots" columns={columns} rows={rows} keyOf={({ id }) => id} />
+            <Table
+              label="VMs with snapshots"
+              columns={columns}
+              rows={vms}
+              keyOf={({ id }) => id}
+              paging={{ page, setPage, count }}
+            />
           )
         }
       </Loaded>

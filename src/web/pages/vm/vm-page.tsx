@@ -7,7 +7,7 @@ import { type VmAction, vmActions } from "#view/vm-actions.ts";
 import { joined, readinessText, specProperties, stateName } from "#view/vm-texts.ts";
 import { listTraces } from "#view/vm-traces.ts";
 import { commandInProject } from "../data/address.ts";
-import { useVms } from "../data/live-data.ts";
+import { useVm } from "../data/live-data.ts";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import {
   Empty,
@@ -34,18 +34,10 @@ export function isVmTab(text: string): text is Tab {
   return Object.hasOwn(tabs, text);
 }
 
-interface VmPageProps {
-  readonly name: string;
-  readonly tab: Tab;
-  /** What a list has shown. It is used until there is something newer. */
-  readonly listed: readonly Vm[] | undefined;
-}
-
-export function VmPage({ name, tab, listed }: VmPageProps) {
-  const { value, failure } = useVms({ vm: name });
-  const vm = value === undefined ? listed?.find((known) => known.name === name) : value[0];
-  if (failure?.code === "VM_NOT_FOUND" || value?.length === 0) return <Gone name={name} />;
-  return <Loaded of={{ value: vm, failure }}>{(known) => <VmDetails key={known.id} vm={known} tab={tab} />}</Loaded>;
+export function VmPage({ name, tab }: { readonly name: string; readonly tab: Tab }) {
+  const { value, failure } = useVm(name);
+  if (value === null || failure?.code === "VM_NOT_FOUND") return <Gone name={name} />;
+  return <Loaded of={{ value, failure }}>{(vm) => <VmDetails key={vm.id} vm={vm} tab={tab} />}</Loaded>;
 }
 
 function VmDetails({ vm, tab }: { readonly vm: Vm; readonly tab: Tab }) {

@@ -1,37 +1,44 @@
 /** A table of VMs with the reason for each state, and what they use. Several can be chosen, and changed together. */
 import type { ComponentChildren } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
-import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { SearchVmsResponse, Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { projectOrDefault } from "#model/project.ts";
 import { nodePath, vmPath } from "#view/paths.ts";
-import { formatSelection, type SortKey, type VmSelection } from "#view/vm-selection.ts";
+import { formatSelection, type SortKey, toSearchRequest, type VmSearch, type VmSelection } from "#view/vm-selection.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
 import { keepProject, projectOfAddress, setSearch } from "../data/address.ts";
-import { usePolled, useSettled } from "../data/live-data.ts";
-import { Sentence, StateMark, Time } from "../parts/parts.tsx";
-import { type Column, rowsOfPage, Table } from "../parts/table.tsx";
+import { type Polled, usePolled, useSettled } from "../data/live-data.ts";
+import { useVmSearch } from "../data/vm-search.ts";
+import { Loaded, Sentence, StateMark, Time } from "../parts/parts.tsx";
+import { type Column, PAGE_LENGTH, Table } from "../parts/table.tsx";
 import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
 import { USAGE_INTERVAL_MS } from "../usage/usage-section.tsx";
 import { SeveralVms } from "./several-vms.tsx";
 
-interface VmTableProps {
-  /** Filtered and sorted. */
-  readonly vms: readonly Vm[];
+interface VmList {
   readonly selection: VmSelection;
+  readonly request: VmSearch;
+  readonly found: Polled<SearchVmsResponse>;
+}
+
+/** @param nodeId the VMs of all projects on this node. Default: those of the present project */
+export function useVmList(selection: VmSelection, nodeId?: string): VmList {
+  const conditions = toSearchRequest({ ...selection, node: nodeId ?? selection.node });
+  const request = { ...conditions, allProjects: nodeId !== undefined, pageSize: PAGE_LENGTH };
+  return { selection, request, found: useVmSearch(request) };
+}
+
+interface VmTableProps {
+  readonly list: VmList;
   readonly whenEmpty: ComponentChildren;
   readonly hidesNode?: boolean;
 }
 
-export function VmTable({ vms, selection, whenEmpty, hidesNode = false }: VmTableProps) {
+export function VmTable({ list: { selection, request, found }, whenEmpty, hidesNode = false }: VmTableProps) {
+  const { vms: shown = [], matchCount = 0 } = found.value ?? {};
   const [chosenIds, setChosenIds] = useState<ReadonlySet<string>>(new Set());
-  // A VM that the filter hides is not changed, although it was chosen before.
-  const chosen = useMemo(
-    () => (chosenIds.size === 0 ? [] : vms.filter(({ id }) => chosenIds.has(id))),
-    [vms, chosenIds],
-  );
-  const shown = rowsOfPage(vms, selection.page);
   const usageOf = useUsage(shown);
   const choose = (some: readonly Vm[], isChosen: boolean): void => {
     const ids = new Set(some.map(({ id }) => id));
@@ -74,14 +81,25 @@ export function VmTable({ vms, selection, whenEmpty, hidesNode = false }: VmTabl
     { ...sorting("Created", "age"), shownFrom: "wide", cell: ({ createTime }) => <Time at={createTime} /> },
   ];
   const setPage = (page: number): void => setSearch(formatSelection({ ...selection, page }));
+  const paging = { page: selection.page, setPage, count: matchCount };
   return (
     <>
-      <SeveralVms chosen={chosen} all={vms} onChoose={(some) => setChosenIds(new Set(some.map(({ id }) => id)))} />
-      {vms.length === 0 ? (
-        whenEmpty
-      ) : (
-        <Table label="VMs" columns={columns} rows={vms} keyOf={({ id }) => id} paging={[selection.page, setPage]} />
-      )}
+      <SeveralVms
+        // A VM that the filter hides is not changed, although it was chosen before.
+        ticked={shown.filter(({ id }) => chosenIds.has(id))}
+        all={{ request, count: matchCount, shown }}
+        onTick={(some) => setChosenIds(new Set(some.map(({ id }) => id)))}
+        onChanged={found.reload}
+      />
+      <Loaded of={found}>
+        {() =>
+          matchCount === 0 ? (
+            whenEmpty
+          ) : (
+            <Table label="VMs" columns={columns} rows={shown} keyOf={({ id }) => id} paging={paging} />
+          )
+        }
+      </Loaded>
     </>
   );
 }

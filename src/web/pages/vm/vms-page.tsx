@@ -1,25 +1,33 @@
 /** All VMs: search, filter, sort. The address contains the choice. */
-import { useMemo } from "preact/hooks";
-import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
-import {
-  allVms,
-  countStates,
-  explainNoMatch,
-  formatSelection,
-  parseSelection,
-  selectVms,
-  type VmSelection,
-} from "#view/vm-selection.ts";
+import type { SummarizeVmsResponse } from "#gen/api/blixard/v1/vm_pb.ts";
+import { formatSelection, parseSelection, type VmSelection, WITH_PROBLEMS } from "#view/vm-selection.ts";
+import { stateName } from "#view/vm-texts.ts";
 import { commandInProject, setSearch } from "../data/address.ts";
-import type { LiveVms } from "../data/live-data.ts";
-import { CommandLine, Empty, Loaded, PageHeader } from "../parts/parts.tsx";
-import { VmTable } from "./vm-table.tsx";
+import { useSettled } from "../data/live-data.ts";
+import { useVmSummary } from "../data/vm-search.ts";
+import { CommandLine, Empty, PageHeader } from "../parts/parts.tsx";
+import { useVmList, VmTable } from "./vm-table.tsx";
 
-export function VmsPage({ all, search }: { readonly all: LiveVms; readonly search: string }) {
+export function VmsPage({ search }: { readonly search: string }) {
+  const selection = parseSelection(search);
+  const list = useVmList({ ...selection, text: useSettled(selection.text) });
+  const summary = useVmSummary().value;
+  const isFiltered = [selection.text, selection.state, selection.node].some((condition) => condition !== "");
+  const matchCount = list.found.value?.matchCount;
+  const noMatch = (
+    <Empty>
+      <p>No VM matches.</p>
+      <button type="button" onClick={() => setSearch("")}>
+        Show all VMs
+      </button>
+    </Empty>
+  );
+  const hasNone = !isFiltered && matchCount === 0 && !summary?.states.length;
   return (
     <>
       <PageHeader title="VMs" aside={<CreateLink />} />
-      <Loaded of={all}>{(vms) => <VmList vms={vms} selection={parseSelection(search)} />}</Loaded>
+      {hasNone ? null : <Filters selection={selection} summary={summary} matchCount={matchCount} />}
+      <VmTable list={list} whenEmpty={hasNone ? <NoVms /> : noMatch} />
     </>
   );
 }
@@ -32,70 +40,55 @@ export function CreateLink() {
   );
 }
 
-function VmList({ vms, selection }: { readonly vms: readonly Vm[]; readonly selection: VmSelection }) {
-  const { text, state, node, sort, descending } = selection;
-  const change = (part: Partial<VmSelection>): void => setSearch(formatSelection({ ...selection, ...part, page: 0 }));
-  const counts = useMemo(() => countStates(vms), [vms]);
-  const nodes = useMemo(() => [...new Set(vms.map(({ status }) => status?.nodeId ?? ""))].toSorted(), [vms]);
-  // Sorting takes longer than filtering, so typing does not sort again.
-  const sorted = useMemo(() => selectVms(vms, { ...allVms, sort, descending }), [vms, sort, descending]);
-  const selected = useMemo(
-    () => selectVms(sorted, { text, state, node, sort, descending, page: 0 }),
-    [sorted, text, state, node, sort, descending],
-  );
-  const [selectedCount, total] = [selected.length, vms.length].map((count) => count.toLocaleString("en"));
-  const whenEmpty =
-    vms.length === 0 ? (
-      <NoVms />
-    ) : (
-      <Empty>
-        <p>{selected.length === 0 ? explainNoMatch(vms, selection) : ""}</p>
-        <button type="button" onClick={() => setSearch("")}>
-          Show all VMs
-        </button>
-      </Empty>
-    );
-  return (
-    <>
-      <form class="filters" role="search" hidden={vms.length === 0} onSubmit={(event) => event.preventDefault()}>
-        <input
-          type="search"
-          aria-label="Search VMs"
-          placeholder="Name, image or label"
-          value={text}
-          onInput={({ currentTarget }) => change({ text: currentTarget.value })}
-        />
-        <select
-          aria-label="State"
-          value={state}
-          onChange={({ currentTarget }) => change({ state: currentTarget.value })}
-        >
-          <option value="">All states ({total})</option>
-          {withChosen(counts, state).map(([name, count]) => (
-            <option key={name} value={name}>
-              {name} ({count.toLocaleString("en")})
-            </option>
-          ))}
-        </select>
-        <select aria-label="Node" value={node} onChange={({ currentTarget }) => change({ node: currentTarget.value })}>
-          {[...new Set(["", ...nodes, node])].map((id) => (
-            <option key={id} value={id}>
-              {id || "All nodes"}
-            </option>
-          ))}
-        </select>
-        <output>{selected.length === vms.length ? "" : `${selectedCount} of ${total}`}</output>
-      </form>
-      <VmTable vms={selected} selection={selection} whenEmpty={whenEmpty} />
-    </>
-  );
+interface FiltersProps {
+  readonly selection: VmSelection;
+  readonly summary: SummarizeVmsResponse | undefined;
+  readonly matchCount: number | undefined;
 }
 
-type Counts = ReturnType<typeof countStates>;
-
-/** The last VM may have left the chosen state. */
-function withChosen(counts: Counts, chosen: string): Counts {
-  return chosen === "" || counts.some(([state]) => state === chosen) ? counts : [...counts, [chosen, 0]];
+function Filters({ selection, summary, matchCount }: FiltersProps) {
+  const { text, state, node } = selection;
+  const { states = [], troubles = [], nodeIds = [] } = summary ?? {};
+  const change = (part: Partial<VmSelection>): void => setSearch(formatSelection({ ...selection, ...part, page: 0 }));
+  const sumOf = (groups: readonly { readonly count: number }[]): number =>
+    groups.reduce((sum, { count }) => sum + count, 0);
+  const total = sumOf(states);
+  const counts = new Map([
+    ["", total],
+    [WITH_PROBLEMS, sumOf(troubles)],
+    ...states.map((each) => [stateName(each.state), each.count] as const),
+  ]);
+  // The last VM may have left the chosen state.
+  counts.set(state, counts.get(state) ?? 0);
+  const titles: Readonly<Record<string, string>> = { "": "All states", [WITH_PROBLEMS]: "with problems" };
+  const isPart = matchCount !== undefined && matchCount < total;
+  return (
+    <form class="filters" role="search" onSubmit={(event) => event.preventDefault()}>
+      <input
+        type="search"
+        maxLength={200}
+        aria-label="Search VMs"
+        placeholder="Name, image or label"
+        value={text}
+        onInput={({ currentTarget }) => change({ text: currentTarget.value })}
+      />
+      <select aria-label="State" value={state} onChange={({ currentTarget }) => change({ state: currentTarget.value })}>
+        {[...counts].map(([name, count]) => (
+          <option key={name} value={name}>
+            {titles[name] ?? name} ({count.toLocaleString("en")})
+          </option>
+        ))}
+      </select>
+      <select aria-label="Node" value={node} onChange={({ currentTarget }) => change({ node: currentTarget.value })}>
+        {[...new Set(["", ...nodeIds, node])].map((id) => (
+          <option key={id} value={id}>
+            {id || "All nodes"}
+          </option>
+        ))}
+      </select>
+      <output>{isPart ? `${matchCount.toLocaleString("en")} of ${total.toLocaleString("en")}` : ""}</output>
+    </form>
+  );
 }
 
 export function NoVms() {

@@ -1,0 +1,100 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { SearchVmsRequestSchema, VmOrder, VmState, VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
+import { CANCELLED } from "#model/vm/vm-migration.ts";
+import { aSpec } from "#test/support/store-fixtures.ts";
+import { aStoredVm, type VmParts } from "#test/support/stored-vm.ts";
+import { searchVms, summarizeVms } from "./search-vms.ts";
+
+const turns = { end: () => undefined };
+const spec = aSpec({ image: "postgres", labels: { tier: "Back" }, network: { kind: "private", network: "shop" } });
+const vms = [
+  aStoredVm("db", { intent: { spec, createTimeMs: 2 }, status: { state: "stopped", nodeId: "node-2" } }),
+  aStoredVm("web-1", { intent: { createTimeMs: 1 }, status: { state: "failed", nodeId: "node-2" } }),
+  aStoredVm("web-2", { intent: { createTimeMs: 3 }, status: { snapshots: ["before"] } }),
+];
+
+async function search(request: MessageInitShape<typeof SearchVmsRequestSchema>): Promise<string> {
+  const found = await searchVms(vms, create(SearchVmsRequestSchema, request), turns);
+  return `${found.vms.map(({ name }) => name).join(" ")} of ${found.matchCount}`;
+}
+
+test("VMs are found by name, image, label, ID, network, snapshots and trouble", async () => {
+  assert.equal(await search({ text: " WEB" }), "web-1 web-2 of 2");
+  for (const request of [{ text: "gres" }, { text: "tier=back" }, { text: "id-d" }, { network: "shop" }])
+    assert.equal(await search(request), "db of 1");
+  assert.equal(await search({ hasSnapshots: true }), "web-2 of 1");
+  assert.equal(await search({ hasTrouble: true }), "web-1 of 1");
+  assert.equal(await search({ text: "web", network: "shop" }), " of 0");
+});
+
+test("what needs attention comes first, and equal VMs stay in the order of their names", async () => {
+  assert.equal(await search({ order: VmOrder.STATE }), "web-1 web-2 db of 3");
+  assert.equal(await search({ order: VmOrder.NODE, descending: true }), "db web-1 web-2 of 3");
+  assert.equal(await search({ order: VmOrder.AGE }), "web-2 db web-1 of 3");
+  assert.equal(await search({ descending: true }), "web-2 web-1 db of 3");
+});
+
+test("a page beyond the end is the last one", async () => {
+  assert.equal(await search({ pageSize: 2 }), "db web-1 of 3");
+  assert.equal(await search({ pageSize: 2, page: 7 }), "web-2 of 3");
+});
+
+test("a search has limits", async () => {
+  for (const request of [{ text: "x".repeat(257) }, { pageSize: 1_001 }, { order: 9 as VmOrder }])
+    await assert.rejects(search(request), { code: "INVALID_ARGUMENT" });
+});
+
+test("a summary counts the states, and has a thousand VMs with the same trouble as one", async () => {
+  const lost = Array.from({ length: 1_000 }, (_, index) => aStoredVm(`x-${index}`, { status: { state: "lost" } }));
+  const { states, nodeIds, troubles } = await summarizeVms([...vms, ...lost], turns);
+  assert.deepEqual(
+    states.map(({ state, count }) => [state, count]),
+    [
+      [VmState.FAILED, 1],
+      [VmState.LOST, 1_000],
+      [VmState.RUNNING, 1],
+      [VmState.STOPPED, 1],
+    ],
+  );
+  assert.deepEqual(nodeIds, ["node-1", "node-2"]);
+  assert.deepEqual(
+    troubles.map(({ kind, count, vms: first }) => [kind, count, first.length]),
+    [
+      [VmTroubleKind.FAILED, 1, 1],
+      [VmTroubleKind.LOST, 1_000, 3],
+    ],
+  );
+});
+
+test("a VM has a trouble only if somebody should look at it", async () => {
+  const move = {
+    fromNodeId: "node-1",
+    toNodeId: "node-2",
+    toAddress: "",
+    epoch: 2,
+    timeMs: 0,
+    trace: undefined,
+    reason: "requested",
+  } as const;
+  const scrub = { timeMs: 0, differences: [{ disk: "root", bytes: 4_096 }] };
+  const older = { nodeId: "node-2", epoch: 1, timeMs: 0, reason: "" };
+  const refusals = [{ nodeId: "node-1", reason: "insufficient_memory", message: "node-1 is full" }] as const;
+  const cases: readonly (readonly [VmTroubleKind | undefined, VmParts])[] = [
+    [undefined, { status: { state: "pending" } }],
+    [VmTroubleKind.WAITS_FOR_NODE, { status: { state: "pending" }, placement: { refusals } }],
+    [VmTroubleKind.WAITS_FOR_RESTART, { status: { nextRestartTimeMs: 1 } }],
+    [VmTroubleKind.WARNING, { status: { warnings: ["no balloon"] } }],
+    [undefined, { placement: { migration: { ...move, failure: CANCELLED } } }],
+    [VmTroubleKind.NOT_MOVED, { placement: { migration: { ...move, failure: "node-2 is lost" } } }],
+    [
+      VmTroubleKind.COPIES_DIFFER,
+      { placement: { diskCopy: { ...move, state: "complete", reason: "", failures: 0, scrub } } },
+    ],
+    [undefined, { placement: { olderDisks: [{ ...older, isUnknown: false }] } }],
+    [VmTroubleKind.UNKNOWN_DISKS, { placement: { olderDisks: [{ ...older, isUnknown: true }] } }],
+  ];
+  for (const [kind, parts] of cases)
+    assert.equal((await summarizeVms([aStoredVm("web", parts)], turns)).troubles[0]?.kind, kind, JSON.stringify(parts));
+});
