@@ -3,7 +3,7 @@
  * keep a reference to it. It accepts connections from the start, even if the child does so later.
  */
 import type { Socket as UdpSocket } from "node:dgram";
-import { closeSync, openSync, unlinkSync } from "node:fs";
+import { closeSync, linkSync, openSync, unlinkSync } from "node:fs";
 import { createServer, type Server, Socket } from "node:net";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
@@ -28,12 +28,14 @@ export function pathOfDescriptor(descriptor: number): string {
 /**
  * @param dir for a temporary name; `name` must be unique in it
  * @param start must start the child with this descriptor before it returns or waits for anything
+ * @param alsoAs a path in the same file system, by which others may connect. The caller removes it
  * @throws BlixardError INTERNAL; errors of `start`
  */
 export function listenInChild<T>(
   dir: string,
   name: string,
   start: (descriptor: number) => T,
+  alsoAs?: string,
 ): { readonly started: T; readonly listener: ChildListener } {
   const directory = openSync(dir, "r");
   const server = createServer();
@@ -43,6 +45,7 @@ export function listenInChild<T>(
     // A short path: that of a socket may have at most 107 bytes.
     server.listen(`/proc/self/fd/${directory}/${name}`);
     const descriptor = descriptorOf(server);
+    if (alsoAs !== undefined) linkSync(join(dir, name), alsoAs);
     const reference = openSync(join(dir, name), O_PATH);
     unlinkSync(join(dir, name));
     return { started: start(descriptor), listener: toListener(reference) };

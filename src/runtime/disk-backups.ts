@@ -45,7 +45,7 @@ export interface DiskReading extends AsyncDisposable {
    */
   explain(error: unknown): Promise<unknown>;
   /**
-   * One disk as a qcow2 file without a backing file. It takes room on the node until the reading is disposed of.
+   * One disk as a qcow2 file without a backing file. It takes room on the node until it has been read, or the reading is disposed of.
    * @throws BlixardError INVALID_ARGUMENT if there is no such disk, DISK_FULL; as `explain`
    */
   exportDisk(name: string, signal: AbortSignal): Promise<ExportedDisk>;

@@ -1,7 +1,8 @@
 /** Backups of the disks of a real QEMU. Its monitor writes to the devices in place of a guest. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, mkdtemp, readdir, readFile, readlink, rm, stat, statfs, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it, type TestContext } from "node:test";
@@ -77,9 +78,15 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
   const { target, folder } = await prepareScene(context, async () => folderTarget(root));
   const content = Buffer.alloc(16 * MEBIBYTE);
 
+  const host = {
+    confinement: createConfinement({ tools: testTools, isRoot: false, user: undefined }),
+    tools: testTools,
+  };
+
   function startDaemon() {
     const backups = createMachineBackups({
       place: { directory, user: undefined },
+      files: { vmId: "vm", directory: vmDirectoryOf(vmsDir, "vm"), host },
       execute,
       disks: () => [{ name: "data", node: "disk0" }],
       whileFrozen: (work) => work().then(() => false),
@@ -88,10 +95,6 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
       clock,
       lifetime: context.signal,
     });
-    const host = {
-      confinement: createConfinement({ tools: testTools, isRoot: false, user: undefined }),
-      tools: testTools,
-    };
     const node = createQemuBackups({
       vmsDir,
       host,
@@ -203,6 +206,27 @@ it("removes what a daemon left that ended during a backup, and still knows the c
   await left[Symbol.asyncDispose]();
 });
 
+it("takes no more space and leaves the guest alone when its daemon has died", async (context) => {
+  const { directory, backups, startDaemon, write, backUp } = await aScene(context);
+  const usedBlocks = async () => (await stat(join(directory, "backup", "disk0"))).blocks;
+  await write(1, 0, 16);
+  await using _left = await backups.hold(undefined);
+  await write(2, 0, 1);
+  const before = await usedBlocks();
+  // As the kernel does when the daemon ends.
+  const children = (await readFile(`/proc/self/task/${process.pid}/children`, "utf8")).trim().split(" ");
+  for (const pid of children) {
+    if ((await readlink(`/proc/${pid}/cwd`)) !== join(directory, "backup")) continue;
+    process.kill(Number(pid), "SIGKILL");
+    await waitFor("the end of the server", () => !existsSync(`/proc/${pid}`));
+  }
+  await write(3, 0, 16);
+  assert.deepEqual([before > 0, await usedBlocks()], [true, before]);
+  const next = startDaemon();
+  await next.backups.recover();
+  await backUp("one", { reader: next.read });
+});
+
 it("works above a mirror, which gets every write and may end meanwhile, and gives way to a new one", async (context) => {
   const { execute, directory, target, content, backups, read, write, backUp, assertReleased } = await aScene(context);
   await run("qemu-img", ["create", "-f", "raw", join(directory, "copy"), "16M"]);
@@ -259,7 +283,7 @@ it("fails when the node runs out of space, and the guest's writes succeed", asyn
   await backUp("two");
 });
 
-it("fails when the target is full, and works again after a prune", async (context) => {
+it("fails before the target is full, and works again after a prune", async (context) => {
   if (!hasCapability(context, "root", isRoot)) return;
   const root = await mkdtemp(join(tmpdir(), "blixard-full-"));
   await run("mount", ["-t", "tmpfs", "-o", "size=3m", "blixard-test", root]);
@@ -268,6 +292,9 @@ it("fails when the target is full, and works again after a prune", async (contex
   const write = async (id: string) => archive.write(target, await aRequest(folder, id, noise(id, 2 * MEBIBYTE)), call);
   await write("one");
   await assert.rejects(write("two"), { code: "BACKUP_TARGET_FULL" });
+  const { bavail, bsize } = await statfs(root);
+  const almostAll = await aRequest(folder, "three", noise("three", bavail * bsize - 65_536));
+  await assert.rejects(archive.write(target, almostAll, call), /stay free/, "guests may need the rest");
   assert.deepEqual(await listed(), ["one"]);
   await archive.delete(target, ["one"], call);
   await archive.prune(target, call);
@@ -285,6 +312,7 @@ it("exports the disk of a running guest as it was, whatever the guest writes or 
   const { sizeBytes, data } = await reading.exportDisk("data", never);
   await writeFile(join(directory, "exported"), data);
   assert.equal((await stat(join(directory, "exported"))).size, sizeBytes);
+  assert.ok(!(await readdir(join(directory, "backup"))).includes("disk-data.qcow2"), "the next disk has its room");
   assert.ok(sizeBytes < 3 * MEBIBYTE, "zeros take no space");
   await run("qemu-img", ["convert", "-f", "qcow2", "exported", "raw"], { cwd: directory });
   assert.ok((await readFile(join(directory, "raw"))).equals(expected));

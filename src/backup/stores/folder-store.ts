@@ -4,9 +4,11 @@ import { mkdir, open, readdir, rename, rm, stat, writeFile } from "node:fs/promi
 import { dirname, join } from "node:path";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { syncDirectory } from "#process/durable-file.ts";
+import { readSpace } from "#process/free-space.ts";
 import {
   MAXIMUM_OBJECT_BYTES,
   type ObjectStore,
@@ -18,6 +20,10 @@ import {
 } from "./object-store.ts";
 
 const CONCURRENCY = 8;
+/** Locks are smaller, so a prune can still free a full target. */
+const SMALL_BYTES = 4096;
+const MAKE_ROOM =
+  "Delete backups that you no longer need, or enlarge its file system. `blixard backup prune` frees what failed backups have left.";
 
 export function createFolderStore(root: string): ObjectStore {
   /** Also those that were only read: the process that changed them may have ended before it synced them. */
@@ -66,6 +72,7 @@ export function createFolderStore(root: string): ObjectStore {
       }),
     put: (key, data, signal) =>
       guarded(async () => {
+        if (data.length > SMALL_BYTES) await requireRoom(root, data.length);
         const partial = join(root, TEMPORARY_FOLDER, randomUUID());
         try {
           await inFolder(TEMPORARY_FOLDER, key, () => writeFile(partial, data, { mode: 0o600, flush: true }));
@@ -103,6 +110,14 @@ export function createFolderStore(root: string): ObjectStore {
   };
 }
 
+/** The folder may share its file system with the disks of guests, which are halted when that is full. */
+async function requireRoom(root: string, sizeBytes: number): Promise<void> {
+  const { freeBytes = 0, reserveBytes = 0 } = (await unlessMissing(readSpace(root))) ?? {};
+  if (reserveBytes === 0 || sizeBytes + reserveBytes <= freeBytes) return;
+  const message = `there is no space left in ${root}: the last ${approximateSize(reserveBytes)} stay free`;
+  throw new BlixardError("BACKUP_TARGET_FULL", message, { hint: MAKE_ROOM });
+}
+
 async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
@@ -115,8 +130,7 @@ async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
 function toTargetError(cause: unknown, root: string): BlixardError {
   if (cause instanceof BlixardError) return cause;
   if (isDiskFull(cause)) {
-    const hint = "Delete backups that you no longer need, or enlarge its file system.";
-    return new BlixardError("BACKUP_TARGET_FULL", `there is no space left in ${root}`, { cause, hint });
+    return new BlixardError("BACKUP_TARGET_FULL", `there is no space left in ${root}`, { cause, hint: MAKE_ROOM });
   }
   if (["EACCES", "EPERM", "EROFS"].includes(systemCodeOf(cause) ?? "")) {
     const hint =

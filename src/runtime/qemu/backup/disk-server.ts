@@ -1,4 +1,4 @@
-/** Serves disks that no guest uses, with NBD. The server is confined like the VM's QEMU, and ends with the daemon. */
+/** Serves files that no QEMU has open, with NBD. The server is confined like the VM's QEMU, and ends with the daemon. */
 import { randomUUID } from "node:crypto";
 import { open } from "node:fs/promises";
 import type { NbdAddress } from "#model/backup/archive.ts";
@@ -16,6 +16,10 @@ export interface ServedDisks {
   /** Below the root disk. */
   readonly base: Pick<MaterializedDisk, "path" | "format"> | undefined;
   readonly isWritable: boolean;
+  /** The names are those of raw files. Default: they are those of a VM's disks. */
+  readonly areRaw?: boolean;
+  /** The server can also be reached at this path. */
+  readonly socketPath?: string;
 }
 
 /** Disposing of it kills the server. What was written and flushed stays. */
@@ -37,7 +41,7 @@ export async function serveDisks({ vmId, directory, host }: VmFiles, disks: Serv
     ...disks.names.flatMap((name, index) => planExport(disks, name, `disk${index}`, `${session}-${name}`)),
   ];
   await using base = disks.base && (await open(disks.base.path, "r"));
-  const { started, listener } = listenInChild(directory.root, session, (descriptor) =>
+  const start = (descriptor: number): Promise<ChildHandle> =>
     spawnProcess({
       command,
       args,
@@ -45,8 +49,8 @@ export async function serveDisks({ vmId, directory, host }: VmFiles, disks: Serv
       environment: toolEnvironment(program, host.tools),
       extra: [descriptor, ...(base === undefined ? [] : [base.fd])],
       parentDeathSignal: "KILL",
-    }),
-  );
+    });
+  const { started, listener } = listenInChild(directory.root, session, start, disks.socketPath);
   await using opening = new AsyncDisposableStack();
   opening.defer(() => listener.close());
   const process = opening.adopt(await started, async (child) => {
@@ -61,19 +65,24 @@ export async function serveDisks({ vmId, directory, host }: VmFiles, disks: Serv
   };
 }
 
-function planExport({ base, isWritable }: ServedDisks, name: string, node: string, exportName: string): string[] {
+function planExport(disks: ServedDisks, name: string, node: string, exportName: string): string[] {
+  const { isWritable, areRaw = false } = disks;
+  const driver = areRaw ? { driver: "file", filename: name, discard: "unmap" } : planQcow2(disks, name);
+  return [
+    ...["--blockdev", JSON.stringify({ ...driver, "node-name": node, "read-only": !isWritable })],
+    ...[
+      "--export",
+      JSON.stringify({ type: "nbd", id: node, "node-name": node, name: exportName, writable: isWritable }),
+    ],
+  ];
+}
+
+function planQcow2({ base }: ServedDisks, name: string): object {
   const baseFile = { driver: "file", filename: `/proc/self/fd/${DESCRIPTORS.base}`, "read-only": true };
   // Never use the backing file that the header of a disk names.
   const backing =
     name === OVERLAY_NAME && base !== undefined
       ? { driver: base.format, "read-only": true, file: baseFile, ...(base.format === "qcow2" && { backing: null }) }
       : null;
-  const file = { driver: "file", filename: diskFileName(name) };
-  return [
-    ...["--blockdev", JSON.stringify({ driver: "qcow2", "node-name": node, "read-only": !isWritable, file, backing })],
-    ...[
-      "--export",
-      JSON.stringify({ type: "nbd", id: node, "node-name": node, name: exportName, writable: isWritable }),
-    ],
-  ];
+  return { driver: "qcow2", file: { driver: "file", filename: diskFileName(name) }, backing };
 }

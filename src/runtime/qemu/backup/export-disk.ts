@@ -3,7 +3,7 @@
  * rely on the ranges of the reading alone (see `NbdSource`).
  */
 import { createReadStream } from "node:fs";
-import { stat } from "node:fs/promises";
+import { rm, stat } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { forEachConcurrently } from "#base/concurrency.ts";
@@ -57,6 +57,7 @@ export async function copyToQcow2(
   // The file is opened when it is first read, so that a caller who never reads leaves nothing open.
   async function* read(): AsyncGenerator<Uint8Array> {
     yield* createReadStream(path, { highWaterMark: BLOCK_BYTES, signal });
+    await rm(path, { force: true });
   }
   return { sizeBytes: (await stat(path)).size, data: read() };
 }

@@ -3,12 +3,13 @@
  * file. If that fails, the view breaks and the guest's write succeeds.
  *
  *   device ─► filter (copy-before-write) ─► source ─► what the device had: the disk, or a mirror above it
- *               ▲  └─► scratch file ◄─ export
+ *               ▲  └─► scratch ─► its server ─► the file
+ *               │       ▲
+ *               │     export
  *   export ─► view (snapshot-access)
  *
  * All state is in QEMU, and is found by its names. So `releaseDisks` also removes what an earlier daemon left.
  */
-import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
@@ -16,8 +17,7 @@ import type { NbdSource } from "#model/backup/archive.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { type BlockTree, query } from "../monitor/qmp-query.ts";
 import { backupFilterNode } from "../plan/disk-arguments.ts";
-import type { GuestUser } from "../host/confinement.ts";
-import { createScratchFile, SCRATCH_FOLDER } from "./scratch-space.ts";
+import type { ScratchFiles } from "./scratch-space.ts";
 
 export interface RunningDisk {
   readonly name: string;
@@ -40,29 +40,32 @@ const COPY_TIMEOUT_SECONDS = 20;
 const EXPORT_POLL_MS = 5;
 const EXPORT_POLLS = 2_000;
 
-/** Adds the filters, which have no effect yet. */
-export async function prepareDisks(
-  execute: Execute,
-  disks: readonly RunningDisk[],
-  place: { readonly directory: string; readonly user: GuestUser | undefined },
-): Promise<readonly HeldDisk[]> {
+/** @throws BlixardError VM_STATE_CONFLICT */
+export async function findDisks(execute: Execute, disks: readonly RunningDisk[]): Promise<readonly HeldDisk[]> {
   const nodes = await query(execute, "query-named-block-nodes", { flat: true });
   const devices = await query(execute, "query-blockstats");
-  const held: HeldDisk[] = [];
-  for (const { name, node } of disks) {
+  return disks.map(({ name, node }) => {
     const sizeBytes = nodes.find((each) => each["node-name"] === node)?.image?.["virtual-size"];
     const top = devices.find((each) => contains(each, node));
     if (sizeBytes === undefined || top?.qdev === undefined) {
       throw new BlixardError("VM_STATE_CONFLICT", `disk ${name} is not attached to the guest`);
     }
-    await createScratchFile(place, node, sizeBytes);
+    return { name, node, sizeBytes, device: top.qdev };
+  });
+}
+
+/** Adds the filters, which have no effect yet. @param scratch has a file for the node of each disk */
+export async function prepareDisks(execute: Execute, disks: readonly HeldDisk[], scratch: ScratchFiles): Promise<void> {
+  for (const { node } of disks) {
     // The guest's flushes need not wait for it, because it is worthless after a crash.
-    const file = { driver: "file", filename: join(SCRATCH_FOLDER, node), cache: { "no-flush": true } };
+    const file = { ...scratch.driverOf(node), cache: { "no-flush": true } };
     await execute("blockdev-add", { ...file, "node-name": scratchNode(node), discard: "unmap" });
+    // A mirror may have ended since the disk was found.
+    const top = (await query(execute, "query-blockstats")).find((each) => contains(each, node));
     await execute("blockdev-add", {
       driver: "raw",
       "node-name": sourceNode(node),
-      file: top["node-name"],
+      file: top?.["node-name"],
       discard: "unmap",
     });
     await execute("blockdev-add", {
@@ -74,9 +77,7 @@ export async function prepareDisks(
       "on-cbw-error": "break-snapshot",
       "cbw-timeout": COPY_TIMEOUT_SECONDS,
     });
-    held.push({ name, node, sizeBytes, device: top.qdev });
   }
-  return held;
 }
 
 function contains(tree: BlockTree | undefined, node: string): boolean {

@@ -10,14 +10,21 @@ import { pause, succeeds } from "#base/waiting.ts";
 import type { PartSource } from "#model/backup/archive.ts";
 import type { ReadRequest } from "../../disk-backups.ts";
 import { createVmQueues } from "../../vm-queues.ts";
+import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { exists } from "../disks/vm-disks.ts";
 import { ensureNbdServer } from "../monitor/nbd-server.ts";
 import type { QemuDirectory } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import { query } from "../monitor/qmp-query.ts";
 import { gaveWayTo, type HeldDisks } from "./held-disks.ts";
-import { exportDisk, holdDisks, prepareDisks, releaseDisks, type RunningDisk } from "./hold-disks.ts";
-import { copyFirmwareVariables, makeScratchFolder, removeScratchFolder, SCRATCH_FOLDER } from "./scratch-space.ts";
+import { exportDisk, findDisks, holdDisks, prepareDisks, releaseDisks, type RunningDisk } from "./hold-disks.ts";
+import {
+  copyFirmwareVariables,
+  makeScratchFolder,
+  removeScratchFolder,
+  SCRATCH_FOLDER,
+  serveScratchFiles,
+} from "./scratch-space.ts";
 import { trackChanges } from "./track-changes.ts";
 
 export interface MachineBackups {
@@ -31,6 +38,7 @@ export interface MachineBackups {
 
 export interface MachineBackupsOptions {
   readonly place: QemuDirectory;
+  readonly files: VmFiles;
   readonly execute: Execute;
   readonly disks: () => readonly RunningDisk[];
   /** Does `work`, with frozen file systems if an agent can do that. Resolves with whether they were. */
@@ -134,7 +142,9 @@ async function begin(
   await using opening = new AsyncDisposableStack();
   await makeScratchFolder(place.directory);
   const { socketPath } = opening.use(await ensureNbdServer(execute, place));
-  const disks = await prepareDisks(execute, options.disks(), place);
+  const disks = await findDisks(execute, options.disks());
+  const sizesBytes = new Map(disks.map(({ node, sizeBytes }) => [node, sizeBytes]));
+  await prepareDisks(execute, disks, opening.use(await serveScratchFiles(options.files, sizesBytes)));
   const nodes = disks.map(({ node }) => node);
   const changes = tracking && (await trackChanges(execute, nodes, tracking, mark));
   let isComplete = false;

@@ -10,6 +10,7 @@ import type { PartDestination } from "#model/backup/archive.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { replaceDurableFile, syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
+import { readSpace } from "#process/free-space.ts";
 import type { DiskRestore, DiskRestoreRequest } from "../../disk-backups.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
@@ -18,7 +19,7 @@ import { requireVolume } from "../disks/volume-files.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
 import { serveDisks } from "./disk-server.ts";
-import { readSpace, UEFI_PART } from "./scratch-space.ts";
+import { UEFI_PART } from "./scratch-space.ts";
 
 /** Names come from the target, and become names of files. */
 const DISK_NAME = /^[a-z0-9][a-z0-9-]{0,62}$/;

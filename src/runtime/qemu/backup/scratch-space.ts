@@ -1,18 +1,22 @@
 /** The temporary files of a reading. They share a file system with the disks of guests, and must never fill it. */
-import { chmod, chown, copyFile, mkdir, open, readdir, rm, stat, statfs } from "node:fs/promises";
+import { chmod, chown, copyFile, mkdir, open, readdir, rm, stat } from "node:fs/promises";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { PartSource } from "#model/backup/archive.ts";
+import { connectNbd } from "#nbd/nbd-client.ts";
+import { readSpace } from "#process/free-space.ts";
+import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { exists, withStorageErrors } from "../disks/vm-disks.ts";
-import type { QemuDirectory } from "../monitor/qemu-socket.ts";
 import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
+import { type DiskServer, serveDisks } from "./disk-server.ts";
 
 /** In QEMU's working directory. It exists from before a reading changes anything until all of it is undone. */
 export const SCRATCH_FOLDER = "backup";
 export const UEFI_PART = "firmware/uefi-variables";
 
-const MAXIMUM_RESERVE_BYTES = 2 ** 30;
-const RESERVE_SHARE = 0.05;
+const SOCKET = "scratch.sock";
+const START_TIMEOUT_MS = 30_000;
 
 export async function makeScratchFolder(directory: string): Promise<void> {
   await removeScratchFolder(directory);
@@ -26,17 +30,62 @@ export async function removeScratchFolder(directory: string): Promise<void> {
   await rm(join(directory, SCRATCH_FOLDER), { recursive: true, force: true });
 }
 
-/** A sparse file for QEMU's user. */
-export async function createScratchFile(
-  { directory, user }: QemuDirectory,
-  name: string,
-  sizeBytes: number,
-): Promise<void> {
+/** Disposing of it ends all writes to the files. */
+export interface ScratchFiles extends AsyncDisposable {
+  /** Arguments of `blockdev-add` for one of them. */
+  driverOf(name: string): object;
+}
+
+/**
+ * Creates sparse files, which QEMU writes through a server that ends with the daemon. Only the daemon watches the free
+ * space. If QEMU had the files open, they would go on growing without it, until the guests' own disks have no room.
+ * @throws BlixardError DISK_FULL, TOOL_MISSING, TOOL_FAILED
+ */
+export async function serveScratchFiles(
+  files: VmFiles,
+  sizesBytes: ReadonlyMap<string, number>,
+): Promise<ScratchFiles> {
+  const folder = join(files.directory.guest, SCRATCH_FOLDER);
+  const [names, socketPath] = [[...sizesBytes.keys()], join(folder, SOCKET)];
+  const user = files.host.confinement.userOf(files.vmId);
+  const giveToQemu = async (path: string): Promise<void> => user && chown(path, user.uid, user.gid);
   await withStorageErrors(async () => {
-    await using file = await open(join(directory, SCRATCH_FOLDER, name), "w", 0o600);
-    await file.truncate(sizeBytes);
-    if (user !== undefined) await chown(join(directory, SCRATCH_FOLDER, name), user.uid, user.gid);
+    for (const [name, sizeBytes] of sizesBytes) {
+      await using file = await open(join(folder, name), "w", 0o600);
+      await file.truncate(sizeBytes);
+      await giveToQemu(join(folder, name));
+    }
   });
+  await using opening = new AsyncDisposableStack();
+  const served = { folder, names, base: undefined, isWritable: true, areRaw: true, socketPath };
+  const server = opening.use(await serveDisks(files, served));
+  await chmod(socketPath, 0o600);
+  await giveToQemu(socketPath);
+  await awaitAnswer(server, names[0]);
+  const opened = opening.move();
+  return {
+    driverOf: (name) => ({
+      driver: "nbd",
+      server: { type: "unix", path: join(SCRATCH_FOLDER, SOCKET) },
+      export: server.addressOf(name).exportName,
+    }),
+    [Symbol.asyncDispose]: () => opened.disposeAsync(),
+  };
+}
+
+/** The guest would stand still while its QEMU waits for the server to start. */
+async function awaitAnswer(server: DiskServer, name: string | undefined): Promise<void> {
+  if (name === undefined) return;
+  const { socketPath, exportName } = server.addressOf(name);
+  try {
+    using _client = await connectNbd(
+      connect({ path: socketPath, signal: AbortSignal.timeout(START_TIMEOUT_MS) }),
+      exportName,
+    );
+  } catch (error) {
+    const cause = server.process.stderrTail().trim() || error;
+    throw new BlixardError("TOOL_FAILED", "the server for the temporary files of a backup does not answer", { cause });
+  }
 }
 
 /** What the guest has written besides its disks. */
@@ -45,14 +94,6 @@ export async function copyFirmwareVariables(directory: string): Promise<readonly
   const path = join(directory, SCRATCH_FOLDER, UEFI_VARIABLES);
   await withStorageErrors(() => copyFile(join(directory, UEFI_VARIABLES), path));
   return [{ name: UEFI_PART, kind: "file", sizeBytes: (await stat(path)).size, from: { kind: "file", path } }];
-}
-
-/** `reserveBytes` of the free space are for guests alone. */
-export async function readSpace(
-  directory: string,
-): Promise<{ readonly freeBytes: number; readonly reserveBytes: number }> {
-  const { bavail, blocks, bsize } = await statfs(directory);
-  return { freeBytes: bavail * bsize, reserveBytes: Math.min(MAXIMUM_RESERVE_BYTES, blocks * bsize * RESERVE_SHARE) };
 }
 
 /** Undefined: the reading may go on. A nearly full node can still be backed up, as long as that takes little. */

@@ -18,7 +18,9 @@ export async function holdStoppedDisks(files: VmFiles, image: MaterializedImage,
   const { guest, suspension } = files.directory;
   const description = await readLastDescription(files.directory);
   if (description === undefined) {
-    throw new BlixardError("DISK_MISSING", "the VM has no disks on its node", { hint: "Start it once." });
+    throw new BlixardError("DISK_MISSING", "the VM has no disks on its node", {
+      hint: "A VM gets its disks when it first starts, and has no data before. Start it once.",
+    });
   }
   const found = (await readdir(guest)).flatMap((file) => diskNameOf(file) ?? []).toSorted();
   const names = [...found.filter((name) => name === OVERLAY_NAME), ...found.filter((name) => name !== OVERLAY_NAME)];

@@ -137,8 +137,10 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
 
   const snapshots = createMachineSnapshots(shared);
+  const files = { vmId, directory, host: options.host };
   const backups = createMachineBackups({
     ...shared,
+    files,
     disks: () => disksOf(note),
     // A guest that is halted cannot answer.
     whileFrozen: (work) =>
@@ -157,7 +159,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
   });
   const diskCopy: DiskMirror = createDiskMirror({
     ...shared,
-    files: { vmId, directory, host: options.host },
+    files,
     instanceId,
     hypervisor: report.identity,
     disks: () => disksOf(note),
