@@ -20,6 +20,7 @@ import { diskBytesOfImage } from "#model/image/vm-from-image.ts";
 import { describe, invalid } from "#model/names.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
+import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
 import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import { findAwaitedVolume, guestSpecOf, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
@@ -98,6 +99,7 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
   const { timeMs, guest, hint } = reading;
   const missing = transfer.settings?.volumes.find((volume) => !reading.parts.some(({ name }) => name === volume.name));
   if (missing !== undefined) throw lacksVolume(vmName, missing.name);
+  requireDescribed(transfer.settings, requireAssignment(environment, vmId));
   const settings = { ...create(BackupSettingsSchema), ...transfer.settings, image: describeImage(manifest) };
   const request = {
     description: { id: job.backupId, clusterId, project, vmId, vmName, policy: job.policy, timeMs, guest },
@@ -115,6 +117,21 @@ async function backUp(environment: TransferEnvironment, work: Work, transfer: Tr
     "blixard.backup.added_size": summary.addedBytes,
   });
   return backupOf(summary, { ...job, clusterId });
+}
+
+/**
+ * The leader has read the settings before the transfer waited for its turn. A restore would leave out a disk that they
+ * lack, and refuse one that is larger than they say.
+ * @throws BlixardError BACKUP_INTERRUPTED, after which the leader sends the present settings
+ */
+function requireDescribed(settings: Transfer["settings"], { spec, vmName }: VmAssignment): void {
+  const described = [...(settings?.spec?.disks ?? []), ...(settings?.volumes ?? [])];
+  const isDescribed = ({ name, sizeBytes }: VmDisk): boolean =>
+    described.some((disk) => disk.name === name && Number(disk.sizeBytes) >= sizeBytes);
+  const hasRootGrown = spec.diskSizeBytes > Number(settings?.spec?.diskSizeBytes ?? 0);
+  if (!hasRootGrown && guestSpecOf(spec).disks.every(isDescribed)) return;
+  const message = `the disks of VM ${vmName} have changed while the backup waited`;
+  throw new BlixardError("BACKUP_INTERRUPTED", message, { hint: "Try again." });
 }
 
 async function restore(environment: TransferEnvironment, { job, access, assignment, call }: Work): Promise<undefined> {

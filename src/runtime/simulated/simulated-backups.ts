@@ -3,6 +3,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { PartSource } from "#model/backup/archive.ts";
 import type { VmDescription } from "#model/vm/vm.ts";
+import { ownDisksOf } from "#model/vm/vm-volumes.ts";
 import type { DiskBackups } from "../disk-backups.ts";
 
 export interface SimulatedBackupsOptions {
@@ -24,13 +25,14 @@ export function createSimulatedBackups({ clock, kept, isRunning, onRestored }: S
   }
 
   return {
-    async read({ vmId, image }) {
+    async read({ vmId, image, volumes = [] }) {
       const spec = kept.get(vmId)?.spec;
       if (spec === undefined)
         throw new BlixardError("DISK_MISSING", "the VM has no disks on its node", { hint: "Start it once." });
       const disks = [
         ...(image.disk === undefined ? [] : [{ name: "root", sizeBytes: spec.diskSizeBytes }]),
-        ...spec.disks,
+        ...ownDisksOf(spec),
+        ...volumes,
       ];
       return {
         ...occupy(vmId),

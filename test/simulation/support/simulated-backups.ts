@@ -24,6 +24,8 @@ export interface SimulatedTarget {
   writes: number;
   /** Transfers fail with this in their middle. */
   fault: ErrorCode | undefined;
+  /** Nodes wait for this before they hold the disks. */
+  beforeReading?: Promise<void>;
 }
 
 export interface BackupPeers {
@@ -58,7 +60,10 @@ export function createBackupParts(parts: Parts, { target, find }: BackupPeers) {
       checkCopy: runtime.checkCopy,
       diskSets: runtime.diskSets,
       backups: {
-        read: runtime.backups.read,
+        async read(request, signal) {
+          await target.beforeReading;
+          return runtime.backups.read(request, signal);
+        },
         async restore(request, signal) {
           const disks = await runtime.backups.restore(request, signal);
           return { ...disks, commit: () => disks.commit().then(() => void target.restoredVmIds.add(request.vmId)) };
