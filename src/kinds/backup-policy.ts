@@ -5,7 +5,7 @@ import {
   BackupPolicyService,
   type BackupPolicySpec,
 } from "#gen/api/blixard/v1/backup_policy_pb.ts";
-import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
+import type { Backup, BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { Retention } from "#model/backup/plan-retention.ts";
 import { checkSchedule, nextRunMs } from "#model/backup/schedule.ts";
 import { readSelector } from "#model/network/network-texts.ts";
@@ -97,6 +97,7 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
       failedCount: jobs.filter((own) => lastResult(own)?.failure !== undefined).length,
       lastRunTime: newest(jobs.flat(), ({ created }) => created?.time)?.created?.time,
       nextRunTime: nextMs === Infinity ? undefined : timeOf(nextMs),
+      earlierBackupCount: backupsOfPolicy(view, policy).earlier.length,
     };
   },
   columns: [
@@ -111,12 +112,28 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
   warnings: ({ spec, status }) => [
     ...(status?.selectedCount === 0 && spec.select.length > 0 ? [`No VM matches ${spec.select.join(",")} now.`] : []),
     ...(status?.failedCount ? ["The last backup of a VM has failed. `blixard backup job list` says why."] : []),
+    ...(status?.earlierBackupCount
+      ? [
+          `An earlier policy with this name has left backups (${status.earlierBackupCount}). They stay until you delete them: \`blixard backup delete ID\`.`,
+        ]
+      : []),
   ],
 });
 
 export function retentionOf(spec: BackupPolicySpec): Retention {
   const { keepLast: last, keepHourly: hourly, keepDaily: daily, keepWeekly: weekly, keepMonthly: monthly } = spec;
   return { last, hourly, daily, weekly, monthly };
+}
+
+/** Backups name their policy only by its name. Those from before its creation were made under other rules. */
+export function backupsOfPolicy(view: KindView, { metadata, spec }: ObjectOf<BackupPolicy>) {
+  const targetId = view.object(backupTargetKind, metadata.project, spec.target)?.metadata.id ?? "";
+  const all: Iterable<Backup> = view.backups.inTargets.get(targetId)?.values() ?? [];
+  const { own = [], earlier = [] } = Object.groupBy(
+    Iterator.from(all).filter(({ foreign, policy }) => !foreign && policy === metadata.name),
+    ({ time }) => (msOf(time) < msOf(metadata.created?.time) ? "earlier" : "own"),
+  );
+  return { own, earlier };
 }
 
 /** Never a VM that is being restored, or that tests a backup. */

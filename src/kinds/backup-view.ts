@@ -71,6 +71,7 @@ export function backupOf(
 ): Backup {
   const { project, target, targetId, clusterId } = place;
   const sizeBytes = summary.parts.reduce((sum, part) => sum + (part.kind === "disk" ? part.sizeBytes : 0), 0);
+  const foreign = summary.clusterId !== clusterId || summary.project !== project;
   return create(BackupSchema, {
     id: summary.id,
     project,
@@ -83,8 +84,13 @@ export function backupOf(
     sizeBytes: BigInt(sizeBytes),
     storedBytes: BigInt(summary.addedBytes),
     guest: summary.guest,
-    foreign: summary.clusterId !== clusterId || summary.project !== project,
+    ...(foreign && { foreign, originClusterId: summary.clusterId, originProject: summary.project }),
   });
+}
+
+/** Who has written it: `project shop of cluster 1a2b3c4d`. Empty: this project of this cluster. */
+export function originText({ foreign, originClusterId, originProject }: Backup): string {
+  return foreign ? `project ${originProject} of cluster ${originClusterId.slice(0, 8)}` : "";
 }
 
 /** `2026-12-26 03:00 UTC`. Empty if there is no time. */

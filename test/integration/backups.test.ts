@@ -25,13 +25,16 @@ async function start(context: TestContext, options: ApiFixtureOptions = { archiv
 }
 
 /** A target in the project shop, into which another cluster has written these settings. */
-async function withBackups(context: TestContext, ...backups: readonly { spec: object; time?: string }[]) {
+async function withBackups(
+  context: TestContext,
+  ...backups: readonly { spec: object; time?: string; clusterId?: string }[]
+) {
   const scene = await start(context);
   await scene.owner.run("project create shop --max-memory 1GiB");
   await scene.owner.run(`backup target create nas ${scene.place} --key-file ${scene.key} --project shop`);
   const { spec: target } = scene.api.cache.snapshot().object(backupTargetKind, "shop", "nas") ?? assert.fail();
-  for (const [index, { spec, time = "2026-12-01T03:00:00Z" }] of backups.entries()) {
-    const description = aDescription(`${index}-id`, { clusterId: "other", timeMs: Date.parse(time) });
+  for (const [index, { spec, time = "2026-12-01T03:00:00Z", clusterId = "other" }] of backups.entries()) {
+    const description = aDescription(`${index}-id`, { clusterId, timeMs: Date.parse(time) });
     const settings = JSON.stringify({ spec: { image: "demo", ...spec }, image: {} });
     await archive.write(accessOf(target), { description, settings, parts: [] }, call);
   }
@@ -48,7 +51,10 @@ test("a key is private, is never overwritten, and a target refuses another one",
   assert.match(await owner.fail(`backup target create b ${place} --key-file ${binary}`), /BACKUP_KEY_WRONG/);
   assert.match(await owner.fail(`backup target create b ${place} --no-encryption`), /BACKUP_KEY_WRONG/);
   assert.match(await owner.fail(`backup target create b ${place}2 --key-file ${short}`), /key is too short/);
-  assert.match(await owner.fail(`backup target create b ${place}2 --key-file ${short}x`), /cannot be read/);
+  assert.match(
+    await owner.fail(`backup target create b ${place}2 --key-file ${short}x`),
+    /cannot be read[^]*backup key create/,
+  );
   assert.match(await owner.fail(`backup target create b ${place}2`), /needs a key/);
   assert.match(await owner.fail("backup target create b backups --no-encryption"), /absolute path/);
   assert.equal(await owner.run("backup target list -q"), "nas\n");
@@ -109,13 +115,36 @@ test("a restore takes the newest backup, the newest up to a time, or the one wit
   assert.match(await ada.fail("backup delete 0-id --yes"), /a job to restore uses backup 0-id/);
 });
 
-test("a damaged backup is not listed, is named when it is asked for, and can be deleted", async (context) => {
+test("a restore does not guess which cluster's VM is meant if several have its name", async (context) => {
+  const { ada } = await withBackups(
+    context,
+    { spec: {}, clusterId: "east" },
+    { spec: {}, time: "2026-12-02", clusterId: "west" },
+  );
+  assert.match(await ada.run("backup list"), /^1-id .* project default of cluster west$/m);
+  const refusal = await ada.fail("backup restore db");
+  for (const choice of [/0-id from project default of cluster east/, /1-id from project default of cluster west/])
+    assert.match(refusal, choice);
+  assert.match(await ada.run("backup restore db --as a --at 2026-12-01T12:00Z"), /for backup 0-id/);
+  assert.match(await ada.run("backup restore 1-id"), /for backup 1-id/);
+});
+
+test("a backup or an export of a volume says how its data can be saved", async (context) => {
+  const { ada } = await withBackups(context);
+  await ada.run("volume create pgdata --size 1MiB");
+  for (const command of ["backup create", "vm export"])
+    assert.match(await ada.fail(`${command} pgdata`), /pgdata is a volume[^]*volume attach pgdata VM/);
+});
+
+test("a damaged backup is not listed, is never silently replaced by an older one, and can be deleted", async (context) => {
   const { ada, place } = await withBackups(context, { spec: {} }, { spec: {} });
   const file = (await readdir(place, { recursive: true })).find((path) => path.includes("1-id")) ?? assert.fail();
   await writeFile(join(place, file), "damaged");
   assert.equal(await ada.run("backup list -q"), "0-id\n");
   assert.match(await ada.run("backup list -o json"), /backup 1-id cannot be read/);
-  assert.match(await ada.fail("backup restore 1-id"), /1-id cannot be read/);
+  assert.match(await ada.fail("backup restore 1-id"), /manifest of backup 1-id is damaged/);
+  assert.match(await ada.fail("backup restore db"), /newest backup of db may be 1-id[^]*give its ID: 0-id/);
+  assert.match(await ada.run("backup restore 0-id"), /for backup 0-id/);
   assert.match(await ada.fail("backup delete 1-id"), /needs a confirmation/);
   assert.match(await ada.run("backup delete 1-id --yes"), /for backup 1-id/);
 });

@@ -145,6 +145,23 @@ test("a backup follows its VM to another node, and a node runs two at a time", a
   for (const job of jobs) assert.equal(await scene.result(job), "succeeded");
 });
 
+test("a backup that waits for its turn on its node has the volume that is attached meanwhile", async (context) => {
+  const scene = await start(context);
+  await scene.add(volumeKind, "pgdata", { sizeBytes: BigInt(sizeBytes) });
+  await scene.createVm("db");
+  const turn = Promise.withResolvers<void>();
+  scene.target.beforeReading = turn.promise;
+  const job = await scene.backUp("db");
+  await scene.until("its transfer", () => scene.job(job).attempts === 1);
+  await scene.request(({ admission }) =>
+    admission.updateVm({ vm: "db", spec: { volumes: ["pgdata"] }, removedLabels: [] }),
+  );
+  await scene.cluster.pass(5000);
+  turn.resolve();
+  assert.equal(await scene.result(job), "succeeded");
+  assert.match(scene.target.backups.get(job.backupId)?.settings ?? "", /pgdata/);
+});
+
 test("a stopped VM that has lost its node is backed up from its copy, unless that is damaged", async (context) => {
   const scene = await start(context);
   await scene.createVm("db", { ...withData, diskCopies: 2 });
@@ -291,6 +308,20 @@ test("missed runs become one, nothing expires while the target is full, and the 
   await scene.until("the next backup", () => target.writes > writes);
   await cluster.pass(TRANSFER_SECONDS * 1000);
   assert.deepEqual([target.writes - writes, target.backups.has(manual.backupId)], [1, true]);
+});
+
+test("a new policy leaves the backups of a deleted one with its name alone", async (context) => {
+  const scene = await start(context);
+  const { backups } = scene.target;
+  await scene.createVm("db");
+  await scene.addPolicy({});
+  await scene.until("two backups", () => backups.size === 2);
+  await scene.request(({ objects }, common) => objects.delete(backupPolicyKind, { ...common, name: "often" }));
+  const earlier = [...backups.keys()];
+  await scene.addPolicy({ keepLast: 1 });
+  await scene.until("two more", () => backups.size === 4);
+  await scene.until("a quiet moment", () => scene.view().backups.activeJobs.size === 0);
+  assert.deepEqual([...backups.keys()].slice(0, -1), earlier);
 });
 
 test("a second cluster restores from the target, and its policy deletes no backup of the first", async (context) => {

@@ -1,6 +1,5 @@
 /** Checks targets, and keeps the store's copy of their lists up to date. Any server does this. */
 import { create, isMessage } from "@bufbuild/protobuf";
-import { type Backup, type BackupReference, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import {
   type BackupTarget,
   type BackupTargetSpec,
@@ -10,13 +9,10 @@ import {
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { unlessAborted, withDeadline } from "#base/waiting.ts";
-import { accessOf, backupTargetKind } from "#kinds/backup-target.ts";
-import { backupOf, minuteText, msOf, newest, timeOf } from "#kinds/backup-view.ts";
-import type { KindView, ObjectOf } from "#kinds/kind.ts";
-import { findObject } from "#kinds/plan-object.ts";
+import { accessOf } from "#kinds/backup-target.ts";
+import { backupOf, timeOf } from "#kinds/backup-view.ts";
+import type { ObjectOf } from "#kinds/kind.ts";
 import { BACKUP_ID, type BackupSummary } from "#model/backup/archive.ts";
-import { describe, invalid } from "#model/names.ts";
-import { projectOption } from "#model/project.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { Listing } from "#store/repositories/backup-repository.ts";
 import type { ObjectCheck } from "../objects/object-admission.ts";
@@ -58,7 +54,8 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
         ...(valid.length > MAXIMUM_BACKUPS
           ? [`${valid[MAXIMUM_BACKUPS]?.id} and older ones are too many to list`]
           : []),
-        ...list.unreadable.map(({ id, reason }) => `${id} cannot be read: ${reason}`),
+        // Only the newest ones are kept, because a restore must know of them.
+        ...list.unreadable.toReversed().map(({ id, reason }) => `${id} cannot be read: ${reason}`),
         ...strange.map(({ id }) => `${id} has an invalid description`),
       ];
       return {
@@ -129,73 +126,13 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
 const SHARE_THE_FOLDER = "Each node writes the backups of its VMs. Mount the same folder on every node, or use S3.";
 
 /** Everyone who can write to the target chooses these values. */
-function isPlausible({ id, vmId, vmName, policy, timeMs, addedBytes, parts }: BackupSummary): boolean {
+function isPlausible(summary: BackupSummary): boolean {
+  const { id, clusterId, project, vmId, vmName, policy, timeMs, addedBytes, parts } = summary;
   const numbers = [Math.round(timeMs), addedBytes, parts.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)];
   return (
     BACKUP_ID.test(id) &&
-    [vmId, vmName, policy].every((text) => /^[a-z0-9-]{0,63}$/.test(text)) &&
+    [clusterId, project, vmId, vmName, policy].every((text) => /^[a-z0-9-]{0,63}$/.test(text)) &&
     numbers.every((number) => Number.isSafeInteger(number) && number >= 0) &&
     timeMs < Date.UTC(9999, 0)
   );
-}
-
-/** @param name empty: all of the project. @throws BlixardError OBJECT_NOT_FOUND, INVALID_ARGUMENT */
-export function findTargets(view: KindView, project: string, name: string): readonly Target[] {
-  if (name !== "") return [findObject(view, backupTargetKind, { project, name })];
-  return view.objects(backupTargetKind, { project }).toArray();
-}
-
-/** @param name may be empty if the project has only one. @throws BlixardError OBJECT_NOT_FOUND, INVALID_ARGUMENT */
-export function findTarget(view: KindView, project: string, name: string): Target {
-  const [target, ...others] = findTargets(view, project, name);
-  if (target === undefined) throw invalid("target", "there is no backup target", CREATE_A_TARGET);
-  if (others.length === 0) return target;
-  const names = [target, ...others].map(({ metadata }) => metadata.name).join(", ");
-  throw invalid("target", `there are several backup targets: ${names}`, "Choose one with --target.");
-}
-
-/** Only its ID and its target are known. */
-export function findUnreadable(
-  view: KindView,
-  project: string,
-  { name, target }: Pick<BackupReference, "name" | "target">,
-) {
-  const { metadata } =
-    findTargets(view, project, target).find((each) =>
-      view.backups.listings.get(each.metadata.id)?.unreadable.some((text) => text.startsWith(`${name} `)),
-    ) ?? {};
-  if (metadata === undefined || !BACKUP_ID.test(name)) return undefined;
-  return create(BackupSchema, { id: name, project, target: metadata.name, targetId: metadata.id });
-}
-
-const CREATE_A_TARGET = "Create one: `blixard backup target create NAME URL --key-file FILE`.";
-
-/** @throws BlixardError BACKUP_NOT_FOUND, OBJECT_NOT_FOUND, INVALID_ARGUMENT */
-export function findBackup(view: KindView, project: string, reference: Omit<BackupReference, "$typeName">): Backup {
-  const { name, time } = reference;
-  const targets = findTargets(view, project, reference.target);
-  const all = targets.flatMap(({ metadata }) => [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])]);
-  const byId = all.find(({ id }) => id === name);
-  if (byId !== undefined && time !== undefined)
-    throw invalid("backup.time", "the ID already names one backup", "Give the name of the VM, or leave the time out.");
-  const ofVm = all.filter(({ vm }) => vm === name);
-  const inTime = ofVm.filter((backup) => time === undefined || msOf(backup.time) <= msOf(time));
-  const found = byId ?? newest(inTime, (backup) => backup.time);
-  if (found !== undefined) return found;
-  const problems = targets.flatMap(({ metadata }) => {
-    const { problem = "", unreadable = [] } = view.backups.listings.get(metadata.id) ?? {};
-    return [
-      problem && `target ${metadata.name} cannot be read: ${problem}`,
-      ...unreadable.filter((text) => text.startsWith(`${name} `)),
-    ];
-  });
-  const before = ofVm.length > 0 ? ` from ${minuteText(time)} or earlier` : "";
-  throw new BlixardError("BACKUP_NOT_FOUND", `there is no backup of ${describe(name)}${before}`, {
-    field: "backup",
-    cause: problems.find((text) => text !== ""),
-    hint:
-      targets.length === 0
-        ? CREATE_A_TARGET
-        : `\`blixard backup list${projectOption(project)}\` shows those that exist.`,
-  });
 }

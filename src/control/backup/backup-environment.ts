@@ -60,6 +60,10 @@ export function jobIdOf(project: string, cause: string): string {
 export function newJob(fields: Exclude<MessageInitShape<typeof BackupJobSchema>, BackupJob>): BackupJob {
   const job = create(BackupJobSchema, { ...fields, state: BackupJobState.WAITING, message: "waits for its turn" });
   if (job.kind !== "backup") return job;
-  const time = new Date(msOf(job.created?.time)).toISOString().slice(0, 19).replaceAll(/[-:]/g, "").replace("T", "-");
-  return { ...job, backupId: `${time}-${job.id.slice(0, 8)}` };
+  return { ...job, backupId: `${idTimeOf(msOf(job.created?.time))}-${job.id.slice(0, 8)}` };
+}
+
+/** The beginning of a backup's ID, by which IDs are in the order of time. */
+export function idTimeOf(timeMs: number): string {
+  return new Date(timeMs).toISOString().slice(0, 19).replaceAll(/[-:]/g, "").replace("T", "-");
 }

@@ -9,22 +9,29 @@ import {
   type RestoreBackupRequest,
 } from "#gen/api/blixard/v1/backup_pb.ts";
 import { backupAdmit } from "#gen/telemetry/spans.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { accessOf } from "#kinds/backup-target.ts";
 import { type BackupJobKind, hasEnded, msOf } from "#kinds/backup-view.ts";
 import { allRights, hasRight } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";
-import { findVm } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { operationIdReused } from "#store/writes/operations.ts";
 import { admit } from "../admission.ts";
 import { changeOf } from "../objects/object-admission.ts";
 import type { OperationSource, Request } from "../request.ts";
 import { refuseWhileRestored } from "../vm/operation-legality.ts";
-import { type BackupCatalog, findBackup, findTarget, findTargets, findUnreadable } from "./backup-catalog.ts";
+import type { BackupCatalog } from "./backup-catalog.ts";
 import { type BackupEnvironment, jobIdOf, newJob } from "./backup-environment.ts";
+import {
+  findBackup,
+  findTarget,
+  findTargets,
+  findUnreadableRival,
+  findVmWithDisks,
+  listUnreadable,
+} from "./find-backup.ts";
 import { checkRestore, readSettings, testOf } from "./plan-restore.ts";
 import { failureOf } from "./run-job.ts";
 
@@ -112,22 +119,35 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
     const isKnown = findTargets(view(), project, backup.target).some(({ metadata }) =>
       view().backups.inTargets.get(metadata.id)?.has(backup.name),
     );
-    if (!isKnown) await refresh(project, backup.target, signal);
-    return findBackup(view(), project, backup);
+    const problems = isKnown ? [] : await refresh(project, backup.target, signal);
+    const unreadable = listUnreadable(view(), project, backup.target).find(({ id }) => id === backup.name);
+    // Only the target has the exact error.
+    if (unreadable !== undefined) await read(unreadable, unreadable.id, signal);
+    const found = findBackup(view(), project, backup, problems);
+    const rival = findUnreadableRival(view(), backup, found);
+    if (rival === undefined) return found;
+    await read(rival, rival.id, signal).catch((cause: unknown) => {
+      const message = `the newest backup of ${found.vm} may be ${rival.id}, which cannot be read`;
+      const hint = `To use the newest one that can be read, give its ID: ${found.id}.`;
+      throw new BlixardError(toBlixardError(cause).code, message, { cause, hint });
+    });
+    return found;
+  }
+
+  function read({ project, target }: Pick<Backup, "project" | "target">, id: string, signal: AbortSignal) {
+    return archive.get(accessOf(findTarget(view(), project, target).spec), id, { signal });
   }
 
   async function checkRestoreJob(job: BackupJob, signal: AbortSignal): Promise<void> {
     const { restore } = job;
-    const stored = await archive.get(accessOf(findTarget(view(), job.project, job.target).spec), job.backupId, {
-      signal,
-    });
+    const stored = await read(job, job.backupId, signal);
     if (restore !== undefined) checkRestore(view(), { ...job, restore }, readSettings(stored));
   }
 
   return {
     create: (request) =>
       submit("backup", request, { vm: request.vm, target: request.target }, async () => {
-        const { intent } = findVm(view(), request.vm, request.project);
+        const { intent } = findVmWithDisks(view(), request.vm, request.project);
         refuseWhileRestored("back up", intent);
         const { metadata } = findTarget(view(), request.project, request.target);
         return { vm: intent.name, vmId: intent.id, target: metadata.name, targetId: metadata.id };
@@ -154,7 +174,8 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
       submit("delete", request, { name, target }, async () => {
         const backup = await find({ ...request, backup: create(BackupReferenceSchema, { name, target }) }).catch(
           // A damaged backup is not listed, and stops all pruning until it is deleted.
-          (error: unknown) => findUnreadable(view(), request.project, { name, target }) ?? Promise.reject(error),
+          (error: unknown) =>
+            listUnreadable(view(), request.project, target).find(({ id }) => id === name) ?? Promise.reject(error),
         );
         if (backup.id !== name) throw invalid("name", "this is the name of a VM", "Give the ID of one backup.");
         const user = view()

@@ -1,7 +1,8 @@
 /** Decides which backups are due, which jobs may run, and what can be forgotten or deleted. Pure. */
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
-import { backupPolicyKind, lastTurnMs, retentionOf, selectedVms } from "#kinds/backup-policy.ts";
+import type { BackupTarget } from "#gen/api/blixard/v1/backup_target_pb.ts";
+import { backupPolicyKind, backupsOfPolicy, lastTurnMs, retentionOf, selectedVms } from "#kinds/backup-policy.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { type BackupJobKind, hasEnded, kindOfJob, msOf } from "#kinds/backup-view.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
@@ -29,8 +30,27 @@ const limits = {
   /** The leader does these itself. */
   upkeep: 2,
 };
-/** Pruning gives way to all other work on its target, so a policy's waits for a quiet moment, but not for ever. */
+
+/**
+ * A prune frees nothing while a backup writes to its target. So a policy's prune waits this long for a quiet moment.
+ * Then it makes one: policies begin no more backups there until it is done, but again for at most this long.
+ */
 const PRUNE_PATIENCE_MS = 3_600_000;
+
+/** @returns whether a job that has not begun must wait for other jobs on its target */
+function planTurnsOfTargets(active: readonly BackupJob[], hasBegun: (job: BackupJob) => boolean, nowMs: number) {
+  const targetsOf = (isWanted: (job: BackupJob) => boolean) =>
+    new Set(active.filter(isWanted).map(({ targetId }) => targetId));
+  const periodsOf = ({ created }: BackupJob): number => Math.floor((nowMs - msOf(created?.time)) / PRUNE_PATIENCE_MS);
+  const busy = targetsOf(({ kind }) => kind !== "prune");
+  const written = targetsOf((job) => job.kind === "backup" && hasBegun(job));
+  const drained = targetsOf((job) => job.kind === "prune" && job.policy !== "" && periodsOf(job) === 1);
+  return (job: BackupJob): boolean => {
+    if (job.policy === "") return false;
+    if (job.kind === "backup") return drained.has(job.targetId);
+    return job.kind === "prune" && periodsOf(job) < 2 && (periodsOf(job) < 1 ? busy : written).has(job.targetId);
+  };
+}
 
 /**
  * The jobs that should run now: those that have begun, and as many others as the limits allow, oldest first.
@@ -38,8 +58,8 @@ const PRUNE_PATIENCE_MS = 3_600_000;
  */
 export function planRunningJobs(view: KindView, begun: ReadonlySet<string>, nowMs: number): readonly BackupJob[] {
   const active = [...view.backups.activeJobs.values()];
-  const busyTargets = new Set(active.filter(({ kind }) => kind !== "prune").map(({ targetId }) => targetId));
   const hasBegun = (job: BackupJob): boolean => job.state !== BackupJobState.WAITING || begun.has(job.id);
+  const waitsForTarget = planTurnsOfTargets(active, hasBegun, nowMs);
   const used = new Map<string, number>();
   return active
     .toSorted((a, b) => +hasBegun(b) - +hasBegun(a) || msOf(a.created?.time) - msOf(b.created?.time))
@@ -49,9 +69,7 @@ export function planRunningJobs(view: KindView, begun: ReadonlySet<string>, nowM
       // It only removes what it has created, which may have to wait for a lost node.
       if (job.failure !== undefined || job.restore?.passed !== undefined) return true;
       const needs = Object.entries(needsOf(view, kind, job));
-      const isPatient = kind === "prune" && job.policy !== "" && nowMs < msOf(job.created?.time) + PRUNE_PATIENCE_MS;
-      const mustWait =
-        (isPatient && busyTargets.has(job.targetId)) || needs.some(([what, limit]) => (used.get(what) ?? 0) >= limit);
+      const mustWait = waitsForTarget(job) || needs.some(([what, limit]) => (used.get(what) ?? 0) >= limit);
       if (mustWait && !hasBegun(job)) return false;
       for (const [what] of needs) used.set(what, (used.get(what) ?? 0) + 1);
       return true;
@@ -100,16 +118,15 @@ export function planForgottenJobs(view: KindView, nowMs: number): readonly strin
  * The backups in a target that their policy no longer keeps. Those of users, of deleted policies and of other clusters
  * stay. Each VM counts by itself, so a new VM with an old name never displaces the backups of the old one.
  */
-export function planExpiredBackups(view: KindView, targetId: string): readonly string[] {
+export function planExpiredBackups(view: KindView, { metadata }: ObjectOf<BackupTarget>): readonly string[] {
   const inUse = new Set(view.backups.activeJobs.values().map(({ backupId }) => backupId));
-  const own = [...(view.backups.inTargets.get(targetId)?.values() ?? [])].filter(({ foreign }) => !foreign);
-  return [...Map.groupBy(own, ({ policy, vmId }) => `${policy}/${vmId}`).values()].flatMap((backups) => {
-    const [first] = backups;
-    const spec = first && view.object(backupPolicyKind, first.project, first.policy)?.spec;
-    if (spec === undefined || spec.target !== first?.target) return [];
+  const policies = view.objects(backupPolicyKind, { project: metadata.project });
+  return [...policies.filter(({ spec }) => spec.target === metadata.name)].flatMap((policy) => {
     // A backup that waits for its test must not displace one that is known to be good.
-    const settled = backups.filter(({ id }) => !inUse.has(id));
-    return planRetention(settled.map(retained), retentionOf(spec), spec.timeZone).remove;
+    const settled = backupsOfPolicy(view, policy).own.filter(({ id }) => !inUse.has(id));
+    return [...Map.groupBy(settled, ({ vmId }) => vmId).values()].flatMap(
+      (backups) => planRetention(backups.map(retained), retentionOf(policy.spec), policy.spec.timeZone).remove,
+    );
   });
 }
 

@@ -169,7 +169,7 @@ async function prune(run: JobRun): Promise<void> {
     const hint = `\`blixard backup target get ${run.job.target}\` shows its settings.`;
     throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `the target cannot be read: ${problem}`, { hint });
   }
-  const expired = planExpiredBackups(run.cache.snapshot(), run.job.targetId);
+  const expired = planExpiredBackups(run.cache.snapshot(), target);
   if (expired.length > 0) {
     await withProgress(run, "deletes expired backups", (call) =>
       run.archive.delete(accessOf(target.spec), expired, call),

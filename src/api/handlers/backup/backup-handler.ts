@@ -3,14 +3,13 @@ import { equals, toBinary } from "@bufbuild/protobuf";
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { NodeBackups } from "#agent/backups.ts";
 import { type Backup, type BackupJob, BackupJobSchema, type BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
-import { findTargets } from "#control/backup/backup-catalog.ts";
 import { type BackupRequests, jobNotFound } from "#control/backup/backup-requests.ts";
+import { findTargets, findVmWithDisks } from "#control/backup/find-backup.ts";
 import { refuseWhileRestored } from "#control/vm/operation-legality.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { hasEnded, msOf } from "#kinds/backup-view.ts";
 import { selectProjects } from "#model/access/principal.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
-import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { principalOf, requestOf } from "../../call/call.ts";
 import { parsePageRequest, selectPage } from "../pages.ts";
@@ -74,7 +73,7 @@ export function createBackupHandler(options: BackupHandlerOptions): ServiceImpl<
       }
     },
     async *exportVm({ vm, project, disks }, { signal }) {
-      const { intent, placement } = findVm(cache.snapshot(), vm, project);
+      const { intent, placement } = findVmWithDisks(cache.snapshot(), vm, project);
       refuseWhileRestored("export", intent);
       if (placement?.nodeId === undefined) throw vmHasNoNode(intent.name);
       yield* options.nodeBackups(placement.nodeId).exportDisks(intent.id, disks, signal);

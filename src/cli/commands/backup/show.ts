@@ -2,6 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { type Backup, BackupSchema, BackupService, ListBackupsResponseSchema } from "#gen/api/blixard/v1/backup_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { originText } from "#kinds/backup-view.ts";
 import { checksText, checkText, guestText } from "#view/backup-texts.ts";
 import { ageText, secondText } from "#view/time.ts";
 import { pagesOf } from "../../client/node-connection.ts";
@@ -39,6 +40,7 @@ export const backupList = defineCommand({
       { title: "SIZE", align: "right", value: ({ sizeBytes }) => approximateSize(Number(sizeBytes)) },
       { title: "ADDED", align: "right", value: ({ storedBytes }) => approximateSize(Number(storedBytes)) },
       { title: "VERIFIED", value: checksText },
+      ...(backups.some(({ foreign }) => foreign) ? [{ title: "WRITTEN BY", value: originText }] : []),
     ];
     return printer.message(
       ListBackupsResponseSchema,
@@ -65,7 +67,7 @@ export const backupGet = defineCommand({
       ["Time", secondText(backup.time)],
       ["Target", backup.target],
       ["Policy", backup.policy],
-      ["Written by", backup.foreign ? "another cluster or project" : ""],
+      ["Written by", originText(backup)],
       ["Guest", guestText(backup)],
       ["Size of disks", approximateSize(Number(backup.sizeBytes))],
       ["Added to target", approximateSize(Number(backup.storedBytes))],

@@ -1,0 +1,118 @@
+/** Finds what a user's request names: a target, a VM to back up, or a backup. Pure. */
+import { create } from "@bufbuild/protobuf";
+import { type Backup, type BackupReference, BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import { BlixardError } from "#base/errors.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { minuteText, msOf, newest, originText } from "#kinds/backup-view.ts";
+import type { KindView } from "#kinds/kind.ts";
+import { findObject } from "#kinds/plan-object.ts";
+import { volumeKind } from "#kinds/volume.ts";
+import { BACKUP_ID } from "#model/backup/archive.ts";
+import { describe, invalid } from "#model/names.ts";
+import { projectOption } from "#model/project.ts";
+import type { Vm } from "#model/vm/vm.ts";
+import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { findVm } from "#store/cache/find.ts";
+import type { StoreView } from "#store/cache/store-view.ts";
+import type { Target } from "./backup-catalog.ts";
+import { idTimeOf } from "./backup-environment.ts";
+
+type Reference = Omit<BackupReference, "$typeName">;
+
+const CREATE_A_TARGET = "Create one: `blixard backup target create NAME URL --key-file FILE`.";
+const MAXIMUM_CHOICES = 5;
+
+/** @param name empty: all of the project. @throws BlixardError OBJECT_NOT_FOUND, INVALID_ARGUMENT */
+export function findTargets(view: KindView, project: string, name: string): readonly Target[] {
+  if (name !== "") return [findObject(view, backupTargetKind, { project, name })];
+  return view.objects(backupTargetKind, { project }).toArray();
+}
+
+/** @param name may be empty if the project has only one. @throws BlixardError OBJECT_NOT_FOUND, INVALID_ARGUMENT */
+export function findTarget(view: KindView, project: string, name: string): Target {
+  const [target, ...others] = findTargets(view, project, name);
+  if (target === undefined) throw invalid("target", "there is no backup target", CREATE_A_TARGET);
+  if (others.length === 0) return target;
+  const names = [target, ...others].map(({ metadata }) => metadata.name).join(", ");
+  throw invalid("target", `there are several backup targets: ${names}`, "Choose one with --target.");
+}
+
+/** For a backup or an export, for which users also name volumes. @throws BlixardError VM_NOT_FOUND, INVALID_ARGUMENT */
+export function findVmWithDisks(view: StoreView, name: string, project: string): Vm {
+  const isVolume = view.findVm(name, project) === undefined && view.object(volumeKind, project, name) !== undefined;
+  if (!isVolume) return findVm(view, name, project);
+  const user = view
+    .vmsByName(project)
+    .find(({ intent }) => volumeDisksOf(intent.spec).some((disk) => disk.name === name));
+  throw invalid(
+    "vm",
+    `${name} is a volume, and a volume is backed up and exported with its VM`,
+    user === undefined
+      ? `Attach it to any VM without a path, so that nothing is written to it, and name that VM: \`blixard volume attach ${name} VM --wait${projectOption(project)}\`.`
+      : `Name its VM, ${user.intent.name}.`,
+  );
+}
+
+/** Those that are damaged or of a newer release. Only their IDs and their targets are known. */
+export function listUnreadable(view: KindView, project: string, target: string): readonly Backup[] {
+  return findTargets(view, project, target).flatMap(({ metadata }) =>
+    (view.backups.listings.get(metadata.id)?.unreadable ?? [])
+      .map((text) => text.split(" ", 1).join())
+      .filter((id) => BACKUP_ID.test(id))
+      .map((id) => create(BackupSchema, { id, project, target: metadata.name, targetId: metadata.id })),
+  );
+}
+
+/** An unreadable backup that may be the one that the user means, although `found` is the best of the others. */
+export function findUnreadableRival(view: KindView, reference: Reference, found: Backup): Backup | undefined {
+  if (found.id === reference.name) return undefined;
+  const isOfAnotherVm = (id: string): boolean =>
+    view.backups.jobs
+      .values()
+      .some((job) => job.project === found.project && job.backupId === id && job.vm !== found.vm);
+  const lastId = reference.time && `${idTimeOf(msOf(reference.time))}-z`;
+  return listUnreadable(view, found.project, reference.target).find(
+    ({ id }) => id > found.id && (lastId === undefined || id <= lastId) && !isOfAnotherVm(id),
+  );
+}
+
+/**
+ * @param problems of the targets, which may explain why there is none
+ * @throws BlixardError BACKUP_NOT_FOUND, OBJECT_NOT_FOUND, INVALID_ARGUMENT
+ */
+export function findBackup(view: KindView, project: string, reference: Reference, problems: readonly string[]): Backup {
+  const { name, time } = reference;
+  const targets = findTargets(view, project, reference.target);
+  const all = targets.flatMap(({ metadata }) => [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])]);
+  const byId = all.find(({ id }) => id === name);
+  if (byId !== undefined && time !== undefined)
+    throw invalid("backup.time", "the ID already names one backup", "Give the name of the VM, or leave the time out.");
+  const ofVm = all.filter(({ vm }) => vm === name);
+  const found = byId ?? chooseNewest(ofVm.filter((backup) => time === undefined || msOf(backup.time) <= msOf(time)));
+  if (found !== undefined) return found;
+  const before = ofVm.length > 0 ? ` from ${minuteText(time)} or earlier` : "";
+  throw new BlixardError("BACKUP_NOT_FOUND", `there is no backup of ${describe(name)}${before}`, {
+    field: "backup",
+    cause: problems[0],
+    hint:
+      targets.length === 0
+        ? CREATE_A_TARGET
+        : `\`blixard backup list${projectOption(project)}\` shows those that exist.`,
+  });
+}
+
+/** Another cluster's VM with the same name may have other data, or be the same VM after a restore. Only the user knows. */
+function chooseNewest(backups: readonly Backup[]): Backup | undefined {
+  const timeOf = ({ time }: Backup) => time;
+  const found = newest(backups, timeOf);
+  const origins = Map.groupBy(backups, originText);
+  if (found?.foreign !== true || origins.size === 1) return found;
+  const choices = [...origins.entries().take(MAXIMUM_CHOICES)].map(
+    ([origin, own]) => `${newest(own, timeOf)?.id} from ${origin || "this project"}`,
+  );
+  throw invalid(
+    "backup",
+    `several clusters or projects have backed up a VM named ${found.vm}`,
+    `Give the ID of a backup. The newest ones are ${choices.join(", and ")}.`,
+  );
+}

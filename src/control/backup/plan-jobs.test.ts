@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
+import { timeOf } from "#kinds/backup-view.ts";
+import type { KindView } from "#kinds/kind.ts";
+import { newJob } from "./backup-environment.ts";
+import { planRunningJobs } from "./plan-jobs.ts";
+
+const MINUTE_MS = 60_000;
+
+function aJob(id: string, kind: string, more: { policy?: string; targetId?: string } = {}) {
+  return newJob({ id, kind, vmId: id, policy: "hourly", targetId: "nas", created: { time: timeOf(0) }, ...more });
+}
+
+test("a target that is never idle gets a pause for its prune, which never holds up backups for long", () => {
+  const long = { ...aJob("long", "backup"), state: BackupJobState.RUNNING };
+  const [prune, next] = [aJob("prune", "prune"), aJob("next", "backup")];
+  function runningAfter(minutes: number, ...jobs: readonly (typeof prune)[]): string {
+    const backups = { activeJobs: new Map(jobs.map((job) => [job.id, job])) };
+    const view = { backups, vm: () => undefined } as unknown as KindView;
+    return planRunningJobs(view, new Set(), minutes * MINUTE_MS)
+      .map(({ id }) => id)
+      .join(" ");
+  }
+  assert.equal(runningAfter(59, long, prune, next), "long next");
+  assert.equal(runningAfter(61, long, prune, next), "long");
+  assert.equal(runningAfter(61, prune, next), "prune");
+  assert.equal(runningAfter(121, long, prune, next), "long prune next");
+  const others = [aJob("manual", "backup", { policy: "" }), aJob("elsewhere", "backup", { targetId: "other" })];
+  assert.equal(runningAfter(61, prune, ...others), "prune manual elsewhere");
+});
