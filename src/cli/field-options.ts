@@ -46,12 +46,18 @@ const MAXIMUM_SECRET_BYTES = 4096;
 /**
  * A line of printable ASCII without its line break, as `${file:PATH}` gives it in a file for `apply`. Other content
  * becomes `base64:` and its encoding.
+ * @param summary of what the file must contain
  * @throws BlixardError FILE_UNUSABLE, USAGE
  */
-export async function readSecretFile({ workingDirectory }: CliIo, name: string, path: string): Promise<string> {
+export async function readSecretFile(
+  { workingDirectory }: CliIo,
+  name: string,
+  path: string,
+  summary: string,
+): Promise<string> {
   const stream = createReadStream(resolve(workingDirectory, path), { end: MAXIMUM_SECRET_BYTES });
   const content = await buffer(stream).catch((cause: unknown) => {
-    const hint = "Check its path and its permissions. `--help` says what it must contain.";
+    const hint = `Check its path and its permissions. It must contain ${summary.charAt(0).toLowerCase()}${summary.slice(1)}.`;
     throw new BlixardError("FILE_UNUSABLE", `--${name}: ${path} cannot be read`, { cause, hint });
   });
   if (content.length === 0 || content.length > MAXIMUM_SECRET_BYTES)

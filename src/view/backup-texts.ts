@@ -3,7 +3,7 @@ import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupCheck, VmBackups } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
-import { readyText } from "#kinds/backup-view.ts";
+import { type BackupJobKind, kindOfJob, readyText } from "#kinds/backup-view.ts";
 import { enumText } from "./enum-text.ts";
 import { timestampMs } from "./time.ts";
 
@@ -52,6 +52,21 @@ export function guestText({ guest }: Backup): string {
 
 export function jobStateText({ state }: BackupJob): string {
   return enumText(BackupJobState, state);
+}
+
+const ACTIVITIES: Readonly<Record<BackupJobKind, string>> = {
+  backup: "backing up",
+  restore: "restoring",
+  verify: "verifying",
+  test: "testing",
+  delete: "deleting a backup",
+  prune: "pruning",
+};
+
+/** Beside the name of a VM, where "running" would be taken for the state of the VM. */
+export function activityText(job: BackupJob): string {
+  const kind = kindOfJob(job);
+  return kind === undefined ? job.kind : ACTIVITIES[kind];
 }
 
 /** `reads the disks on node-1: 40% of 10 GiB` */

@@ -20,8 +20,9 @@ import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { archive, prepareScene, testArchiveContract } from "#test/support/archive-contract.ts";
 import { runFaults } from "#test/support/archive-faults.ts";
-import { call, holdAt, interceptedArchive, KEY_TEXT, keyOf } from "#test/support/archive-scene.ts";
+import { call, holdAt, interceptedArchive, KEY_TEXT, keyOf, temporaryFolder } from "#test/support/archive-scene.ts";
 import { freePort } from "#test/support/free-port.ts";
+import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const BUCKET = "backups";
@@ -138,6 +139,26 @@ for (const [name, commandOf] of Object.entries(servers)) {
         archive.prepare(targetWith({ endpoint: `http://127.0.0.1:${await freePort()}` }), call),
         /cannot reach/,
       );
+    });
+
+    it("takes a backup to a new cluster, with the usual variables of the shell", async (context) => {
+      const key = join(await temporaryFolder(context), "backup.key");
+      await writeFile(key, KEY_TEXT);
+      const { accessKeyId: AWS_ACCESS_KEY_ID, secretAccessKey: AWS_SECRET_ACCESS_KEY } = CREDENTIALS;
+      const environment = { AWS_ENDPOINT_URL: endpoint, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY };
+      const clusters = [
+        ["vm create db --image disk --wait", "backup create db --target offsite --wait"],
+        ["backup restore db --target offsite --as db-2 --wait", "vm get db-2"],
+      ];
+      for (const lines of clusters) {
+        await using node = await TestNode.start({ toml: SIMULATED_NODE });
+        if (lines === clusters[0]) await node.importDisk("disk");
+        for (const line of [`backup target create offsite s3://${BUCKET}/shell --key-file ${key}`, ...lines]) {
+          const { exitCode, stderr } = await node.cli(line.split(" "), { environment });
+          assert.equal(exitCode, 0, `${line}: ${stderr}`);
+        }
+        assert.ok(!node.output.includes(AWS_SECRET_ACCESS_KEY));
+      }
     });
 
     // The last test, because it ends the server.

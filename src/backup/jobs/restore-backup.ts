@@ -2,7 +2,7 @@
 import { open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { forEachConcurrently } from "#base/concurrency.ts";
-import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
+import { BlixardError, toBlixardError } from "#base/errors.ts";
 import type { BackupSummary, PartDestination } from "#model/backup/archive.ts";
 import { ALLOCATION } from "#nbd/nbd-client.ts";
 import { syncDirectory } from "#process/durable-file.ts";
@@ -65,8 +65,8 @@ export async function restoreBackup(job: Job, { id, parts }: RestoreRequest): Pr
       job.signal.throwIfAborted();
       // It may have been pruned meanwhile.
       if (toBlixardError(error).code === "BACKUP_DAMAGED") await requireManifest(job, id);
-      const { message } = toStorageError(error, part.name);
-      throw withContext(toStorageError(error, part.name), `cannot restore ${part.kind} ${part.name}: ${message}`);
+      const { code, message, cause, hint } = toStorageError(error, part.name);
+      throw new BlixardError(code, `cannot restore ${part.kind} ${part.name}: ${message}`, { cause, hint });
     }
   }
 }

@@ -266,7 +266,10 @@ async function specOf({ io }: CommandContext, kind: Kind, given: Readonly<Record
   for (const each of kind.fields) {
     const value = given[propertyOf(each)] as FieldValue;
     const isPath = each.field.isFromFile === true && typeof value === "string";
-    values.set(each, isPath ? await readSecretFile(io, optionName(propertyOf(each)), value) : value);
+    values.set(
+      each,
+      isPath ? await readSecretFile(io, optionName(propertyOf(each)), value, each.field.summary) : value,
+    );
   }
   return buildSpec(kind, (field) => values.get(field));
 }

@@ -5,7 +5,7 @@ import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
 import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
 import { hasEnded } from "#kinds/backup-view.ts";
-import { jobStateText, jobText } from "#view/backup-texts.ts";
+import { activityText, jobText } from "#view/backup-texts.ts";
 import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { InterruptedError, WaitTimeoutError } from "../../failure.ts";
@@ -37,12 +37,12 @@ export function printJob({ printer }: CommandContext, job: BackupJob): Promise<v
 /** Resolves when the job has succeeded. @throws BlixardError of the job's failure, WaitTimeoutError */
 export async function followJob(
   context: CommandContext,
-  { id, project, vm, target }: Pick<BackupJob, "id" | "project" | "vm" | "target">,
+  { id, project, kind, vm, target, restore }: BackupJob,
   timeoutMs: number | undefined,
 ): Promise<BackupJob> {
   const deadline = AbortSignal.timeout(Math.min(timeoutMs ?? Infinity, MAXIMUM_TIMER_MS));
   const signal = AbortSignal.any([deadline, context.signal]);
-  const progress = createProgress(context.io, vm || target || "job");
+  const progress = createProgress(context.io, (kind === "restore" ? restore?.name : vm) || target || "job");
   const backups = await context.node.client(BackupService);
   let last: BackupJob | undefined;
   try {
@@ -51,7 +51,7 @@ export async function followJob(
         if (failures > 0) await delay(RETRY_MS, undefined, { signal });
         for await (last of backups.watchBackupJob({ name: id, project }, { signal, timeoutMs: 0 })) {
           failures = 0;
-          if (!hasEnded(last)) progress.update(jobStateText(last), jobText(last));
+          if (!hasEnded(last)) progress.update(activityText(last), jobText(last));
         }
       } catch (error) {
         if (context.signal.aborted) throw new InterruptedError(`interrupted; job ${id} continues`);
