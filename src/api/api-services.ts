@@ -26,6 +26,7 @@ import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { UsageService } from "#gen/api/blixard/v1/usage_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
+import { volumeKind } from "#kinds/volume.ts";
 import { forwardCalls, type ForwardCallsOptions } from "#peer/forward-calls.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { callKey } from "./call/call.ts";
@@ -64,9 +65,10 @@ import {
 import { createTemplateHandler, type TemplateHandlerOptions } from "./handlers/template-handler.ts";
 import { createNodeUsageHandler, createUsageHandler, type NodeUsageHandlerOptions } from "./handlers/usage-handler.ts";
 import { createVmHandler, type VmHandlerOptions } from "./handlers/vm-handler.ts";
+import { createVolumeHandler } from "./handlers/disks/volume-handler.ts";
 import type { ServedService } from "./routes.ts";
 import { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
-import { createTrashHandler, type TrashHandlerOptions } from "./handlers/trash-handler.ts";
+import { createTrashHandler, type TrashHandlerOptions } from "./handlers/disks/trash-handler.ts";
 
 export interface ApiServicesOptions
   extends
@@ -132,7 +134,11 @@ export const apiServices: readonly ApiService[] = [
   service(UsageService, createUsageHandler),
   service(ImageService, createImageHandler),
   service(TemplateService, createTemplateHandler),
-  ...allKinds.map((kind) => service(kind.service, (options) => createObjectHandler(kind, options))),
+  ...allKinds.map((kind) =>
+    service(kind.service, (options) =>
+      kind.name === volumeKind.name ? createVolumeHandler(options) : createObjectHandler(kind, options),
+    ),
+  ),
   service(BackupService, createBackupHandler),
   service(ApplyService, createApplyHandler),
   service(NodeService, createNodeHandler),

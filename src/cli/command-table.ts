@@ -265,6 +265,10 @@ export const kindVerbs: Readonly<Record<string, NounEntry["verbs"]>> = {
       summary: "Deletes a volume.",
       load: async () => (await import("./commands/volume/delete.ts")).volumeDelete,
     },
+    revert: {
+      summary: "Continues a lost volume from its earlier data.",
+      load: async () => (await import("./commands/volume/revert.ts")).volumeRevert,
+    },
   },
   network: {
     allow: {

@@ -9,6 +9,7 @@ import { MAXIMUM_DISKS, type VmDisk, splitVolume } from "#model/vm/vm-disk.ts";
 import { isBeingDeleted, isStopped, isSuspended } from "#model/vm/vm-intent.ts";
 import {
   beginVolumeState,
+  hasArrived,
   type VolumeChange,
   type VolumeDisk,
   volumeDisksOf,
@@ -17,7 +18,17 @@ import {
 } from "#model/vm/vm-volumes.ts";
 import type { KindView } from "./kind.ts";
 import { objectNotFound } from "./object-errors.ts";
-import { dataOf, isCurrent, statusOfVolume, userOf, volumeKind, type VolumeObject, withData } from "./volume.ts";
+import {
+  dataOf,
+  isCurrent,
+  olderDisksWith,
+  statusOfVolume,
+  userOf,
+  volumeKind,
+  type VolumeObject,
+  type VolumeUser,
+  withData,
+} from "./volume.ts";
 
 const FIELD = "spec.volumes";
 
@@ -39,6 +50,7 @@ export function withVolumes(view: KindView, before: VmIntent | undefined, asked:
     if (!had.some(({ name }) => name === volume.name)) disks.push(newDisk(view, next, volume, disks));
   }
   if (vm !== undefined && !isBeingDeleted(next)) checkChange(vm, next);
+  if (vm !== undefined && isBeingDeleted(next)) for (const disk of had) checkDeletion(view, { vm, disk });
   const mayRun = vm === undefined ? before !== undefined : vm.placement?.nodeId !== undefined && !isStopped(vm);
   const isUnfenced = mayRun && before !== undefined && !mayStartElsewhere(before.spec);
   const result = setVolumeDisks(next, disks, isUnfenced);
@@ -77,16 +89,15 @@ type WantedVolume = Pick<VmDisk, "name" | "path">;
 function followRequest(vm: VmIntent, disk: VolumeDisk, all: readonly WantedVolume[], timeMs: number): VolumeDisk[] {
   const { name, volume } = disk;
   const wanted = all.find((each) => each.name === name);
-  const hasArrived = volume.state !== "waiting" && volume.state !== "arriving";
   const isWaitedFor = `Wait until \`blixard volume get ${name}\` shows that it is detached.`;
   if (wanted === undefined) {
-    if (hasArrived && vm.spec.disks.some((own) => own.name === name && own.volume === undefined)) {
+    if (hasArrived(disk) && vm.spec.disks.some((own) => own.name === name && own.volume === undefined)) {
       throw conflict(`VM ${vm.name} still has volume ${name}, so no disk can have this name`, isWaitedFor);
     }
     if (volume.state === "attached") return [beginVolumeState(disk, "leaving", timeMs)];
-    return hasArrived ? [disk] : [];
+    return hasArrived(disk) ? [disk] : [];
   }
-  if (!hasArrived) return [{ ...disk, path: wanted.path }];
+  if (!hasArrived(disk)) return [{ ...disk, path: wanted.path }];
   if (volume.state === "released") throw conflict(`volume ${name} is being detached from VM ${vm.name}`, isWaitedFor);
   if (wanted.path === disk.path) return [withVolumeState(disk, "attached")];
   throw conflict(
@@ -129,15 +140,45 @@ function checkChange(vm: Vm, next: VmIntent): void {
   const { name } = intent;
   const [had, wanted] = [new Set(intent.spec.volumes), new Set(next.spec.volumes)];
   if (had.symmetricDifference(wanted).size === 0) return;
-  if (isSuspended(vm) || status.hasSavedMemory) {
-    const hint = `Its saved memory expects the disks that it has. Continue it first: \`blixard vm resume ${name} --wait\`.`;
-    throw conflict(`VM ${name} is suspended, so its volumes cannot change`, hint);
-  }
-  if (had.isSubsetOf(wanted) || status.snapshots.length === 0) return;
+  if (!isSuspended(vm) && !status.hasSavedMemory) return;
+  const hint = `Its saved memory expects the disks that it has. Continue it first: \`blixard vm resume ${name} --wait\`.`;
+  throw conflict(`VM ${name} is suspended, so its volumes cannot change`, hint);
+}
+
+/** The deletion would wait for the same, because older disks end with their VM. */
+function checkDeletion(view: KindView, user: VolumeUser): void {
+  const { vm, disk } = user;
+  const volume = view.objectById(volumeKind, disk.volume.id);
+  const older = olderDisksWith(view, user).at(-1);
+  if (volume === undefined || older === undefined || statusOfVolume(view, volume).state !== "lost") return;
   throw conflict(
-    `VM ${name} has snapshots, which need its volumes: ${status.snapshots.join(", ")}`,
-    `Delete them first: \`blixard vm snapshot delete ${name} ${status.snapshots[0]}\`.`,
+    `VM ${vm.intent.name} cannot be deleted: the last data of volume ${disk.name} is in its older disks on ${older.nodeId}`,
+    `Go back to them first: \`blixard vm older-disks restore ${vm.intent.name}\`.`,
   );
+}
+
+/**
+ * A lost volume continues from the file with which it was last detached.
+ * @param version the one that the user has confirmed
+ * @throws BlixardError VM_STATE_CONFLICT
+ */
+export function revertVolume(view: KindView, volume: VolumeObject, version: bigint): VolumeObject {
+  const { name } = volume.metadata;
+  const { state, vm, earlierVersion } = statusOfVolume(view, volume);
+  const refusal = (problem: string, hint: string): BlixardError =>
+    new BlixardError("VM_STATE_CONFLICT", `volume ${name} ${problem}`, { field: "name", hint });
+  if (state !== "lost") {
+    const hint =
+      "Only a lost volume goes back. If the machine with its data is destroyed, remove its node with --force.";
+    throw refusal(`is ${state}, and its present data would be lost`, hint);
+  }
+  if (earlierVersion === 0n)
+    throw refusal("has no earlier data on any node", `\`blixard volume get ${name}\` says what is left.`);
+  if (earlierVersion !== version)
+    throw refusal(`can go back to version ${earlierVersion}, not ${version}`, "Repeat the command.");
+  const user = userOf(view, volume);
+  if (user === undefined || !hasArrived(user.disk)) return withData(volume, { vmId: "", version });
+  throw refusal(`is among the disks of VM ${vm}`, `Detach it first: \`blixard volume detach ${name} --wait\`.`);
 }
 
 function conflict(message: string, hint: string): BlixardError {
@@ -159,8 +200,8 @@ export function followVmReport(
   if (!isOwner || disk?.volume.timeMs !== change.version) return undefined;
   const [from, to] = change.kind === "taken" ? (["arriving", "attached"] as const) : (["leaving", "released"] as const);
   if (disk.volume.state !== from) return disk.volume.state === to ? { volume, intent } : undefined;
-  const next = replaceVolumeDisk(intent, change.volumeId, withVolumeState(disk, to));
   if (change.kind === "unplugged") {
+    const next = replaceVolumeDisk(intent, change.volumeId, withVolumeState(disk, to));
     return { intent: next, volume: withData(volume, { vmId: "", version: BigInt(change.version) }) };
   }
   const data = dataOf(volume);
@@ -169,6 +210,11 @@ export function followVmReport(
   if (data.vmId !== "" || Number(data.version) !== disk.volume.version) return undefined;
   // This node's file is the VM's disk now.
   const files = data.files.map((file) => (file.nodeId === nodeId ? { ...file, state: "obsolete" } : file));
+  const lackingEpochs = placement.olderDisks?.map(({ epoch }) => epoch);
+  const next = replaceVolumeDisk(intent, change.volumeId, {
+    ...disk,
+    volume: { ...disk.volume, state: to, lackingEpochs },
+  });
   return { intent: next, volume: withData(volume, { vmId: intent.id, files }) };
 }
 

@@ -1,5 +1,6 @@
 /** A volume is a disk that outlives its VM. `model/vm/vm-volumes.ts` has the rules for its data. */
 import { create } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import {
   type Volume,
   type VolumeAssigned,
@@ -13,11 +14,22 @@ import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { invalid } from "#model/names.ts";
 import { noUsage } from "#model/quota.ts";
+import type { Node } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
+import type { OlderDisks } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import { diskSizeLimits, isDiskName } from "#model/vm/vm-disk.ts";
 import { flagField, integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
-import { diskWarningPrefix, hasFollowedVolumes, type VolumeDisk, volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import {
+  diskWarningPrefix,
+  hasArrived,
+  hasFollowedVolumes,
+  isLackedBy,
+  type VolumeDisk,
+  volumeDisksOf,
+} from "#model/vm/vm-volumes.ts";
+import { minuteText } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, nameOf, type ObjectOf, TRASH } from "./kind.ts";
 
 export type VolumeObject = ObjectOf<Volume>;
@@ -149,6 +161,38 @@ export function userOf(view: VolumeView, volume: VolumeObject): VolumeUser | und
   return vm && disk && { vm, disk };
 }
 
+/** An operator has declared that the machine will not return. */
+export function isGone(node: Node | undefined): boolean {
+  return node === undefined || (node.removed && !node.alive);
+}
+
+/** The complete files with the present data, on nodes that answer or may return. */
+export function remainingFilesOf(view: VolumeView, data: VolumeAssigned): readonly VolumeFile[] {
+  return completeFilesOf(data).filter(({ nodeId }) => !isGone(view.node(nodeId)));
+}
+
+/** The VM's older disks that have the volume, on nodes that answer or may return. Oldest first. */
+export function olderDisksWith(view: VolumeView, { vm, disk }: VolumeUser): readonly OlderDisks[] {
+  if (!hasArrived(disk)) return [];
+  return olderDisksOf(vm.placement).filter((older) => !isLackedBy(disk, older) && !isGone(view.node(older.nodeId)));
+}
+
+/** The VM's node has made the file of a volume that leaves, or never will. */
+export function hasNodeFinished(view: VolumeView, { vm, disk }: VolumeUser): boolean {
+  if (isGone(view.node(vm.placement?.nodeId ?? ""))) return true;
+  return (
+    disk.volume.state === "released" && vm.status.state !== "lost" && hasFollowedVolumes(vm.intent.spec, vm.status)
+  );
+}
+
+/** The newest one that does not have the present data. */
+export function earlierFileOf(view: VolumeView, data: VolumeAssigned): VolumeFile | undefined {
+  return data.files
+    .filter((file) => file.state === "complete" && !isCurrent(data, file) && !isGone(view.node(file.nodeId)))
+    .toSorted((left, right) => Number(left.version - right.version))
+    .at(-1);
+}
+
 export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
   const [data, user] = [dataOf(volume), userOf(view, volume)];
   const { placement } = user?.vm.intent.id === data.vmId ? user.vm : {};
@@ -158,20 +202,52 @@ export function statusOfVolume(view: VolumeView, volume: VolumeObject) {
       : [placement.nodeId, completeDiskCopy(placement)?.toNodeId].filter((nodeId) => nodeId !== undefined);
   const silent = nodeIds.filter((nodeId) => view.node(nodeId)?.alive !== true);
   const hasAllCopies = isEmpty(data) || nodeIds.length - silent.length >= volume.spec.copies;
-  const known = { vm: user?.vm.intent.name ?? "", path: user?.disk.path ?? "", nodeIds, hasAllCopies };
+  const known = {
+    vm: user?.vm.intent.name ?? "",
+    path: user?.disk.path ?? "",
+    nodeIds,
+    hasAllCopies,
+    earlierVersion: 0n,
+  };
   const state = user === undefined ? (isEmpty(data) ? "empty" : "detached") : stateOfUse(user);
   if (isEmpty(data) || silent.length < nodeIds.length) {
     const lack = hasAllCopies ? "" : whyNoCopy(data, user, silent);
     return { ...known, state, message: (user && (problemOf(user) ?? whyWaiting(user, data))) ?? lack };
   }
-  // The node has not reported the file yet.
-  if (user?.disk.volume.state === "released") return { ...known, state, message: "" };
+  if (user?.disk.volume.state === "released" && (!hasNodeFinished(view, user) || completeDiskCopy(user.vm.placement))) {
+    const { state: vmState, nodeId } = user.vm.status;
+    return {
+      ...known,
+      state,
+      message: vmState === "lost" ? `it waits for ${nodeId}, which does not answer` : (problemOf(user) ?? ""),
+    };
+  }
   if (nodeIds.some((nodeId) => view.node(nodeId)?.removed === false)) {
     const message = `its data is on ${silent.join(" and ")}, which does not answer. The volume is never replaced by an empty one`;
     return { ...known, state: "unavailable", message };
   }
   const why = nodeIds.length === 0 ? "no node has its data" : `${nodeIds.join(" and ")} was removed with its data`;
-  return { ...known, state: "lost", message: `${why}. Delete the volume, and restore a backup` };
+  const earlierVersion = earlierFileOf(view, data)?.version ?? 0n;
+  return { ...known, state: "lost", earlierVersion, message: `${why}. ${whatIsLeft(view, volume, user)}` };
+}
+
+/** Of a lost volume, the newest first. */
+function whatIsLeft(view: VolumeView, volume: VolumeObject, user: VolumeUser | undefined): string {
+  const { name } = volume.metadata;
+  const older = user && olderDisksWith(view, user).at(-1);
+  if (user !== undefined && older !== undefined) {
+    const command = `\`blixard vm older-disks restore ${user.vm.intent.name}\``;
+    return `Older disks on ${older.nodeId} have it as of ${minuteText(timestampFromMs(Math.round(older.timeMs)))}: ${command}`;
+  }
+  const file = earlierFileOf(view, dataOf(volume));
+  if (file === undefined) return "Delete the volume, and restore a backup";
+  const detach = user !== undefined && hasArrived(user.disk) ? `\`blixard volume detach ${name} --wait\`, then ` : "";
+  return `${file.nodeId} has it as of ${versionText(file.version)}: ${detach}\`blixard volume revert ${name}\``;
+}
+
+/** A version is the time at which the volume was detached. */
+export function versionText(version: bigint): string {
+  return minuteText(timestampFromMs(Number(version)));
 }
 
 function stateOfUse({ vm, disk }: VolumeUser): string {

@@ -88,13 +88,15 @@ export interface Growth {
   readonly project: string;
   /** Who needs it: `VM web`. */
   readonly title: string;
+  /** Of that VM or object, if it may come from the trash. */
+  readonly id?: string;
   readonly usage: Usage;
 }
 
 /** @param before undefined for a new VM */
 export function growthOfVm(before: VmIntent | undefined, after: VmIntent): Growth {
   const usage = growthOf(before === undefined ? noUsage : usageOfVm(before), usageOfVm(after));
-  return { project: after.project, title: `VM ${after.name}`, usage };
+  return { project: after.project, title: `VM ${after.name}`, id: after.id, usage };
 }
 
 const HOLDERS_NAMED = 5;

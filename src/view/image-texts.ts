@@ -37,6 +37,12 @@ export function snapshotGuestText({ guest }: VmSnapshot): string {
   return guests[guest] ?? "";
 }
 
+/** `pgdata (no longer root)` */
+export function snapshotDisksText({ disks, missingDisks }: VmSnapshot): string {
+  const missing = missingDisks.length === 0 ? "" : ` (no longer ${missingDisks.join(" ")})`;
+  return `${disks.join(" ") || "none"}${missing}`;
+}
+
 /** A template is also listed as an image. */
 export function isTemplate({ files }: Image): boolean {
   return files.some(({ role }) => role === ImageFileRole.MEMORY);

@@ -121,9 +121,7 @@ export function restoreLossText({ name, spec, status }: Vm, { nodeId, time, reas
     ? `What only its disks on ${status?.nodeId} contain is lost.`
     : `Everything that its guest wrote after ${timestampText(time)} is lost. Earlier writes that it had not synced may be lost, too.`;
   const proof = (spec?.diskCopies ?? 1) > 1 ? "has booted and its copy is complete" : "has booted";
-  const volumes = spec?.volumes.length
-    ? " Its volumes go back, too. If one was attached later, these disks lack it, and the VM does not start."
-    : "";
+  const volumes = spec?.disks.some(({ volume }) => volume !== undefined) ? " Its volumes go back, too." : "";
   return `${name} will boot from its older disks on ${nodeId}, which were kept because ${reason}. ${lost}${volumes} Its present disks on ${status?.nodeId} are deleted when the VM ${proof}.`;
 }
 

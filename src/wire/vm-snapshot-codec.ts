@@ -5,12 +5,20 @@ import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { timeFromMessage, timeToMessage } from "./common-codec.ts";
 import { snapshotGuestCodec } from "./enum-codec.ts";
 
-export function vmSnapshotToMessage({ name, timeMs, disks, guest }: VmSnapshot): VmSnapshotMessage {
-  const createTime = timeToMessage(timeMs);
-  return create(VmSnapshotSchema, { name, createTime, disks: [...disks], guest: snapshotGuestCodec.toWire(guest) });
+export function vmSnapshotToMessage(snapshot: VmSnapshot): VmSnapshotMessage {
+  const { name, timeMs, disks, missingDisks = [], image = "", guest } = snapshot;
+  return create(VmSnapshotSchema, {
+    ...{ name, image, disks: [...disks], missingDisks: [...missingDisks] },
+    createTime: timeToMessage(timeMs),
+    guest: snapshotGuestCodec.toWire(guest),
+  });
 }
 
 export function vmSnapshotFromMessage(message = create(VmSnapshotSchema)): VmSnapshot {
-  const { name, createTime, disks, guest } = message;
-  return { name, timeMs: timeFromMessage(createTime), disks, guest: snapshotGuestCodec.fromWire(guest) ?? "running" };
+  const { name, createTime, disks, missingDisks, image, guest } = message;
+  return {
+    ...{ name, disks, ...(missingDisks.length > 0 && { missingDisks }), ...(image !== "" && { image }) },
+    timeMs: timeFromMessage(createTime),
+    guest: snapshotGuestCodec.fromWire(guest) ?? "running",
+  };
 }

@@ -198,11 +198,13 @@ function volumeFromMessage(message: DiskVolumeMessage): DiskVolume {
   // In a state of a newer version, no guest starts and nothing is done to the file.
   const state = diskVolumeStates.find((known) => known === message.state) ?? "waiting";
   const [version, timeMs] = [Number(message.version), Number(message.timeMs)];
-  return keepUnknown({ id, slot, copies, state, version, timeMs }, message);
+  const lacking = message.lackingEpochs.length > 0 && { lackingEpochs: message.lackingEpochs };
+  return keepUnknown({ id, slot, copies, state, version, timeMs, ...lacking }, message);
 }
 
 function volumeToMessage(volume: DiskVolume): DiskVolumeMessage {
   const { id, slot, copies, state } = volume;
   const [version, timeMs] = [BigInt(volume.version), BigInt(volume.timeMs)];
-  return restoreUnknown(volume, create(DiskVolumeSchema, { id, slot, copies, state, version, timeMs }));
+  const lackingEpochs = [...(volume.lackingEpochs ?? [])];
+  return restoreUnknown(volume, create(DiskVolumeSchema, { id, slot, copies, state, version, timeMs, lackingEpochs }));
 }

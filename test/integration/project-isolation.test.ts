@@ -115,6 +115,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["TelemetryService/ListTraceRules", nothing],
   ["TelemetryService/CreateTraceRule", aboutVm({ duration: { seconds: 60n } })],
   ["TelemetryService/DeleteTraceRule", ({ ruleId }) => [{ ruleId }]],
+  ["VolumeService/RevertVolume", ({ objects }) => [{ name: objects.get("volume") }]],
   ["TrashService/ListTrash", nothing],
   ...withNames("TrashService", "RestoreFromTrash PurgeFromTrash", ({ vm, objects }) => [
     { item: vm },

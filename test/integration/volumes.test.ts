@@ -1,11 +1,18 @@
 /** What users may and may not do with volumes, through the commands and the real API. No node runs the VMs. */
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
+import { create } from "@bufbuild/protobuf";
+import { VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb.ts";
 import { runCli } from "#cli/run-cli.ts";
-import { volumeKind } from "#kinds/volume.ts";
+import { nameOf } from "#kinds/kind.ts";
+import { volumeKind, withData } from "#kinds/volume.ts";
+import { objectKey } from "#store/kv/keys.ts";
+import { objectCodec } from "#store/records/object-codec.ts";
 import { createVolumeRepository } from "#store/repositories/volume-repository.ts";
+import { putRecord } from "#store/writes/transaction-parts.ts";
 import { createApplyScene, vmTable } from "#test/support/apply-scene.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { aRegistration } from "#test/support/store-fixtures.ts";
 
 async function createScene(context: TestContext) {
   const scene = await createApplyScene(context);
@@ -97,6 +104,40 @@ test("a deleted volume frees its name, and comes back once for each request, unt
   assert.equal(await run("volume list -q"), "data\nold\n");
   await run("volume delete old --purge");
   await refuse("trash restore old", /the trash has no VM or volume old/);
+});
+
+test("a project cannot fill its nodes through the trash, but it can always delete and restore", async (context) => {
+  const { run, refuse, fill } = await createScene(context);
+  await run("project update default --max-disk 1500MiB");
+  await fill("data");
+  await run("volume delete data");
+  await run("volume create next --size 1GiB");
+  await fill("next");
+  await run("volume delete next");
+  await refuse("volume create third --size 1GiB", /trash of project default holds 2 GiB.*blixard trash purge/s);
+  await run("trash restore data");
+  await run("volume delete data --purge");
+  await run("volume create third --size 1GiB");
+});
+
+test("a lost volume goes back to its earlier data after a confirmation, once for each request", async (context) => {
+  const { api, run, refuse } = await createScene(context);
+  await refuse("volume revert data --yes", /volume data is empty/);
+  await api.nodes.register({ registration: aRegistration(), instanceId: "i", leaseTtlMs: 15_000 });
+  const volume = api.cache.snapshot().object(volumeKind, "default", "data") ?? assert.fail("there is a volume");
+  const version = BigInt(Date.UTC(2026, 11, 24, 3));
+  const files = [create(VolumeFileSchema, { nodeId: "node-1", version, state: "complete" })];
+  const taken = putRecord(
+    objectKey(nameOf(volumeKind, volume)),
+    objectCodec(volumeKind),
+    withData(volume, { version, files, vmId: "gone" }),
+  );
+  await api.cache.waitForRevision((await api.store.transact({ compare: [], success: [taken] })).revision);
+  assert.match(await run("volume get data"), /node-1 has it as of 2026-12-24 03:00 UTC: `blixard volume revert data`/);
+  await refuse("volume revert data", /written to volume data after 2026-12-24 03:00 UTC is lost.*--yes/s);
+  for (const _ of [1, 2])
+    assert.match(await run("volume revert data --yes --operation-id back"), /has its data of 2026-12-24/);
+  await refuse("volume revert data --yes", /volume data is detached/);
 });
 
 test("on a terminal, deleting a VM with a persistent disk asks first", async (context) => {

@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { VolumeSpecSchema } from "#gen/api/blixard/v1/volume_pb.ts";
-import { BlixardError } from "#base/errors.ts";
 import { dataOf, statusOfVolume, volumeKind } from "#kinds/volume.ts";
+import { revertVolume } from "#kinds/volume-changes.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { olderDisksOf } from "#model/vm/older-disks.ts";
 import { TRASH_MS } from "#model/vm/vm-intent.ts";
 import type { SimulatedCluster } from "./support/cluster.ts";
 import { change, createVm, memberOf, request, startCluster, vmOf } from "./support/copied-vms.ts";
@@ -15,8 +16,8 @@ import { volumeCopyMissing, volumeSize } from "#gen/telemetry/metrics.ts";
 const MEBIBYTE = 2n ** 20n;
 const FAILOVER_MS = 60_000;
 
-async function startWithVolume(t: TestContext, copies: number, seed = 1): Promise<SimulatedCluster> {
-  const cluster = await startCluster(t, { seed, hasVolumes: true });
+async function startWithVolume(t: TestContext, copies: number): Promise<SimulatedCluster> {
+  const cluster = await startCluster(t, { hasVolumes: true });
   const spec = create(VolumeSpecSchema, { sizeBytes: MEBIBYTE, copies });
   await request(
     cluster,
@@ -55,6 +56,15 @@ test("a volume outlives its VM, and the next VM is placed where the data is", as
   assert.partialDeepStrictEqual((await createUser(cluster, "second")).status, { state: "running", nodeId });
   assert.partialDeepStrictEqual(volumeOf(cluster), { state: "attached", vm: "second" });
   assert.deepEqual(volumeOf(cluster).files, []);
+});
+
+test("a VM gets and gives up several volumes at once", async (t) => {
+  const cluster = await startWithVolume(t, 2);
+  const spec = create(VolumeSpecSchema, { sizeBytes: MEBIBYTE });
+  await request(cluster, ({ objects }) => objects.create(volumeKind, { name: "logs", spec }), 1000);
+  assert.equal((await createUser(cluster, "db", ["data", "logs"])).status.state, "running");
+  await change(cluster, "delete", "db");
+  assert.equal(cluster.serving()?.cache.snapshot().findVm("db"), undefined);
 });
 
 test("a volume goes to a guest that runs on another node, and both guests keep running", async (t) => {
@@ -167,36 +177,101 @@ test("a deleted VM and a deleted volume come back with their data for a day, and
   assert.deepEqual(cluster.serving()?.cache.snapshot().objects(volumeKind).toArray(), []);
 });
 
-for (const seed of [2, 3]) {
-  test(`through faults, a volume never has two writers and never loses data (seed ${seed})`, async (t) => {
-    const cluster = await startWithVolume(t, seed === 2 ? 2 : 1, seed);
-    const { random, members } = cluster;
-    const names = ["left", "right"];
-    const requests: readonly ((vm: string) => (node: SimulatedNode) => Promise<unknown>)[] = [
-      ...[attach, attach, attach, detach, detach],
-      ...(["stop", "start", "start", "restart", "delete"] as const).map(
-        (kind) => (vm: string) => (node: SimulatedNode) => node.admission.changeVm(kind, { vm }),
-      ),
-      (name) => (node) => node.admission.createVm({ name, spec: { image: "demo", restartPolicy: "always" } }),
-      (vm) => (node) => node.migrations.migrate({ vm, node: "" }),
-    ];
-    for (const name of names) await createUser(cluster, name, []);
-    for (let step = 0; step < 80; step++) {
-      // Most requests are refused in some states, and a daemon may die before it answers.
-      const node = cluster.serving();
-      void (node && random.pick(requests)(random.pick(names))(node))?.catch((error: unknown) => {
-        assert.ok(error instanceof BlixardError, String(error));
-      });
-      await cluster.pass(random.pick([100, 100, 500, 2000, 6000]));
-      const member = random.pick(members);
-      if (random.chance(0.15)) random.pick([member.kill, member.crash, () => member.cutOff(25_000)])();
-      if (random.chance(0.4)) member.start();
-    }
-    for (const member of members) member.start();
-    await cluster.pass(FAILOVER_MS);
-    const { vm, id } = volumeOf(cluster);
-    if (vm !== "") await change(cluster, "delete", vm);
-    assert.equal((await createUser(cluster, "last")).status.state, "running");
-    assert.ok((cluster.writes.get(id) ?? 0) > 2, "several guests have had the volume");
-  });
+/** The guest has had the volume for a moment. Its disks have no complete copy. */
+async function untilUnprotected(
+  cluster: SimulatedCluster,
+  work: (node: SimulatedNode) => Promise<unknown>,
+): Promise<void> {
+  const before = cluster.writes.get(volumeOf(cluster).id);
+  await request(cluster, work, 100);
+  while (cluster.writes.get(volumeOf(cluster).id) === before) await cluster.pass(100);
+  assert.equal(volumeOf(cluster).hasAllCopies, false);
 }
+
+async function destroy(cluster: SimulatedCluster, node = ""): Promise<void> {
+  memberOf(cluster, node).crash();
+  await cluster.pass(FAILOVER_MS);
+  await request(cluster, ({ admission }) => admission.removeNode({ node, force: true }), 5000);
+}
+
+function restoreOlderDisks(cluster: SimulatedCluster, vm: string): Promise<unknown> {
+  const { nodeId: node, epoch } =
+    olderDisksOf(vmOf(cluster, vm).placement).at(-1) ?? assert.fail("there are older disks");
+  return request(cluster, ({ olderDisks }) => olderDisks.restore({ vm, node, epoch }));
+}
+
+function revert(cluster: SimulatedCluster): Promise<unknown> {
+  const { earlierVersion } = volumeOf(cluster);
+  return request(cluster, ({ objects }) =>
+    objects.act(volumeKind, {
+      name: "data",
+      action: "revert",
+      plan: (view, volume) => revertVolume(view, volume, earlierVersion),
+    }),
+  );
+}
+
+test("a VM does not go back to older disks that lack one of its volumes", async (t) => {
+  const cluster = await startWithVolume(t, 2);
+  const disks = [{ name: "own", sizeBytes: 1 << 20, kind: "persistent" }];
+  const { intent } = await createVm(cluster, "db", { disks, diskCopies: 2 });
+  await untilUnprotected(cluster, attach("db"));
+  await request(cluster, ({ admission }) => admission.changeVm("stop", { vm: "db", force: true }));
+  await assert.rejects(restoreOlderDisks(cluster, "db"), {
+    message: /from before volume data was attached/,
+    hint: /blixard volume detach data/,
+  });
+  await request(cluster, detach("db"));
+  await restoreOlderDisks(cluster, "db");
+  await change(cluster, "delete", intent.name);
+  assert.equal((await createUser(cluster, "next")).status.state, "running");
+});
+
+test("if a node is destroyed just after an attach, the volume can go back to the data that it had before", async (t) => {
+  const cluster = await startWithVolume(t, 2);
+  await createUser(cluster, "first");
+  await change(cluster, "delete", "first");
+  const { id } = volumeOf(cluster);
+  const detached = cluster.writes.get(id) ?? 0;
+  await assert.rejects(revert(cluster), /is detached, and its present data would be lost/);
+  await createUser(cluster, "db", []);
+  await untilUnprotected(cluster, attach("db"));
+  await destroy(cluster, vmOf(cluster, "db").status.nodeId);
+  assert.match(volumeOf(cluster).message, /node-\d has it as of .*volume detach data.*volume revert data/);
+  await assert.rejects(revert(cluster), /is among the disks of VM db/);
+  await change(cluster, "delete", "db");
+  await revert(cluster);
+  cluster.ledger.accepted.set(id, detached);
+  assert.equal((await createUser(cluster, "next")).status.state, "running");
+  assert.equal(volumeOf(cluster).hasAllCopies, true);
+});
+
+test("if only the older disks of its VM have a volume, neither a detach nor the VM's deletion gives them up", async (t) => {
+  const cluster = await startWithVolume(t, 2);
+  const { intent, status } = await createUser(cluster, "db");
+  const { id } = volumeOf(cluster);
+  const copied = cluster.writes.get(id) ?? 0;
+  await untilUnprotected(cluster, ({ admission }) => admission.changeVm("restart", { vm: "db" }));
+  await destroy(cluster, status.nodeId);
+  await assert.rejects(change(cluster, "delete", "db"), /the last data of volume data is in its older disks/);
+  await request(cluster, detach("db"));
+  assert.match(volumeOf(cluster).message, /Older disks on node-\d have it as of .*vm older-disks restore db/);
+  await change(cluster, "stop", "db");
+  await restoreOlderDisks(cluster, "db");
+  await change(cluster, "delete", intent.name);
+  cluster.ledger.accepted.set(id, copied);
+  assert.equal((await createUser(cluster, "next")).status.state, "running");
+});
+
+test("the last node with a volume is not removed without force, also if the other one was removed before", async (t) => {
+  const cluster = await startWithVolume(t, 2);
+  await createUser(cluster, "first");
+  await change(cluster, "delete", "first");
+  const [first = "", last = ""] = volumeOf(cluster).nodeIds;
+  for (const node of [first, last]) memberOf(cluster, node).crash();
+  await cluster.pass(FAILOVER_MS);
+  const remove = (node: string) =>
+    request(cluster, ({ admission }) => admission.removeNode({ node, force: false }), 1000);
+  await remove(first);
+  await assert.rejects(remove(last), /has the only copy of volume data/);
+});

@@ -85,6 +85,8 @@ async function followVolume(context: StepContext, assignment: VmAssignment, disk
     case "released":
       if (!(await volumes.has(file))) await claimDisks(context, assignment);
       if (await volumes.release(vmId, disk)) await environment.changeVolume({ ...file, kind: "stored" });
+      // The copy may still have it. A user can go back to a copy that has ended.
+      else await vm.copier.without(`volume ${name} is missing on the VM's node`, async () => {});
   }
 }
 

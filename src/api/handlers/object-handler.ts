@@ -1,7 +1,7 @@
 /** The service of any kind: passes changes to admission, and reads from the cache. */
 import { type DescService, equals, toBinary } from "@bufbuild/protobuf";
 import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
-import type { ObjectAdmission } from "#control/objects/object-admission.ts";
+import type { ObjectAdmission, ObjectVerb } from "#control/objects/object-admission.ts";
 import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
 import { maySee } from "#model/access/principal.ts";
@@ -31,7 +31,7 @@ export function createObjectHandler(
   const present = (object: ObjectOf): ObjectOf => withoutSecrets(kind, withStatus(cache.snapshot(), kind, object));
 
   const change =
-    (verb: keyof ObjectAdmission): ObjectCalls<HandlerContext>["update"] =>
+    (verb: ObjectVerb): ObjectCalls<HandlerContext>["update"] =>
     async (request, { values, signal }) => {
       const object = await objects[verb](
         kind,

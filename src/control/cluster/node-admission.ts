@@ -13,8 +13,14 @@ import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { VolumeAssigned } from "#gen/api/blixard/v1/volume_pb.ts";
-import { completeFilesOf, dataOf, volumesOn } from "#kinds/volume.ts";
+import {
+  dataOf,
+  earlierFileOf,
+  remainingFilesOf,
+  statusOfVolume,
+  volumeKind,
+  type VolumeObject,
+} from "#kinds/volume.ts";
 import { qualifiedName } from "#model/project.ts";
 
 export interface SetNodeCordonedInput extends ChangeNodeInput {
@@ -102,9 +108,16 @@ export function createNodeAdmission(options: NodeAdmissionOptions): NodeAdmissio
 
 /** The node may have the only copy of a volume, or the only good disks of a VM on another node. */
 function checkDisksOn(view: StoreView, nodeId: string): void {
-  const isOnlyHere = (data: VolumeAssigned): boolean =>
-    data.deletion === undefined && completeFilesOf(data).length === 1;
-  const volume = volumesOn(view, nodeId).find((each) => isOnlyHere(dataOf(each)));
+  function isOnlyHere(volume: VolumeObject): boolean {
+    const data = dataOf(volume);
+    if (data.deletion !== undefined || !data.files.some((file) => file.nodeId === nodeId)) return false;
+    const files = remainingFilesOf(view, data);
+    if (files.length > 0) return files.every((file) => file.nodeId === nodeId);
+    // An earlier file may be all that is left.
+    const { state } = statusOfVolume(view, volume);
+    return (state === "lost" || state === "unavailable") && earlierFileOf(view, data)?.nodeId === nodeId;
+  }
+  const volume = view.objects(volumeKind).find(isOnlyHere);
   if (volume !== undefined) {
     throw new BlixardError(
       "NODE_IN_USE",

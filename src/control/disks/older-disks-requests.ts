@@ -1,6 +1,7 @@
 /** Accepts users' requests to continue a VM from its older disks, or to delete them. The nodes do the rest. */
 import { vmAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
+import { dataOf, remainingFilesOf, volumeKind } from "#kinds/volume.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { parseNodeId, parseVmReference } from "#model/names.ts";
@@ -9,6 +10,8 @@ import { discardDisks, olderDisksOf, ORPHAN_EPOCH } from "#model/vm/older-disks.
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import type { OlderDisks } from "#model/vm/vm-placement.ts";
 import type { Vm } from "#model/vm/vm.ts";
+import { isBeingDeleted } from "#model/vm/vm-intent.ts";
+import { isLackedBy, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { PlacementRepository, PlacementWrite } from "#store/repositories/placement-repository.ts";
@@ -72,6 +75,7 @@ export function createOlderDisksRequests(options: OlderDisksRequestsOptions): Ol
   return {
     restore: accept("restore older disks of", (found, { trace, caller }) => {
       checkRestore(found, startMs + PLANNED_ABSENCE_MS - clock.monotonicMs());
+      checkVolumes(found);
       return planRestore(found.view, found, found.older, { timeMs: clock.now(), trace, caller });
     }),
     delete: accept("delete older disks of", ({ vm, previous, joined, older }) => {
@@ -131,15 +135,37 @@ function checkRestore({ view, joined, older }: Found, graceLeftMs: number): void
   );
 }
 
+/** A volume may go back with the other disks, but must not be left behind in the present ones, which are deleted later. */
+function checkVolumes({ view, joined: { intent, placement }, older }: Found): void {
+  const problem = `VM ${intent.name} cannot go back to its older disks`;
+  for (const disk of volumeDisksOf(intent.spec)) {
+    const volume = view.objectById(volumeKind, disk.volume.id);
+    const detach = `\`blixard volume detach ${disk.name} --wait\``;
+    // The older disks would give the same version other content.
+    if (disk.volume.state === "released" && volume !== undefined && remainingFilesOf(view, dataOf(volume)).length > 0) {
+      throw conflict(`${problem}: volume ${disk.name} is being detached`, `${detach} waits for that.`);
+    }
+    if (!isLackedBy(disk, older)) continue;
+    const node = view.node(placement?.nodeId ?? "");
+    const first =
+      node?.alive === false && !node.removed
+        ? `Its data is on ${node.id}: start that node. If the machine is destroyed, \`blixard node remove ${node.id} --force\`. Then detach the volume`
+        : "Detach it first";
+    throw conflict(`${problem}: they are from before volume ${disk.name} was attached`, `${first}: ${detach}.`);
+  }
+}
+
 /** They may be the only data of a VM that does not work. */
-function checkDeletion({ intent: { id, name }, status }: Vm, { nodeId, epoch }: OlderDisks): void {
+function checkDeletion({ intent, status }: Vm, { nodeId, epoch }: OlderDisks): void {
+  const { id, name } = intent;
   if (epoch === ORPHAN_EPOCH) {
     throw conflict(
       `${nodeId} keeps these disks as an orphan`,
       `To delete them for good: \`blixard orphan delete ${id}\`.`,
     );
   }
-  if (status.state === "running" || status.state === "paused") return;
+  // A deletion waits for as long as they may have a volume that is missing elsewhere.
+  if (status.state === "running" || status.state === "paused" || isBeingDeleted(intent)) return;
   throw conflict(
     `VM ${name} is ${status.state}, so its older disks may be the only good ones`,
     `They can be deleted when it runs. \`blixard vm get ${name}\` shows why it does not.`,

@@ -21,7 +21,7 @@ import type { AssignmentWrite } from "#store/repositories/assignment-repository.
 import type { PlacementWrite } from "#store/repositories/placement-repository.ts";
 import { commonCpuOf } from "../scheduler/common-cpu.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
-import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
+import { isLeaving } from "#model/vm/vm-volumes.ts";
 
 export interface PlacedVm {
   readonly vm: Versioned<VmIntent>;
@@ -47,7 +47,8 @@ export function planPlacement(view: StoreView, vmId: string, timeMs: number): Pl
   }
   const copy = completeDiskCopy(placement);
   const hasGoodCopy = copy !== undefined && damageOf(view, vmId, copy) === undefined;
-  const olderDisks = planOlderDisks({ placement, spec, status, hasGoodCopy, reports }, timeMs);
+  const isDetaching = spec.disks.some(isLeaving);
+  const olderDisks = planOlderDisks({ placement, spec, status, hasGoodCopy, isDetaching, reports }, timeMs);
   const { guestReports: known = false } = placement;
   const guestReports = known || (spec.diskCopies > 1 && hasReported(status));
   if (guestReports === known && isDeepStrictEqual(olderDisks, placement.olderDisks ?? [])) return undefined;
@@ -113,10 +114,8 @@ export function planRestore(
 export function whyNotRestorable(
   view: StoreView,
   { intent, placement }: Vm,
-  { nodeId, timeMs }: OlderDisks,
+  { nodeId }: OlderDisks,
 ): string | undefined {
-  const later = volumeDisksOf(intent.spec).find(({ volume }) => volume.state === "attached" && volume.timeMs > timeMs);
-  if (later !== undefined) return `they are from before volume ${later.name} was attached, so detach it first`;
   const node = view.node(nodeId);
   if (node?.alive !== true) return `${nodeId} does not answer`;
   const isReserved = nodeId === placement?.nodeId || nodeId === completeDiskCopy(placement)?.toNodeId;

@@ -6,8 +6,12 @@ import { type VolumeFile, VolumeFileSchema } from "#gen/api/blixard/v1/volume_pb
 import {
   completeFilesOf,
   dataOf,
+  hasNodeFinished,
   isCurrent,
   isEmpty,
+  isGone,
+  olderDisksWith,
+  remainingFilesOf,
   userOf,
   type VolumeObject,
   type VolumeUser,
@@ -17,7 +21,7 @@ import type { Node } from "#model/cluster/node.ts";
 import { completeDiskCopy } from "#model/vm/disk-copy.ts";
 import { isSuspended, TRASH_MS } from "#model/vm/vm-intent.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import { beginVolumeState, hasFollowedVolumes, type VolumeDisk, withVolumeState } from "#model/vm/vm-volumes.ts";
+import { beginVolumeState, type VolumeDisk, withVolumeState } from "#model/vm/vm-volumes.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 
 export interface VolumePlan {
@@ -65,16 +69,14 @@ function planDisk(view: StoreView, volume: VolumeObject, user: VolumeUser, timeM
   return beginVolumeState({ ...disk, volume: { ...disk.volume, version: Number(data.version) } }, "arriving", timeMs);
 }
 
-/** While the VM has a complete copy, that protects the volume until its file has a copy of its own. */
-function mayGiveUp(view: StoreView, volume: VolumeObject, { vm, disk }: VolumeUser): boolean {
+/** The VM's copy and its older disks protect the volume until its file has a copy of its own. They end with the VM. */
+function mayGiveUp(view: StoreView, volume: VolumeObject, user: VolumeUser): boolean {
   const data = dataOf(volume);
-  const hasVmCopy = completeDiskCopy(vm.placement) !== undefined;
-  if (isGone(view.node(vm.placement?.nodeId ?? "")) && !hasVmCopy) return true;
-  if (disk.volume.state !== "released") return false;
-  if (completeFilesOf(data).length >= volume.spec.copies) return true;
-  const isCopied = data.files.some((file) => file.state === "wanted" && isCurrent(data, file));
-  const isWaitedFor = hasVmCopy && isCopied && completeFilesOf(data).length > 0;
-  return vm.status.state !== "lost" && hasFollowedVolumes(vm.intent.spec, vm.status) && !isWaitedFor;
+  const fileCount = remainingFilesOf(view, data).length;
+  if (fileCount >= volume.spec.copies) return true;
+  if (!hasNodeFinished(view, user)) return false;
+  if (completeDiskCopy(user.vm.placement) === undefined && olderDisksWith(view, user).length === 0) return true;
+  return fileCount > 0 && !data.files.some((file) => file.state === "wanted" && isCurrent(data, file));
 }
 
 function planFiles(
@@ -142,10 +144,6 @@ function chooseNodes(
 
 function isGoodNode(node: Node | undefined): boolean {
   return node !== undefined && node.alive && !node.draining && !node.removed;
-}
-
-function isGone(node: Node | undefined): boolean {
-  return node === undefined || (node.removed && !node.alive);
 }
 
 function asObsolete(file: VolumeFile): VolumeFile {

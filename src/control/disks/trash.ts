@@ -5,26 +5,21 @@
  *   its settings. To restore it, the VM gets a new record, and goes back to these disks.
  * - A deleted volume is an object in the project `TRASH`, and keeps its files.
  */
-import { create } from "@bufbuild/protobuf";
-import { timestampFromMs, timestampMs } from "@bufbuild/protobuf/wkt";
-import { type TrashItem, TrashItemSchema } from "#gen/api/blixard/v1/trash_pb.ts";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
+import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
-import { TRASH } from "#kinds/kind.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
-import { projectKind } from "#kinds/project.ts";
-import { completeFilesOf, dataOf, volumeKind, type VolumeObject, withData } from "#kinds/volume.ts";
+import { dataOf, volumeKind, withData } from "#kinds/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
-import { resourcesOf } from "#model/cluster/vm-resources.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { parseObjectName, parseVmName, parseVmReference } from "#model/names.ts";
 import { projectOrDefault } from "#model/project.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
-import type { VmAssignment, VmIntent } from "#model/vm/vm.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
 import { parseDiskName } from "#model/vm/vm-disk.ts";
-import { TRASH_MS } from "#model/vm/vm-intent.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
-import type { Versioned } from "#store/records/record-codec.ts";
+import { type DeletedVm, type TrashEntry, trashOf } from "#store/cache/trash-content.ts";
 import type { TrashRepository, TrashWrite } from "#store/repositories/trash-repository.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
@@ -46,15 +41,6 @@ export interface Trash {
   /** @throws BlixardError OBJECT_NOT_FOUND, STORE_* */
   purge(request: TrashRequest, signal?: AbortSignal): Promise<TrashItem>;
 }
-
-interface DeletedVm {
-  readonly nodeId: string;
-  readonly assignment: Versioned<VmAssignment>;
-  /** Of the disks that its node has set aside. The last are the VM's own. */
-  readonly epochs: readonly number[];
-}
-
-type Found = { readonly item: TrashItem } & ({ readonly vm: DeletedVm } | { readonly volume: VolumeObject });
 
 export function createTrash(options: AdmissionOptions & { readonly repository: TrashRepository }): Trash {
   const { cache, clock, repository } = options;
@@ -88,53 +74,11 @@ export function createTrash(options: AdmissionOptions & { readonly repository: T
   };
 }
 
-function contentOf(view: StoreView, project: string, nowMs: number): readonly Found[] {
-  // An earlier project with the same name had other users.
-  const { time: createTime } = view.object(projectKind, project, project)?.metadata.created ?? {};
-  const timeOf = ({ item: { deleteTime } }: Found): number => (deleteTime === undefined ? 0 : timestampMs(deleteTime));
-  return [...deletedVms(view), ...deletedVolumes(view)]
-    .filter(({ item }) => item.project === project && item.purgeTime && timestampMs(item.purgeTime) > nowMs)
-    .filter((found) => createTime === undefined || timeOf(found) >= timestampMs(createTime));
+function contentOf(view: StoreView, project: string, nowMs: number): readonly TrashEntry[] {
+  return trashOf(view, project).filter(({ item }) => item.purgeTime && timestampMs(item.purgeTime) > nowMs);
 }
 
-function* deletedVms(view: StoreView): Generator<Found> {
-  for (const vmId of view.strayVmIds.difference(view.intents)) {
-    for (const nodeId of view.nodeIdsHolding(vmId)) {
-      const assignment = view.assignment(nodeId, vmId);
-      const { purgeTimeMs, obsoleteDisks, epoch } = assignment?.value ?? {};
-      const sets = view.status(nodeId, vmId)?.value.setAsideDisks ?? [];
-      if (assignment === undefined || purgeTimeMs === undefined || obsoleteDisks !== undefined || sets.length === 0)
-        continue;
-      const { vmName: name, project, operationTimeMs } = assignment.value;
-      const item = create(TrashItemSchema, {
-        ...{ kind: "vm", id: vmId, name, project, nodeIds: [nodeId] },
-        sizeBytes: BigInt(resourcesOf(assignment.value).diskBytes),
-        deleteTime: timestampFromMs(Math.round(operationTimeMs)),
-        purgeTime: timestampFromMs(Math.round(purgeTimeMs)),
-      });
-      const rankOf = (set: (typeof sets)[number]): number => (set.epoch === epoch ? 2 : Number(set.hasRun));
-      const epochs = sets.toSorted((left, right) => rankOf(left) - rankOf(right)).map((set) => set.epoch);
-      yield { item, vm: { nodeId, assignment, epochs } };
-    }
-  }
-}
-
-function* deletedVolumes(view: StoreView): Generator<Found> {
-  for (const volume of view.objects(volumeKind, { project: TRASH })) {
-    const data = dataOf(volume);
-    const { project = "", name = "", time: deleteTime, purged = true } = data.deletion ?? {};
-    if (purged || deleteTime === undefined) continue;
-    const item = create(TrashItemSchema, {
-      ...{ kind: volumeKind.name, id: volume.metadata.id, name, project, deleteTime },
-      sizeBytes: volume.spec.sizeBytes,
-      nodeIds: completeFilesOf(data).map(({ nodeId }) => nodeId),
-      purgeTime: timestampFromMs(timestampMs(deleteTime) + TRASH_MS),
-    });
-    yield { item, volume };
-  }
-}
-
-function findItem(content: readonly Found[], reference: string): Found {
+function findItem(content: readonly TrashEntry[], reference: string): TrashEntry {
   const matching = content.filter(({ item }) => item.id === reference || item.name === reference);
   const [found] = matching;
   if (found !== undefined && matching.length === 1) return found;
@@ -144,7 +88,7 @@ function findItem(content: readonly Found[], reference: string): Found {
     : new BlixardError("INVALID_ARGUMENT", `${matching.length} items in the trash are named ${reference}`, options);
 }
 
-function planPurge(found: Found): TrashWrite {
+function planPurge(found: TrashEntry): TrashWrite {
   const { item: answer } = found;
   if ("vm" in found) {
     const { nodeId, assignment: before } = found.vm;
@@ -161,7 +105,12 @@ function planPurge(found: Found): TrashWrite {
   return { kind: "volume", answer, before: found.volume, after };
 }
 
-function planRestore(view: StoreView, found: Found, request: TrashRequest, operation: AdmittedOperation): TrashWrite {
+function planRestore(
+  view: StoreView,
+  found: TrashEntry,
+  request: TrashRequest,
+  operation: AdmittedOperation,
+): TrashWrite {
   const { project } = operation;
   const given = request.newName || found.item.name;
   const answer = { ...found.item, name: given };

@@ -24,6 +24,8 @@ export interface VolumeReconcilerOptions {
 
 export function createVolumeReconciler({ volumes, diskCopies, clock, telemetry }: VolumeReconcilerOptions): Reconciler {
   const gauges = createVolumeGauges(telemetry);
+  /** IDs of volumes that had to wait for another one of their VM. Its write, or what prevents that, starts the next pass. */
+  let postponed = new Set<string>();
   return {
     name: "volume",
     kinds: [volumeKind.name],
@@ -31,14 +33,24 @@ export function createVolumeReconciler({ volumes, diskCopies, clock, telemetry }
     async reconcile(pass) {
       const { term, view, turns } = pass;
       let free: FreeSpace | undefined;
-      const plans = await flatMapInTurns([...scopeOf(pass, gauges.ids())], turns, (id) => {
+      const plans = await flatMapInTurns([...scopeOf(pass, gauges.ids()).union(postponed)], turns, (id) => {
         const volume = view().objectById(volumeKind, id);
         gauges.follow(view(), id, volume);
         return volume === undefined ? [] : planWrite(view(), volume, () => (free ??= freeSpaceOf(view())), clock.now());
       });
       for (const plan of plans) if ("change" in plan) await diskCopies.change(plan, { signal: term.signal });
-      const writes = plans.filter((plan) => "before" in plan);
-      return outcomeOfBatch("changed", await volumes.apply(term, writes));
+      // A transaction can write the record of a VM only once.
+      const byRecord = Map.groupBy(
+        plans.filter((plan) => "before" in plan),
+        ({ vm, before }) => vm?.after.id ?? before,
+      );
+      postponed = new Set(
+        byRecord.values().flatMap((writes) => writes.slice(1).map(({ before }) => before.value.metadata.id)),
+      );
+      return outcomeOfBatch(
+        "changed",
+        await volumes.apply(term, [...byRecord.values().flatMap((writes) => writes.slice(0, 1))]),
+      );
     },
   };
 }

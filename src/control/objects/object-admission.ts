@@ -8,6 +8,7 @@ import { isObjectId, parseObjectName } from "#model/names.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import {
+  findObject,
   type ObjectChanges,
   type ObjectInput,
   type ObjectPlan,
@@ -37,7 +38,22 @@ export interface ObjectAdmission {
   readonly create: Accept<ObjectInput>;
   readonly update: Accept<ObjectChanges>;
   readonly delete: Accept<ObjectTarget>;
+  /** A request that only this kind has. It changes what the server has assigned, and counts as an update. */
+  act<T extends KindMessage>(
+    kind: Kind<T>,
+    input: ObjectTarget & Request & ObjectAction<T>,
+    signal?: AbortSignal,
+  ): Promise<ObjectOf<T>>;
 }
+
+interface ObjectAction<T extends KindMessage> {
+  /** With its arguments, because it tells requests with the same operation ID apart: `revert to 17`. */
+  readonly action: string;
+  /** @throws BlixardError to refuse the request */
+  plan(view: StoreView, before: ObjectOf<T>): ObjectOf<T>;
+}
+
+export type ObjectVerb = "create" | "update" | "delete";
 
 export type ObjectCheck = (
   spec: Message,
@@ -54,9 +70,9 @@ export interface ObjectAdmissionOptions extends AdmissionOptions {
 
 export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAdmission {
   async function accept<T extends KindMessage>(
-    verb: keyof ObjectAdmission,
+    verb: ObjectVerb,
     kind: Kind<T>,
-    input: ObjectChanges & Request,
+    input: ObjectChanges & Request & { readonly action?: string },
     signal: AbortSignal | undefined,
     plan: (view: StoreView, change: Change) => ObjectPlan<T>,
   ): Promise<ObjectOf<T>> {
@@ -80,6 +96,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
         removedLabels,
         replace,
         generation,
+        action: input.action,
       },
       span: objectAdmit,
       attributes: () => ({
@@ -118,6 +135,11 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
       accept("update", kind, input, signal, (view, change) => planUpdate(view, kind, input, change)),
     delete: (kind, input, signal) =>
       accept("delete", kind, input, signal, (view, change) => planDelete(view, kind, input, change)),
+    act: (kind, input, signal) =>
+      accept("update", kind, input, signal, (view, change) => {
+        const before = findObject(view, kind, input);
+        return { before, after: { ...input.plan(view, before), metadata: { ...before.metadata, updated: change } } };
+      }),
   };
 }
 

@@ -70,13 +70,12 @@ describe("an update of a running VM", () => {
     assert.deepEqual([pending?.spec.rootDisk, pending?.spec.onNodeLoss], ["persistent", "hold"]);
   });
 
-  test("keeps a root disk that contains snapshots, also if they are made later", async (t) => {
+  test("gives a VM with snapshots a new root disk, and says beforehand that they lose the old one", async (t) => {
     const { id, update, change, report } = await withRunningVm(t, { image: "v1" });
-    await update({ image: "v2" }, true);
     await report(id, "running", "guest_ready", ["monday"]);
-    await assert.rejects(change("restart"), /its snapshots are in the present one: monday/);
-    assert.equal((await update({ image: "v1" })).pending, undefined);
-    await assert.rejects(update({ image: "v2" }, true), { hint: /snapshot delete web monday/ });
+    await assert.rejects(update({ image: "v2" }), { hint: /its snapshots keep only their other disks/ });
+    await update({ image: "v2" }, true);
+    assert.equal((await change("restart")).imageDigest, "sha256:v2");
   });
 });
 

@@ -115,7 +115,7 @@ export function planSettings(
     const message = `with another value of "${vmFields[field].title}", VM ${intent.name} gets a new root disk, and loses the content of its present one`;
     throw new BlixardError("DISK_WOULD_BE_LOST", message, {
       field: `spec.${requestFieldName(field)}`,
-      hint: "To accept this, add --replace-root-disk. The VM keeps its other disks.",
+      hint: "To accept this, add --replace-root-disk. The VM and its snapshots keep only their other disks.",
     });
   }
   return { ...next, rootResetTimeMs: Math.max(Math.ceil(timeMs), (intent.rootResetTimeMs ?? 0) + 1) };
@@ -143,8 +143,9 @@ export function startsWithPendingSettings(view: StoreView, kind: ChangeKind, vm:
 
 function requirePossibleOnNode(view: StoreView, vm: Vm, next: VmSettings): void {
   const { intent, placement, status } = vm;
-  if (status.snapshots.length > 0 && mayStartWithoutDisks(next.spec)) throw wouldLoseSnapshots(vm);
-  if (status.snapshots.length > 0 && findRootChange(intent, next) !== undefined) throw hasRootSnapshots(vm);
+  // If only its volumes have kept it on its node, its own disks were never meant to last.
+  const givesUpDisks = mayStartWithoutDisks(next.spec) && !mayStartWithoutDisks(withoutVolumeDisks(intent).spec);
+  if (status.snapshots.length > 0 && givesUpDisks) throw wouldLoseSnapshots(vm);
   const nodeIds = [placement?.nodeId, currentDiskCopy(placement)?.toNodeId].filter((id) => id !== undefined);
   // An apply asks before it has created the volumes that it declares.
   const volumes = next.spec.volumes.filter((text) => view.object(volumeKind, intent.project, splitVolume(text).name));
@@ -162,14 +163,6 @@ function requireExpectedNetwork(intent: VmIntent, { expectedNetwork }: VmChanges
   throw new BlixardError("VM_STATE_CONFLICT", `another request has changed the network of VM ${name} in the meantime`, {
     field: "expectedNetwork",
     hint: `This update has changed nothing. Check the network with \`blixard vm get ${name}\`, then repeat the update.`,
-  });
-}
-
-function hasRootSnapshots({ intent: { name }, status: { snapshots } }: Vm): BlixardError {
-  const message = `VM ${name} cannot get a new root disk, because its snapshots are in the present one: ${snapshots.join(", ")}`;
-  return new BlixardError("VM_STATE_CONFLICT", message, {
-    field: "vm",
-    hint: `Delete them first: \`blixard vm snapshot delete ${name} ${snapshots[0]}\`.`,
   });
 }
 

@@ -86,6 +86,8 @@ export interface DiskFacts {
   readonly status: Pick<VmStatus, "state" | "hasDisks" | "readiness">;
   /** The second node has a complete copy, and has not found it damaged. */
   readonly hasGoodCopy: boolean;
+  /** A volume is leaving. The guest boots without it, which shows nothing about its file. */
+  readonly isDetaching?: boolean;
   /** Of each node that has reported about the VM. */
   readonly reports: readonly DiskReport[];
 }
@@ -108,8 +110,8 @@ export function hasReported({ readiness = "hypervisor" }: Pick<VmStatus, "readin
  * A copy begins only when the VM runs, so a complete one shows that it has booted. But a silent guest counts as running
  * after its boot timeout, also if it hangs on a damaged disk.
  */
-function hasProvedGood({ placement, spec, status, hasGoodCopy }: DiskFacts): boolean {
-  if (placement.guestReports === true && !hasReported(status)) return false;
+function hasProvedGood({ placement, spec, status, hasGoodCopy, isDetaching = false }: DiskFacts): boolean {
+  if (isDetaching || (placement.guestReports === true && !hasReported(status))) return false;
   return spec.diskCopies > 1 ? hasGoodCopy && status.state !== "lost" : status.state === "running";
 }
 

@@ -24,6 +24,8 @@ export interface DiskVolume {
   readonly version: number;
   /** When it began to arrive or to leave. It identifies that attempt, and is the version with which the volume leaves. */
   readonly timeMs: number;
+  /** Of the older disks that the VM had when it took the volume. They lack it, and all later ones have it. */
+  readonly lackingEpochs?: readonly number[] | undefined;
 }
 
 export interface VmDiskInput {

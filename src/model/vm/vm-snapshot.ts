@@ -6,6 +6,8 @@
  *   create: discarded + tag ─► the disks take the snapshot ─► snapshots + tag, discarded − tag
  *   restore: restoring = tag ─► each disk goes back ─► restoring = none
  *   delete: snapshots − tag, discarded + tag ─► the disks forget it ─► discarded − tag
+ *
+ * A snapshot is inside the files of its disks. If one of them leaves the VM, the snapshot keeps the others.
  */
 import { BlixardError } from "#base/errors.ts";
 
@@ -15,6 +17,10 @@ export interface VmSnapshot {
   readonly timeMs: number;
   /** Names of the disks, "root" for the copy of the image's disk. */
   readonly disks: readonly string[];
+  /** It had these, too, but their files have left the VM: a volume was detached, or the root disk replaced. */
+  readonly missingDisks?: readonly string[] | undefined;
+  /** Name of the image that the VM had then, if its root disk has been replaced since. */
+  readonly image?: string | undefined;
   readonly guest: SnapshotGuest;
 }
 
@@ -111,6 +117,12 @@ export function keepSnapshot(record: SnapshotRecord, snapshot: KeptSnapshot, cha
 /** @throws BlixardError SNAPSHOT_NOT_FOUND */
 export function planRestore(record: SnapshotRecord, change: SnapshotChange, timeMs: number): SnapshotRecord {
   const restoring = findSnapshot(record, change.name);
+  if (restoring.disks.length === 0) {
+    const { name, missingDisks = [] } = restoring;
+    const message = `the VM has none of the disks of snapshot ${name} any more: ${missingDisks.join(", ")}`;
+    const hint = "If one is a volume, attach it again and start the VM once. Otherwise, delete the snapshot.";
+    throw new BlixardError("SNAPSHOT_NOT_FOUND", message, { field: "name", hint });
+  }
   return withDoneChange({ ...record, restoring }, change, restoring, timeMs);
 }
 
@@ -120,6 +132,31 @@ export function planDeletion(record: SnapshotRecord, change: SnapshotChange, tim
   const snapshots = record.snapshots.filter((snapshot) => snapshot !== deleted);
   const next = { ...record, snapshots, discarded: [...record.discarded, deleted.tag] };
   return withDoneChange(next, change, deleted, timeMs);
+}
+
+/** The disk has another file now, with these snapshots in it. Without tags, that also holds for a disk that has left. */
+export function withDiskTags(record: SnapshotRecord, disk: string, tags: readonly string[]): SnapshotRecord {
+  const snapshots = record.snapshots.map((snapshot) => {
+    const { disks, missingDisks = [], tag } = snapshot;
+    const without = (names: readonly string[]) => names.filter((name) => name !== disk);
+    if (!tags.includes(tag)) {
+      return disks.includes(disk)
+        ? { ...snapshot, disks: without(disks), missingDisks: [...missingDisks, disk] }
+        : snapshot;
+    }
+    if (!missingDisks.includes(disk)) return snapshot;
+    const returned = { ...snapshot, missingDisks: without(missingDisks) };
+    return disk === "root"
+      ? { ...returned, disks: [disk, ...disks], image: undefined }
+      : { ...returned, disks: [...disks, disk] };
+  });
+  return { ...record, snapshots };
+}
+
+/** @param image from which the root disk that leaves was made */
+export function withoutRoot(record: SnapshotRecord, image: string): SnapshotRecord {
+  const snapshots = record.snapshots.map((each) => (each.disks.includes("root") ? { ...each, image } : each));
+  return withDiskTags({ ...record, snapshots }, "root", []);
 }
 
 /** No disk has it any more. */
@@ -139,11 +176,11 @@ function findSnapshot({ snapshots }: SnapshotRecord, name: string): KeptSnapshot
 function withDoneChange(
   record: SnapshotRecord,
   change: SnapshotChange,
-  { name, timeMs: takenMs, disks, guest }: VmSnapshot,
+  { tag: _tag, ...answer }: KeptSnapshot,
   timeMs: number,
 ): SnapshotRecord {
   const recent = record.changes.filter((done) => timeMs - done.timeMs < CHANGE_RETENTION_MS);
   const { kind, operationId } = change;
-  const done = { kind, name, operationId, timeMs, answer: { name, timeMs: takenMs, disks, guest } };
+  const done = { kind, name: answer.name, operationId, timeMs, answer };
   return { ...record, changes: [...recent, done].slice(-MAXIMUM_CHANGES) };
 }

@@ -13,7 +13,12 @@
  *
  * Both steps of the node are transactions over the VM, its placement and the volume. A guest gets the disk only after the
  * first, and the file counts as a version only after the second. A disk that has not arrived is dropped at once.
+ *
+ * Nothing is deleted before its successor exists. The files of a version stay until the VM's disks have their copy, and the
+ * VM keeps a released disk, and with it its copy and older disks, until the new version has its files. So if a node is
+ * destroyed in between, a user can go back to the older disks, or to the earlier version.
  */
+import type { OlderDisks } from "./vm-placement.ts";
 import type { VmSettings, VmSpec, VmStatus } from "./vm.ts";
 import type { DiskVolume, VmDisk } from "./vm-disk.ts";
 
@@ -120,4 +125,14 @@ export function diskWarningPrefix({ name, volume }: VmDisk): string {
 
 export function isLeaving({ volume }: VmDisk): boolean {
   return volume?.state === "leaving" || volume?.state === "released";
+}
+
+/** Whether the volume has been among the VM's disks, and so may be in their copy and in older disks. */
+export function hasArrived({ volume }: VolumeDisk): boolean {
+  return volume.state !== "waiting" && volume.state !== "arriving";
+}
+
+/** Whether these older disks are from before the VM took the volume. A file with its name there has other data. */
+export function isLackedBy({ volume }: VolumeDisk, { epoch }: Pick<OlderDisks, "epoch">): boolean {
+  return volume.lackingEpochs?.includes(epoch) === true;
 }

@@ -84,7 +84,7 @@ export function createQemuBackups(options: QemuBackupsOptions): QemuBackups {
           const machine = findMachine(vmId);
           if (machine === undefined) {
             await options.settleDisks(vmId);
-            for (const disk of volumes) await requireVolume(files.directory, disk);
+            for (const disk of volumes) await requireVolume(files, disk);
           }
           const held = await (machine?.backups.hold(tracking) ?? holdStoppedDisks(files, image, clock));
           const use = beginUse(vmId, async () => {

@@ -1,4 +1,5 @@
 /** Volumes with QEMU: their files, the machines that have them, and the guests that mount them. */
+import { finishSnapshots } from "../change-snapshots.ts";
 import type { Volumes } from "../volumes.ts";
 import type { VmFiles } from "./disks/confined-qemu-img.ts";
 import { prepareFileSystem } from "./disks/file-system.ts";
@@ -8,6 +9,7 @@ import { vmDirectoryOf } from "./host/vm-directory.ts";
 import type { LaunchHost } from "./machine/launch-host.ts";
 import { tellGuest } from "./machine/machine-volumes.ts";
 import type { QemuMachines } from "./qemu-machines.ts";
+import { openSnapshotDisks } from "./saved/snapshot-disks.ts";
 
 export interface QemuVolumesParts {
   readonly host: LaunchHost;
@@ -32,7 +34,7 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
       withDisks(vmId, REASON, async () => {
         const [files, machine] = [filesOf(vmId), machineOf(vmId)];
         if ((await machine.volumes.pluggedBytes(disk)) === undefined) {
-          await requireVolume(files.directory, disk);
+          await requireVolume(files, disk);
           await prepareFileSystem(files, disk, NEVER);
         }
         await describeDisk(files.directory, disk.name, disk);
@@ -41,6 +43,14 @@ export function createQemuVolumes(vmsDir: string, parts: () => QemuVolumesParts,
     unplug: async (vmId, disk) => withDisks(vmId, REASON, () => machineOf(vmId).volumes.unplug(disk)),
     mount: async (vmId, disk) => tellGuest(machineOf(vmId).guest, parts().host.clock, "add", disk),
     unmount: async (vmId, disk) => tellGuest(machineOf(vmId).guest, parts().host.clock, "remove", disk),
-    release: async (vmId, disk) => withDisks(vmId, REASON, () => releaseVolume(filesOf(vmId), disk)),
+    release: async (vmId, disk) =>
+      withDisks(vmId, REASON, async () => {
+        const { host, machines } = parts();
+        const files = filesOf(vmId);
+        // A restore that a crash has interrupted needs the disk.
+        if (machines.find(vmId) === undefined)
+          await finishSnapshots(openSnapshotDisks({ ...files, host, machine: undefined }));
+        return releaseVolume(files, disk);
+      }),
   };
 }

@@ -8,7 +8,7 @@ export interface SimulatedVolumesOptions {
   plugged(vmId: string): Map<string, number> | undefined;
   /** The VM's disks get this content. Undefined: the volume is new. */
   stage(vmId: string, disk: VolumeDisk, content: string | undefined): void;
-  /** What they have of the volume now. */
+  /** What they have of the volume, which leaves them. */
   contentOf(vmId: string, disk: VolumeDisk): string | undefined;
 }
 
@@ -34,7 +34,7 @@ export function createSimulatedVolumes({ plugged, stage, contentOf }: SimulatedV
     unmount: async () => {},
     async release(vmId, disk) {
       const key = keyOf({ volumeId: disk.volume.id, version: disk.volume.timeMs });
-      const content = files.get(key) ?? contentOf(vmId, disk);
+      const content = contentOf(vmId, disk) ?? files.get(key);
       if (content !== undefined) files.set(key, content);
       return content !== undefined;
     },

@@ -1,4 +1,6 @@
 /** Checks a request against the quotas of its project, as the cache has them. */
+import { BlixardError } from "#base/errors.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { projectKind, quotasOf } from "#kinds/project.ts";
 import { projectNotFound } from "#model/not-found.ts";
@@ -12,6 +14,7 @@ import {
   usageOfVm,
 } from "#model/quota.ts";
 import type { StoreView } from "./store-view.ts";
+import { trashOf } from "./trash-content.ts";
 
 /** @throws BlixardError OBJECT_NOT_FOUND */
 export function findQuotas(view: StoreView, project: string): Quotas {
@@ -28,6 +31,22 @@ export function checkQuota(view: StoreView, growth: Growth, quotas = findQuotas(
   const resource = findExceeded(quotas, view.usageOf(growth.project), growth.usage);
   if (resource !== undefined)
     throw quotaExceeded(growth, resource, quotas[resource] ?? 0, holdersOf(view, growth.project));
+  if (quotas.diskBytes !== undefined && growth.usage.diskBytes > 0) checkTrash(view, growth, quotas.diskBytes);
+}
+
+/**
+ * The trash may hold as much again as the quota. Otherwise, a project could fill every node by creating and deleting.
+ * Deleting and restoring add nothing, so they are never refused for this.
+ */
+function checkTrash(view: StoreView, { project, title, id }: Growth, limitBytes: number): void {
+  const items = trashOf(view, project).map(({ item }) => item);
+  const bytes = items.reduce((sum, { sizeBytes, nodeIds }) => sum + Number(sizeBytes) * nodeIds.length, 0);
+  if (bytes <= limitBytes || items.some((item) => item.id === id)) return;
+  throw new BlixardError(
+    "QUOTA_EXCEEDED",
+    `${title} gets no more disk space: the trash of project ${project} holds ${approximateSize(bytes)}, which is more than its quota of ${approximateSize(limitBytes)}`,
+    { hint: "Delete something for good with `blixard trash purge NAME`. `blixard trash list` shows what is there." },
+  );
 }
 
 function* holdersOf(view: StoreView, project: string): Generator<Holder> {

@@ -121,7 +121,11 @@ export function planObjectWrite<T extends KindMessage>(
   const usageOf = (each: ObjectOf<T> | undefined): Usage =>
     (each && each.metadata.project !== TRASH && kind.usage?.(each.spec)) || noUsage;
   const usage = growthOf(usageOf(before), usageOf(after));
-  return { compare, success, growth: { project: name.project, title: `${kind.name} ${name.name}`, usage } };
+  return {
+    compare,
+    success,
+    growth: { project: name.project, title: `${kind.name} ${name.name}`, id: object.metadata.id, usage },
+  };
 }
 
 function toTransaction<T extends KindMessage>(

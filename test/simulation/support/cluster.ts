@@ -14,6 +14,7 @@ import { createSeededRandom, type SeededRandom } from "#test/support/seeded-rand
 import { anImage } from "#test/support/store-fixtures.ts";
 import { createFakeHost, type FakeHost } from "./fake-host.ts";
 import { completeHypervisor, withHardware } from "./hardware.ts";
+import { createVolumeLedger, type VolumeLedger } from "./host-volumes.ts";
 import { createFaultyStore, type StoreFaults } from "./faulty-store.ts";
 import type { SimulatedTarget } from "./simulated-backups.ts";
 import { createSimulatedDaemon } from "./simulated-daemon.ts";
@@ -33,6 +34,7 @@ export interface SimulatedCluster {
   readonly violations: readonly string[];
   /** By VM: the number of its guest's last write. Hosts report a start without it. */
   readonly writes: Map<string, number>;
+  readonly ledger: VolumeLedger;
   readonly store: KeyValueStore;
   /** Advances the time, and checks every step. */
   pass(durationMs: number): Promise<void>;
@@ -77,12 +79,14 @@ export async function createSimulatedCluster(options: {
   const telemetry = createMemoryTelemetry({ now: () => clock.now() });
   const violations = new Set<string>();
   const writes = new Map<string, number>();
+  const ledger = createVolumeLedger();
   await createImageRepository(store).create(anImage());
 
   function createMember(id: string, hypervisor: SimulatedNodeOptions["hypervisor"]): ClusterMember {
     const faults: StoreFaults = { outageUntilMs: 0, refusal: 0, lostAnswer: options.lostAnswers ?? 0 };
     const host = createFakeHost({
       writes,
+      ledger,
       clock,
       random,
       faults: { launchFailure: 0, hangingBoot: 0, ignoredStop: 0, deafHypervisor: 0 },
@@ -192,6 +196,7 @@ export async function createSimulatedCluster(options: {
     telemetry,
     members,
     writes,
+    ledger,
     store,
     get violations() {
       return [...violations];

@@ -16,7 +16,7 @@ import type { Life } from "./life.ts";
 import { createSimulatedBackups } from "#runtime/simulated/simulated-backups.ts";
 import { createSimulatedDiskSets } from "#runtime/simulated/simulated-disk-sets.ts";
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
-import { createHostVolumes, type HostDisks } from "./host-volumes.ts";
+import { createHostVolumes, createVolumeLedger, type HostDisks, type VolumeLedger } from "./host-volumes.ts";
 
 export interface FakeHost {
   readonly violations: readonly string[];
@@ -48,8 +48,11 @@ export interface FakeHost {
   runtimeFor(life: Life): Runtime;
 }
 
-/** @param options `writes` are shared by all hosts */
-export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<World, "writes">>): FakeHost {
+/** @param options `writes` and `ledger` are shared by all hosts */
+export function createFakeHost({
+  ledger = createVolumeLedger(),
+  ...options
+}: Omit<World, "writes"> & Partial<Pick<World, "writes">> & { readonly ledger?: VolumeLedger }): FakeHost {
   const world = { ...options, writes: options.writes ?? new Map<string, number>() };
   const guests = new Map<string, HostGuest>();
   const ended = new Map<string, { readonly instanceId: string; readonly exit: VmExit }>();
@@ -66,7 +69,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
   let launches = 0;
   let deadlineMs: number | undefined;
 
-  const volumes = createHostVolumes({ world, guests, disks, disksOf, violations });
+  const volumes = createHostVolumes({ world, ledger, guests, disks, disksOf, violations });
 
   function isPastDeadline(): boolean {
     return deadlineMs !== undefined && world.clock.monotonicMs() >= deadlineMs;
@@ -92,16 +95,18 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
       const isStale = spec.diskCopies > 1 && own.lastWrite !== world.writes.get(vmId);
       if (isStale) violations.push(`VM ${vmName} starts without its last data`);
     };
+    const volumeIds = volumeDisksOf(spec).map(({ volume }) => volume.id);
+    if (arriving === undefined) for (const id of volumeIds) volumes.use(vmId, id);
     if (arriving === undefined) checkDisks();
     if (guests.has(request.vmId)) violations.push(`VM ${request.vmName} got a second machine`);
     const write = (): void => {
       const next = (world.writes.get(vmId) ?? 0) + 1;
       world.writes.set(vmId, next);
       own.lastWrite = next;
+      volumes.write(vmId, own, guests.get(vmId)?.volumes.keys() ?? volumeIds);
     };
     if (arriving === undefined) write();
-    if (arriving === undefined) for (const { volume } of volumeDisksOf(spec)) volumes.use(vmId, volume.id);
-    const receive = (lastWrite: number): void => void (own.lastWrite = lastWrite);
+    const receive = (lastWrite: number): void => volumes.receive(vmId, own, lastWrite);
     const guest = new HostGuest(
       request,
       { ...world, isSilent: silentVmIds.has(vmId), write, receive, checkDisks },
@@ -143,7 +148,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
         (set) => set !== undefined,
       ),
     damageDisks(vmId) {
-      Object.assign(disksOf(vmId), { lastWrite: undefined, isDamaged: true });
+      Object.assign(disksOf(vmId), { lastWrite: undefined, isDamaged: true, volumes: undefined });
     },
     rotDisks: (vmId) => void (disksOf(vmId).hasRotted = true),
     get launches() {
@@ -204,7 +209,7 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
           const copy = disks.get(vmId);
           if (copy?.isDamaged !== false || guests.get(vmId)?.isArriving === false)
             throw new BlixardError("VM_NOT_ON_NODE", "there is no copy");
-          return connectTo(copy);
+          return connectTo(copy, (lastWrite) => volumes.receive(vmId, copy, lastWrite));
         },
         closeCopy: async () => {},
         checkCopy: async (vmId) => (disks.get(vmId)?.isDamaged === false ? undefined : "a disk is missing"),
@@ -247,11 +252,11 @@ export function createFakeHost(options: Omit<World, "writes"> & Partial<Pick<Wor
 }
 
 /** It takes the number of the last write. It has something to say only if a scrub would find differences. */
-function connectTo(copy: HostDisks): Duplex {
+function connectTo(copy: HostDisks, receive: (lastWrite: number) => void): Duplex {
   const connection = new Duplex({
     read() {},
     write(count: Buffer, _encoding, done) {
-      copy.lastWrite = Number(count);
+      receive(Number(count));
       done();
     },
   });

@@ -64,7 +64,10 @@ async function report(
   let volume = await volumes.getVolume({ name }, { signal });
   for (let shown = ""; wait && !isReached(volume); volume = await volumes.getVolume({ name }, { signal })) {
     const message = volume.status?.message ?? "";
-    if (message.startsWith(`it cannot be ${goal}`) || volume.status?.state === "lost") {
+    // The leader detaches a lost volume in a moment, unless older disks have it.
+    const isLost = volume.status?.state === "lost" && (goal === "attached" || message.includes("older-disks restore"));
+    if (isLost) throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} is lost: ${message}`);
+    if (message.startsWith(`it cannot be ${goal}`)) {
       throw new BlixardError("VM_STATE_CONFLICT", `volume ${name}: ${message}`, { hint: hints[goal](name, volume) });
     }
     if (performance.now() > endMs) {

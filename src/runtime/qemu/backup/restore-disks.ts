@@ -46,7 +46,7 @@ export async function beginRestore(
     await discardRestore(directory);
   });
   // The empty file of a new volume would otherwise take the place of its restored disk at the first launch.
-  for (const disk of volumeDisksOf(request.spec)) await requireVolume(directory, disk);
+  for (const disk of volumeDisksOf(request.spec)) await requireVolume(files, disk);
   await requireRoom(request, folder);
   await using opening = new AsyncDisposableStack();
   opening.defer(async () => void (await succeeds(discardRestore(directory))));

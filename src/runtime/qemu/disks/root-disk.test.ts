@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { launchRequest } from "#test/support/qemu-scene.ts";
+import { vmFilesIn } from "#test/support/vm-files.ts";
 import { vmDirectoryOf } from "../host/vm-directory.ts";
 import { deletePreviousRoots, replaceRootDisk } from "./root-disk.ts";
 import { descriptionOf, writeVmDescription } from "./vm-description.ts";
@@ -21,7 +22,7 @@ async function createVm(t: TestContext) {
   async function start(digest: string, rootResetTimeMs: number, { crashes = false } = {}): Promise<string> {
     const files = { kernelPath: undefined, initrdPath: undefined, disk: undefined };
     const request = { ...launchRequest({ ...files, digest, commandLine: "", guestAgent: true }), rootResetTimeMs };
-    await replaceRootDisk(directory, request, async () => {});
+    await replaceRootDisk(vmFilesIn(vmsDir), request, async () => {});
     if (!(await exists(root))) await writeFile(root, `disk ${++made} of ${digest}`);
     if (!crashes) await writeVmDescription(directory.description, descriptionOf(request));
     return readFile(root, "utf8");

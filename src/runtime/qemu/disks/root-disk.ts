@@ -1,6 +1,7 @@
 /**
  * Replaces a VM's root disk when a user has asked for that. The old one is kept until the guest is ready with the new
- * one. If the VM gets its earlier settings again before that, it continues from the old disk.
+ * one. If the VM gets its earlier settings again before that, it continues from the old disk. The VM's snapshots keep
+ * their other disks, and have the old one for as long as the VM uses it.
  *
  * Kept disks are hard links, and the VM's description changes last. So every step can be repeated after a crash.
  */
@@ -10,10 +11,13 @@ import { basename, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { VmDescription } from "#model/vm/vm.ts";
 import { vmFieldEntries } from "#model/vm/vm-fields.ts";
+import { withoutRoot } from "#model/vm/vm-snapshot.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import { UEFI_VARIABLES } from "../plan/qemu-plan.ts";
+import type { VmFiles } from "./confined-qemu-img.ts";
+import { adoptSnapshots, changeSnapshotRecord } from "./snapshot-record.ts";
 import { descriptionOf, readLastDescription } from "./vm-description.ts";
 import { diskFileName, exists, OVERLAY_NAME, withStorageErrors } from "./vm-disks.ts";
 
@@ -23,14 +27,14 @@ const PARTIAL = "partial";
 
 /**
  * Returns whether the root disk may be missing now, and has to be created.
- * @param beforeReplacing may throw to keep the disk
  * @throws BlixardError VM_STATE_CONFLICT if the disk belongs to another image, and nobody has asked for a new one
  */
 export async function replaceRootDisk(
-  directory: VmDirectory,
+  files: VmFiles,
   request: LaunchRequest,
   beforeReplacing: () => Promise<void>,
 ): Promise<boolean> {
+  const { directory } = files;
   const before = request.arriving === undefined ? await readLastDescription(directory) : undefined;
   if (before === undefined) return false;
   const wanted = descriptionOf(request);
@@ -46,8 +50,12 @@ export async function replaceRootDisk(
   await beforeReplacing();
   await withStorageErrors(async () => {
     if (hasRoot && keptFor(before) === undefined) await keepRoot(directory, before);
+    await changeSnapshotRecord(directory, (record) => withoutRoot(record, before.spec.image));
     for (const path of rootFiles(directory)) await rm(path, { force: true });
-    if (returning !== undefined) await restoreRoot(directory, returning);
+    if (returning !== undefined) {
+      await restoreRoot(directory, returning);
+      await adoptSnapshots(files, OVERLAY_NAME, diskFileName(OVERLAY_NAME));
+    }
     const surplus = kept.length < MAXIMUM_KEPT_ROOTS ? undefined : kept.slice(1).find((name) => name !== returning);
     if (surplus !== undefined) await rm(join(directory.previousRoots, surplus), { recursive: true });
     await syncDirectory(directory.root);

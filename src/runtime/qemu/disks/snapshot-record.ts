@@ -1,9 +1,12 @@
 /** The file that lists the snapshots in a VM's disks. */
 import { readFile } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
-import { noSnapshots, type SnapshotRecord } from "#model/vm/vm-snapshot.ts";
+import { noSnapshots, type SnapshotRecord, withDiskTags } from "#model/vm/vm-snapshot.ts";
+import { replaceDurableFile } from "#process/durable-file.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
+import { inspectDisk, runQemuImg, type VmFiles } from "./confined-qemu-img.ts";
 
 /** @throws BlixardError DATA_DIRECTORY_CORRUPT: otherwise, a VM could start with disks of different moments */
 export async function readSnapshotRecord({ snapshots: path }: Pick<VmDirectory, "snapshots">): Promise<SnapshotRecord> {
@@ -15,5 +18,30 @@ export async function readSnapshotRecord({ snapshots: path }: Pick<VmDirectory, 
       cause,
       hint: "Restore the file from a backup. Without it, the VM starts with the current content of its disks, and has no snapshots.",
     });
+  }
+}
+
+/** Writes only changes, so a VM that never had a snapshot has no record. @returns the new one */
+export async function changeSnapshotRecord(
+  directory: VmDirectory,
+  change: (record: SnapshotRecord) => SnapshotRecord,
+): Promise<SnapshotRecord> {
+  const before = await readSnapshotRecord(directory);
+  const after = change(before);
+  if (!isDeepStrictEqual(after, before)) await replaceDurableFile(directory.snapshots, JSON.stringify(after));
+  return after;
+}
+
+/**
+ * The VM gets a file that may have been one of its disks before, and that nobody uses. What it has of the VM's snapshots
+ * belongs to them again. Other snapshots in it, of another VM or deleted since, only take space, and are removed.
+ */
+export async function adoptSnapshots(files: VmFiles, disk: string, fileName: string): Promise<void> {
+  // A damaged file stays as it is, and must still be able to leave.
+  const { tags } = await inspectDisk(files, disk, fileName).catch(() => ({ tags: [] }));
+  const { snapshots } = await changeSnapshotRecord(files.directory, (record) => withDiskTags(record, disk, tags));
+  for (const tag of tags) {
+    const isNeeded = snapshots.some((snapshot) => snapshot.tag === tag && snapshot.disks.includes(disk));
+    if (!isNeeded) await runQemuImg(files, ["snapshot", "-d", tag], fileName);
   }
 }

@@ -7,12 +7,13 @@ import { link, mkdir, open, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { isObjectId } from "#model/names.ts";
+import { withDiskTags } from "#model/vm/vm-snapshot.ts";
 import type { VolumeDisk, VolumeVersion } from "#model/vm/vm-volumes.ts";
 import { syncDirectory } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { VolumeFiles } from "../../volumes.ts";
-import type { VmDirectory } from "../host/vm-directory.ts";
-import { inspectDisk, qemuImgOnDisk, type VmFiles } from "./confined-qemu-img.ts";
+import type { VmFiles } from "./confined-qemu-img.ts";
+import { adoptSnapshots, changeSnapshotRecord } from "./snapshot-record.ts";
 import { describeDisk } from "./vm-description.ts";
 import {
   createDisk,
@@ -78,36 +79,40 @@ async function writeSparse(path: string, content: AsyncIterable<Uint8Array>): Pr
   await file.truncate(sizeBytes);
 }
 
-/** As `Volumes.stage`. */
+/** As `Volumes.stage`. If the VM has taken the volume already, the staged file may be its only one, so it stays if this fails. */
 export async function stageVolume({ vmId, directory, host }: VmFiles, disk: VolumeDisk, signal: AbortSignal) {
   const { id: volumeId, version } = disk.volume;
   await makeDisksDirectory(directory.guest);
-  // Renaming a link over the same file would do nothing.
-  await rm(join(directory.guest, stagedName(disk)), { force: true });
   await replaceFile({ dir: directory.guest, user: host.confinement.userOf(vmId) }, stagedName(disk), async (path) =>
     version === 0
       ? createDisk({ findQemuImg: () => findTool("qemu-img", host.tools), signal }, path, [], disk.sizeBytes)
       : link(await requireFile(pathOf(dirname(directory.root), { volumeId, version })), path),
   );
+  // Renaming a link over the same file does nothing.
+  await rm(join(directory.guest, `${stagedName(disk)}.partial`), { force: true });
   await syncDirectory(directory.root);
 }
 
 /** Makes a staged file the VM's disk. Call it only when the store says that the VM has the volume. */
-async function adoptStaged({ guest }: VmDirectory, disk: VolumeDisk): Promise<void> {
-  const staged = join(guest, stagedName(disk));
+async function adoptStaged(files: VmFiles, disk: VolumeDisk): Promise<void> {
+  const { guest } = files.directory;
+  const [staged, path] = [join(guest, stagedName(disk)), join(guest, diskFileName(disk.name))];
   if (!(await exists(staged))) return;
-  await rename(staged, join(guest, diskFileName(disk.name)));
+  if (disk.volume.version !== 0) await adoptSnapshots(files, disk.name, stagedName(disk));
+  // It is outdated, unless the store was restored from before the VM got it.
+  if (await exists(path)) await rename(path, `${path}.replaced`);
+  await rename(staged, path);
   await syncDirectory(guest);
 }
 
 /** A volume is never replaced by an empty disk. @throws BlixardError DISK_MISSING */
-export async function requireVolume(directory: VmDirectory, disk: VolumeDisk): Promise<void> {
-  await withStorageErrors(() => adoptStaged(directory, disk));
-  const path = join(directory.guest, diskFileName(disk.name));
+export async function requireVolume(files: VmFiles, disk: VolumeDisk): Promise<void> {
+  await withStorageErrors(() => adoptStaged(files, disk));
+  const path = join(files.directory.guest, diskFileName(disk.name));
   if (!(await exists(path))) throw diskMissing(disk.name, path);
 }
 
-/** As `Volumes.release`. */
+/** As `Volumes.release`. The file keeps its part of the VM's snapshots, in case it returns. */
 export async function releaseVolume(files: VmFiles, disk: VolumeDisk): Promise<boolean> {
   const { directory } = files;
   const { name, volume } = disk;
@@ -115,11 +120,9 @@ export async function releaseVolume(files: VmFiles, disk: VolumeDisk): Promise<b
   const source = join(directory.guest, diskFileName(name));
   const target = pathOf(vmsDir, { volumeId: volume.id, version: volume.timeMs });
   await withStorageErrors(async () => {
-    await adoptStaged(directory, disk);
+    await adoptStaged(files, disk);
+    await changeSnapshotRecord(directory, (record) => withDiskTags(record, name, []));
     if (await exists(source)) {
-      // They belong to this VM, and the next one would give the same tags to its own. A damaged file stays as it is.
-      const { tags } = await inspectDisk(files, name).catch(() => ({ tags: [] }));
-      for (const tag of tags) await qemuImgOnDisk(files, ["snapshot", "-d", tag], name);
       await makeFolder(vmsDir);
       await rename(source, target);
       await Promise.all([syncDirectory(folderOf(vmsDir)), syncDirectory(directory.guest)]);

@@ -4,7 +4,7 @@ import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestCommand, GuestReport } from "#guardian/protocol.ts";
 import { vmPhaseDuration } from "#gen/telemetry/metrics.ts";
 import { guardianSpawn, qemuSpawn, vmDisks, vmFiles, vmNetwork, vmWait } from "#gen/telemetry/spans.ts";
-import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
+import { toBlixardError, withContext } from "#base/errors.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
@@ -18,7 +18,6 @@ import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { descriptionOf, readLastDescription, writeVmDescription } from "../disks/vm-description.ts";
 import { onOwnBase, replaceRootDisk } from "../disks/root-disk.ts";
-import { readSnapshotRecord } from "../disks/snapshot-record.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { hasEgress, hostnameOf, type MadeParts, needsUefi, planLaunch } from "./plan-launch.ts";
 import { makeArrivalDirectory } from "../transfer/receive-guest.ts";
@@ -50,7 +49,9 @@ export async function launchVm(
   // First of all, because the cluster no longer counts on this memory, even if the launch fails.
   if (asked.forgetsMemory && asked.arriving === undefined) await forgetSuspension(directory);
   const { request, disks } = await timePhase("disks", host, async () => {
-    const hasNewRoot = await replaceRootDisk(directory, asked, () => giveUpSavedState(asked, directory));
+    const hasNewRoot = await replaceRootDisk({ vmId: asked.vmId, directory, host }, asked, () =>
+      giveUpSavedState(directory),
+    );
     const based = await onOwnBase(directory, asked);
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });
@@ -98,13 +99,8 @@ function hasChosenPort({ spec: { network } }: LaunchRequest): boolean {
   return network.kind === "user" && network.ports.some((port) => port.hostPort === 0);
 }
 
-/** Saved memory does not match a new root disk, and snapshots are in the old one. */
-async function giveUpSavedState({ vmName }: LaunchRequest, directory: VmDirectory): Promise<void> {
-  if ((await readSnapshotRecord(directory)).snapshots.length > 0) {
-    throw new BlixardError("VM_STATE_CONFLICT", `VM ${vmName} has snapshots, which a new root disk would lack`, {
-      hint: `Delete them (\`blixard vm snapshot list ${vmName}\`), or give the VM its earlier settings again.`,
-    });
-  }
+/** Saved memory does not match a new root disk. */
+async function giveUpSavedState(directory: VmDirectory): Promise<void> {
   await forgetSuspension(directory);
   await replaceDurableFile(directory.continued, "");
 }
@@ -124,7 +120,7 @@ async function makeDisks(
     before === undefined || before.spec.disks.some((disk) => disk.name === name);
   const ensure = async (): Promise<readonly QemuDisk[]> => {
     const isArriving = request.arriving !== undefined;
-    if (!isArriving) for (const disk of volumeDisksOf(spec)) await requireVolume(directory, disk);
+    if (!isArriving) for (const disk of volumeDisksOf(spec)) await requireVolume({ vmId, directory, host }, disk);
     const made = await ensureDisks({
       ...place,
       image,

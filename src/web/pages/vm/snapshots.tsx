@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { type Vm, type VmSnapshot, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { someNames } from "#view/counts.ts";
-import { snapshotGuestText } from "#view/image-texts.ts";
+import { snapshotDisksText, snapshotGuestText } from "#view/image-texts.ts";
 import { vmPath } from "#view/paths.ts";
 import { commandInProject, navigate } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
@@ -61,7 +61,7 @@ export function VmSnapshots({ vm }: { readonly vm: Vm }) {
   const changes = useChanges(snapshots.reload);
   const columns: readonly Column<VmSnapshot>[] = [
     { title: "Name", kind: "name", cell: ({ name }) => name },
-    { title: "Disks", shownFrom: "medium", cell: ({ disks }) => disks.join(" ") },
+    { title: "Disks", shownFrom: "medium", cell: snapshotDisksText },
     { title: "Guest", shownFrom: "medium", cell: snapshotGuestText },
     { title: "Created", shownFrom: "medium", cell: ({ createTime }) => <Time at={createTime} /> },
     {

@@ -14,6 +14,6 @@ export const vmSnapshotDelete = defineCommand({
       ...{ vm, name, operationId },
       schema: DeleteVmSnapshotResponseSchema,
       call: (vms, request, options) => vms.deleteVmSnapshot(request, options),
-      sentence: `snapshot ${name} of ${vm} is deleted`,
+      lines: () => [`snapshot ${name} of ${vm} is deleted`],
     }),
 });

@@ -1,6 +1,6 @@
 /** `blixard vm snapshot list` */
 import { ListVmSnapshotsResponseSchema, type VmSnapshot, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { snapshotGuestText } from "#view/image-texts.ts";
+import { snapshotDisksText, snapshotGuestText } from "#view/image-texts.ts";
 import { ageText } from "#view/time.ts";
 import { defineCommand } from "../../../command.ts";
 import { nodeOptions } from "../../../node-options.ts";
@@ -27,7 +27,7 @@ function snapshotTable(snapshots: readonly VmSnapshot[], nowMs: number, layout: 
   return renderTable(
     [
       { title: "NAME", value: ({ name }) => name },
-      { title: "DISKS", value: ({ disks }) => disks.join(" ") },
+      { title: "DISKS", value: snapshotDisksText },
       { title: "GUEST", value: snapshotGuestText },
       { title: "AGE", align: "right", value: ({ createTime }) => ageText(createTime, nowMs) },
     ],

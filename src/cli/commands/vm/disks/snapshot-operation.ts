@@ -24,14 +24,14 @@ export interface SnapshotOperation<D extends DescMessage> extends Omit<SnapshotR
     options: CallOptions,
   ) => Promise<MessageShape<D>>;
   /** What has happened. */
-  readonly sentence: string;
+  readonly lines: (response: MessageShape<D>) => readonly string[];
 }
 
 export async function changeSnapshot<D extends DescMessage>(
   { io, node, printer, signal }: CommandContext,
-  { vm, name, operationId = io.randomHex(16), schema, call, sentence }: SnapshotOperation<D>,
+  { vm, name, operationId = io.randomHex(16), schema, call, lines }: SnapshotOperation<D>,
 ): Promise<void> {
   const vms = await node.client(VmService);
   const response = await call(vms, { vm, name, operationId }, { signal, timeoutMs: 0 });
-  await printer.message(schema, response, () => [printable(sentence)]);
+  await printer.message(schema, response, () => lines(response).map(printable));
 }

@@ -231,7 +231,7 @@ export const PurgeFromTrashResponseSchema: GenMessage<PurgeFromTrashResponse> = 
 
 /**
  * Deleted volumes, and the persistent disks of deleted VMs, stay on their nodes for a day. Their names are free at once,
- * and they do not count towards quotas.
+ * and they do not count towards quotas. But a project gets no more disk space while its trash holds more than its quota.
  *
  * @generated from service blixard.v1.TrashService
  */

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/volume.proto.
  */
 export const file_blixard_v1_volume: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL3ZvbHVtZS5wcm90bxIKYmxpeGFyZC52MSKuAQoGVm9sdW1lEiYKCG1ldGFkYXRhGAEgASgLMhQuYmxpeGFyZC52MS5NZXRhZGF0YRIkCgRzcGVjGAIgASgLMhYuYmxpeGFyZC52MS5Wb2x1bWVTcGVjEiwKCGFzc2lnbmVkGAMgASgLMhouYmxpeGFyZC52MS5Wb2x1bWVBc3NpZ25lZBIoCgZzdGF0dXMYBCABKAsyGC5ibGl4YXJkLnYxLlZvbHVtZVN0YXR1cyJBCgpWb2x1bWVTcGVjEhIKCnNpemVfYnl0ZXMYASABKAQSDgoGY29waWVzGAIgASgNEg8KB3Byb3RlY3QYAyABKAgihQEKDlZvbHVtZUFzc2lnbmVkEg8KB3ZlcnNpb24YASABKAQSDQoFdm1faWQYAiABKAkSJQoFZmlsZXMYAyADKAsyFi5ibGl4YXJkLnYxLlZvbHVtZUZpbGUSLAoIZGVsZXRpb24YBCABKAsyGi5ibGl4YXJkLnYxLlZvbHVtZURlbGV0aW9uIk4KClZvbHVtZUZpbGUSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg8KB3ZlcnNpb24YAyABKAQSDQoFc3RhdGUYBCABKAkiaQoOVm9sdW1lRGVsZXRpb24SDwoHcHJvamVjdBgBIAEoCRIMCgRuYW1lGAIgASgJEigKBHRpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnB1cmdlZBgEIAEoCCJyCgxWb2x1bWVTdGF0dXMSDQoFc3RhdGUYASABKAkSCgoCdm0YAiABKAkSDAoEcGF0aBgDIAEoCRIQCghub2RlX2lkcxgEIAMoCRIWCg5oYXNfYWxsX2NvcGllcxgFIAEoCBIPCgdtZXNzYWdlGAYgASgJItwBChNDcmVhdGVWb2x1bWVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOwoGbGFiZWxzGAQgAygLMisuYmxpeGFyZC52MS5DcmVhdGVWb2x1bWVSZXF1ZXN0LkxhYmVsc0VudHJ5EiQKBHNwZWMYBSABKAsyFi5ibGl4YXJkLnYxLlZvbHVtZVNwZWMaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKeAgoTVXBkYXRlVm9sdW1lUmVxdWVzdBIMCgRuYW1lGAEgASgJEg8KB3Byb2plY3QYAiABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjsKBmxhYmVscxgEIAMoCzIrLmJsaXhhcmQudjEuVXBkYXRlVm9sdW1lUmVxdWVzdC5MYWJlbHNFbnRyeRIkCgRzcGVjGAUgASgLMhYuYmxpeGFyZC52MS5Wb2x1bWVTcGVjEhQKDHJlc2V0X2ZpZWxkcxgGIAMoCRIWCg5yZW1vdmVkX2xhYmVscxgHIAMoCRISCgpnZW5lcmF0aW9uGAggASgNGi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiUQoTTGlzdFZvbHVtZXNSZXNwb25zZRIhCgVpdGVtcxgBIAMoCzISLmJsaXhhcmQudjEuVm9sdW1lEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJrChRXYXRjaFZvbHVtZXNSZXNwb25zZRIlCgdjaGFuZ2VkGAEgASgLMhIuYmxpeGFyZC52MS5Wb2x1bWVIABIRCgdkZWxldGVkGAIgASgJSAASEAoGc3luY2VkGAMgASgISABCBwoFZXZlbnQy+AMKDVZvbHVtZVNlcnZpY2USTQoMQ3JlYXRlVm9sdW1lEh8uYmxpeGFyZC52MS5DcmVhdGVWb2x1bWVSZXF1ZXN0GhIuYmxpeGFyZC52MS5Wb2x1bWUiCPrKGAQIAxABEkUKCUdldFZvbHVtZRIcLmJsaXhhcmQudjEuR2V0T2JqZWN0UmVxdWVzdBoSLmJsaXhhcmQudjEuVm9sdW1lIgb6yhgCCAISVgoLTGlzdFZvbHVtZXMSHi5ibGl4YXJkLnYxLkxpc3RPYmplY3RzUmVxdWVzdBofLmJsaXhhcmQudjEuTGlzdFZvbHVtZXNSZXNwb25zZSIG+soYAggCElsKDFdhdGNoVm9sdW1lcxIfLmJsaXhhcmQudjEuV2F0Y2hPYmplY3RzUmVxdWVzdBogLmJsaXhhcmQudjEuV2F0Y2hWb2x1bWVzUmVzcG9uc2UiBvrKGAIIAjABEk0KDFVwZGF0ZVZvbHVtZRIfLmJsaXhhcmQudjEuVXBkYXRlVm9sdW1lUmVxdWVzdBoSLmJsaXhhcmQudjEuVm9sdW1lIgj6yhgECAMQARJNCgxEZWxldGVWb2x1bWUSHy5ibGl4YXJkLnYxLkRlbGV0ZU9iamVjdFJlcXVlc3QaEi5ibGl4YXJkLnYxLlZvbHVtZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL3ZvbHVtZS5wcm90bxIKYmxpeGFyZC52MSKuAQoGVm9sdW1lEiYKCG1ldGFkYXRhGAEgASgLMhQuYmxpeGFyZC52MS5NZXRhZGF0YRIkCgRzcGVjGAIgASgLMhYuYmxpeGFyZC52MS5Wb2x1bWVTcGVjEiwKCGFzc2lnbmVkGAMgASgLMhouYmxpeGFyZC52MS5Wb2x1bWVBc3NpZ25lZBIoCgZzdGF0dXMYBCABKAsyGC5ibGl4YXJkLnYxLlZvbHVtZVN0YXR1cyJBCgpWb2x1bWVTcGVjEhIKCnNpemVfYnl0ZXMYASABKAQSDgoGY29waWVzGAIgASgNEg8KB3Byb3RlY3QYAyABKAgihQEKDlZvbHVtZUFzc2lnbmVkEg8KB3ZlcnNpb24YASABKAQSDQoFdm1faWQYAiABKAkSJQoFZmlsZXMYAyADKAsyFi5ibGl4YXJkLnYxLlZvbHVtZUZpbGUSLAoIZGVsZXRpb24YBCABKAsyGi5ibGl4YXJkLnYxLlZvbHVtZURlbGV0aW9uIk4KClZvbHVtZUZpbGUSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg8KB3ZlcnNpb24YAyABKAQSDQoFc3RhdGUYBCABKAkiaQoOVm9sdW1lRGVsZXRpb24SDwoHcHJvamVjdBgBIAEoCRIMCgRuYW1lGAIgASgJEigKBHRpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnB1cmdlZBgEIAEoCCKLAQoMVm9sdW1lU3RhdHVzEg0KBXN0YXRlGAEgASgJEgoKAnZtGAIgASgJEgwKBHBhdGgYAyABKAkSEAoIbm9kZV9pZHMYBCADKAkSFgoOaGFzX2FsbF9jb3BpZXMYBSABKAgSDwoHbWVzc2FnZRgGIAEoCRIXCg9lYXJsaWVyX3ZlcnNpb24YByABKAQi3AEKE0NyZWF0ZVZvbHVtZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIPCgdwcm9qZWN0GAIgASgJEhQKDG9wZXJhdGlvbl9pZBgDIAEoCRI7CgZsYWJlbHMYBCADKAsyKy5ibGl4YXJkLnYxLkNyZWF0ZVZvbHVtZVJlcXVlc3QuTGFiZWxzRW50cnkSJAoEc3BlYxgFIAEoCzIWLmJsaXhhcmQudjEuVm9sdW1lU3BlYxotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIp4CChNVcGRhdGVWb2x1bWVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSOwoGbGFiZWxzGAQgAygLMisuYmxpeGFyZC52MS5VcGRhdGVWb2x1bWVSZXF1ZXN0LkxhYmVsc0VudHJ5EiQKBHNwZWMYBSABKAsyFi5ibGl4YXJkLnYxLlZvbHVtZVNwZWMSFAoMcmVzZXRfZmllbGRzGAYgAygJEhYKDnJlbW92ZWRfbGFiZWxzGAcgAygJEhIKCmdlbmVyYXRpb24YCCABKA0aLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJbChNSZXZlcnRWb2x1bWVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDwoHcHJvamVjdBgCIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSDwoHdmVyc2lvbhgEIAEoBCJRChNMaXN0Vm9sdW1lc1Jlc3BvbnNlEiEKBWl0ZW1zGAEgAygLMhIuYmxpeGFyZC52MS5Wb2x1bWUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJImsKFFdhdGNoVm9sdW1lc1Jlc3BvbnNlEiUKB2NoYW5nZWQYASABKAsyEi5ibGl4YXJkLnYxLlZvbHVtZUgAEhEKB2RlbGV0ZWQYAiABKAlIABIQCgZzeW5jZWQYAyABKAhIAEIHCgVldmVudDLHBAoNVm9sdW1lU2VydmljZRJNCgxDcmVhdGVWb2x1bWUSHy5ibGl4YXJkLnYxLkNyZWF0ZVZvbHVtZVJlcXVlc3QaEi5ibGl4YXJkLnYxLlZvbHVtZSII+soYBAgDEAESRQoJR2V0Vm9sdW1lEhwuYmxpeGFyZC52MS5HZXRPYmplY3RSZXF1ZXN0GhIuYmxpeGFyZC52MS5Wb2x1bWUiBvrKGAIIAhJWCgtMaXN0Vm9sdW1lcxIeLmJsaXhhcmQudjEuTGlzdE9iamVjdHNSZXF1ZXN0Gh8uYmxpeGFyZC52MS5MaXN0Vm9sdW1lc1Jlc3BvbnNlIgb6yhgCCAISWwoMV2F0Y2hWb2x1bWVzEh8uYmxpeGFyZC52MS5XYXRjaE9iamVjdHNSZXF1ZXN0GiAuYmxpeGFyZC52MS5XYXRjaFZvbHVtZXNSZXNwb25zZSIG+soYAggCMAESTQoMVXBkYXRlVm9sdW1lEh8uYmxpeGFyZC52MS5VcGRhdGVWb2x1bWVSZXF1ZXN0GhIuYmxpeGFyZC52MS5Wb2x1bWUiCPrKGAQIAxABEk0KDERlbGV0ZVZvbHVtZRIfLmJsaXhhcmQudjEuRGVsZXRlT2JqZWN0UmVxdWVzdBoSLmJsaXhhcmQudjEuVm9sdW1lIgj6yhgECAMQARJNCgxSZXZlcnRWb2x1bWUSHy5ibGl4YXJkLnYxLlJldmVydFZvbHVtZVJlcXVlc3QaEi5ibGl4YXJkLnYxLlZvbHVtZSII+soYBAgDEAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_blixard_v1_object, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Volume
@@ -241,6 +241,13 @@ export type VolumeStatus = Message<"blixard.v1.VolumeStatus"> & {
    * @generated from field: string message = 6;
    */
   message: string;
+
+  /**
+   * It is lost, but a node still has the data with which it was detached at this time, in milliseconds since 1970.
+   *
+   * @generated from field: uint64 earlier_version = 7;
+   */
+  earlierVersion: bigint;
 };
 
 /**
@@ -346,6 +353,42 @@ export const UpdateVolumeRequestSchema: GenMessage<UpdateVolumeRequest> = /*@__P
   messageDesc(file_blixard_v1_volume, 7);
 
 /**
+ * @generated from message blixard.v1.RevertVolumeRequest
+ */
+export type RevertVolumeRequest = Message<"blixard.v1.RevertVolumeRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * @generated from field: string project = 2;
+   */
+  project: string;
+
+  /**
+   * @generated from field: string operation_id = 3;
+   */
+  operationId: string;
+
+  /**
+   * `earlier_version` of its status.
+   *
+   * @generated from field: uint64 version = 4;
+   */
+  version: bigint;
+};
+
+/**
+ * Describes the message blixard.v1.RevertVolumeRequest.
+ * Use `create(RevertVolumeRequestSchema)` to create a new message.
+ */
+export const RevertVolumeRequestSchema: GenMessage<RevertVolumeRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_volume, 8);
+
+/**
  * @generated from message blixard.v1.ListVolumesResponse
  */
 export type ListVolumesResponse = Message<"blixard.v1.ListVolumesResponse"> & {
@@ -365,7 +408,7 @@ export type ListVolumesResponse = Message<"blixard.v1.ListVolumesResponse"> & {
  * Use `create(ListVolumesResponseSchema)` to create a new message.
  */
 export const ListVolumesResponseSchema: GenMessage<ListVolumesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 8);
+  messageDesc(file_blixard_v1_volume, 9);
 
 /**
  * Its events are those of WatchProjectsResponse.
@@ -402,7 +445,7 @@ export type WatchVolumesResponse = Message<"blixard.v1.WatchVolumesResponse"> & 
  * Use `create(WatchVolumesResponseSchema)` to create a new message.
  */
 export const WatchVolumesResponseSchema: GenMessage<WatchVolumesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_volume, 9);
+  messageDesc(file_blixard_v1_volume, 10);
 
 /**
  * A volume is a disk that outlives its VM. To attach or detach one, update `volumes` in the VM's spec.
@@ -460,6 +503,16 @@ export const VolumeService: GenService<{
   deleteVolume: {
     methodKind: "unary";
     input: typeof DeleteObjectRequestSchema;
+    output: typeof VolumeSchema;
+  },
+  /**
+   * A lost volume continues from the data with which it was last detached. What guests wrote later is lost for good.
+   *
+   * @generated from rpc blixard.v1.VolumeService.RevertVolume
+   */
+  revertVolume: {
+    methodKind: "unary";
+    input: typeof RevertVolumeRequestSchema;
     output: typeof VolumeSchema;
   },
 }> = /*@__PURE__*/

@@ -2,8 +2,8 @@
 import type { ServiceImpl } from "@connectrpc/connect";
 import type { TrashService } from "#gen/api/blixard/v1/trash_pb.ts";
 import type { Trash } from "#control/disks/trash.ts";
-import { requestOf } from "../call/call.ts";
-import { parsePageRequest, selectPage } from "./pages.ts";
+import { requestOf } from "../../call/call.ts";
+import { parsePageRequest, selectPage } from "../pages.ts";
 
 export interface TrashHandlerOptions {
   readonly trash: Trash;

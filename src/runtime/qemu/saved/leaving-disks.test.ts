@@ -1,0 +1,155 @@
+/** What happens to the data and the snapshots in the real files of a stopped VM when volumes and root disks come and go. */
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { mkdir, mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test, type TestContext } from "node:test";
+import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
+import type { VolumeDisk } from "#model/vm/vm-volumes.ts";
+import { findTool } from "#process/find-tool.ts";
+import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { launchRequest } from "#test/support/qemu-scene.ts";
+import { vmFilesIn } from "#test/support/vm-files.ts";
+import { changeSnapshots } from "../../change-snapshots.ts";
+import { inspectDisk, qemuImgOnDisk } from "../disks/confined-qemu-img.ts";
+import { replaceRootDisk } from "../disks/root-disk.ts";
+import { descriptionOf, writeVmDescription } from "../disks/vm-description.ts";
+import { createDisk, exists, readVirtualSize } from "../disks/vm-disks.ts";
+import { createVolumeFiles, releaseVolume, requireVolume, stageVolume } from "../disks/volume-files.ts";
+import { openSnapshotDisks } from "./snapshot-disks.ts";
+
+const MEBIBYTE = 2 ** 20;
+const volumeId = randomUUID();
+const { signal } = new AbortController();
+
+/** @param version with which it arrives @param timeMs the version with which it leaves */
+function data(version: number, timeMs = 0): VolumeDisk {
+  const volume = { id: volumeId, slot: 0, copies: 1, state: "attached", version, timeMs } as const;
+  return { name: "data", sizeBytes: MEBIBYTE, kind: "persistent", volume };
+}
+
+async function createHost(t: TestContext): Promise<string> {
+  const vmsDir = await mkdtemp(join(tmpdir(), "blixard-leaving-"));
+  t.after(() => rm(vmsDir, { recursive: true }));
+  return vmsDir;
+}
+
+/** The size of a disk stands for its content: a snapshot has it, too. */
+async function createVm(vmsDir: string, vmId: string) {
+  const files = vmFilesIn(vmsDir, vmId);
+  const { directory, host } = files;
+  const disks = openSnapshotDisks({
+    ...files,
+    machine: undefined,
+    host: { ...host, telemetry: createMemoryTelemetry() },
+  });
+  let resets = 0;
+  const vm = {
+    files,
+    async start(image: string): Promise<void> {
+      const parts = {
+        kernelPath: undefined,
+        initrdPath: undefined,
+        disk: undefined,
+        commandLine: "",
+        guestAgent: true,
+      };
+      const plain = launchRequest({ ...parts, digest: image });
+      const request = { ...plain, spec: { ...plain.spec, image }, rootResetTimeMs: resets++ };
+      const root = join(directory.guest, "root.qcow2");
+      await replaceRootDisk(files, request, async () => {});
+      if (!(await exists(root)))
+        await createDisk({ findQemuImg: () => findTool("qemu-img", host.tools), signal }, root, [], MEBIBYTE);
+      await writeVmDescription(directory.description, descriptionOf(request));
+    },
+    async attach(version: number): Promise<void> {
+      await stageVolume(files, data(version), signal);
+      await requireVolume(files, data(version));
+    },
+    detach: (timeMs: number) => releaseVolume(files, data(0, timeMs)),
+    write: (disk: string, content: number) => qemuImgOnDisk(files, ["resize", "-q"], disk, [`${content}M`]),
+    read: async (disk: string) => (await inspectDisk(files, disk)).sizeBytes / MEBIBYTE,
+    snapshot: (kind: SnapshotChange["kind"], name: string) =>
+      changeSnapshots(disks, { kind, name, operationId: randomUUID() }, Date),
+  };
+  await mkdir(directory.guest, { recursive: true });
+  await vm.start("v1");
+  return vm;
+}
+
+test("after a new image, a snapshot still restores the volumes, and names the image that it had", async (t) => {
+  const vm = await createVm(await createHost(t), "db");
+  await vm.attach(0);
+  await vm.snapshot("create", "before");
+  await vm.start("v2");
+  await Promise.all([vm.write("data", 2), vm.write("root", 3)]);
+  assert.partialDeepStrictEqual(await vm.snapshot("restore", "before"), {
+    disks: ["data"],
+    missingDisks: ["root"],
+    image: "v1",
+  });
+  assert.deepEqual([await vm.read("data"), await vm.read("root")], [1, 3]);
+});
+
+test("if the new image never boots, the old root disk comes back with its snapshots", async (t) => {
+  const vm = await createVm(await createHost(t), "db");
+  await vm.snapshot("create", "before");
+  await vm.write("root", 2);
+  await vm.start("v2");
+  await assert.rejects(vm.snapshot("restore", "before"), /has none of the disks of snapshot before any more: root/);
+  await vm.start("v1");
+  assert.equal(await vm.read("root"), 2);
+  await vm.snapshot("restore", "before");
+  assert.equal(await vm.read("root"), 1);
+});
+
+test("a volume takes its part of the snapshots along, until another VM gets it", async (t) => {
+  const vmsDir = await createHost(t);
+  const [vm, other] = [await createVm(vmsDir, "db"), await createVm(vmsDir, "other")];
+  await vm.attach(0);
+  for (const name of ["before", "deleted"]) await vm.snapshot("create", name);
+  await vm.write("data", 2);
+  await vm.detach(10);
+  await vm.snapshot("delete", "deleted");
+  assert.partialDeepStrictEqual(await vm.snapshot("restore", "before"), { disks: ["root"], missingDisks: ["data"] });
+  await vm.attach(10);
+  assert.equal(await vm.read("data"), 2);
+  assert.equal((await inspectDisk(vm.files, "data")).tags.length, 1);
+  await vm.snapshot("restore", "before");
+  assert.equal(await vm.read("data"), 1);
+
+  await vm.write("data", 3);
+  await vm.detach(20);
+  await other.attach(20);
+  assert.deepEqual(await inspectDisk(other.files, "data"), { sizeBytes: 3 * MEBIBYTE, tags: [] });
+  await other.detach(30);
+  await vm.attach(30);
+  await vm.snapshot("restore", "before");
+  assert.equal(await vm.read("data"), 3);
+});
+
+test("a node that repeats an attach after it has deleted the volume's earlier file keeps the data", async (t) => {
+  const vmsDir = await createHost(t);
+  const vm = await createVm(vmsDir, "db");
+  await vm.attach(0);
+  await vm.write("data", 2);
+  await vm.detach(10);
+  for (const _ of [1, 2]) await stageVolume(vm.files, data(10), signal);
+  // The store has said that the VM has the volume, but the VM's assignment is still the earlier one.
+  await createVolumeFiles(vmsDir).remove({ volumeId, version: 10 });
+  await assert.rejects(stageVolume(vm.files, data(10), signal), { code: "DISK_MISSING" });
+  await requireVolume(vm.files, data(10));
+  assert.equal(await vm.read("data"), 2);
+});
+
+test("if a restored store has forgotten that the VM has a volume, attaching it again overwrites nothing", async (t) => {
+  const vm = await createVm(await createHost(t), "db");
+  await vm.attach(0);
+  await vm.write("data", 2);
+  await vm.attach(0);
+  assert.equal(
+    await readVirtualSize(join(vm.files.directory.guest, "disk-data.qcow2.replaced"), "qcow2"),
+    2 * MEBIBYTE,
+  );
+});
