@@ -99,12 +99,7 @@ export function createFakeHost({
     if (arriving === undefined) for (const id of volumeIds) volumes.use(vmId, id);
     if (arriving === undefined) checkDisks();
     if (guests.has(request.vmId)) violations.push(`VM ${request.vmName} got a second machine`);
-    const write = (): void => {
-      const next = (world.writes.get(vmId) ?? 0) + 1;
-      world.writes.set(vmId, next);
-      own.lastWrite = next;
-      volumes.write(vmId, own, guests.get(vmId)?.volumes.keys() ?? volumeIds);
-    };
+    const write = (): void => volumes.write(vmId, own, guests.get(vmId)?.volumes.keys() ?? volumeIds);
     if (arriving === undefined) write();
     const receive = (lastWrite: number): void => volumes.receive(vmId, own, lastWrite);
     const guest = new HostGuest(

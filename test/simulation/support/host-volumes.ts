@@ -42,6 +42,12 @@ interface HostParts {
 }
 
 export function createHostVolumes({ world, ledger, guests, disks, disksOf, violations }: HostParts) {
+  function countWrite(id: string): number {
+    const next = (world.writes.get(id) ?? 0) + 1;
+    world.writes.set(id, next);
+    return next;
+  }
+
   /** The content of the volume, which is among the disks from then on. */
   function adopt(own: HostDisks | undefined, volumeId: string): number | undefined {
     const staged = own?.staged?.get(volumeId);
@@ -79,13 +85,10 @@ export function createHostVolumes({ world, ledger, guests, disks, disksOf, viola
 
   return {
     use,
-    /** The guest has made the last write of these disks, also to these volumes. */
+    /** The guest writes to its disks, and to these volumes among them. */
     write(vmId: string, own: HostDisks, volumeIds: Iterable<string>): void {
-      for (const id of volumeIds) {
-        const next = (world.writes.get(id) ?? 0) + 1;
-        world.writes.set(id, next);
-        (own.volumes ??= new Map()).set(id, next);
-      }
+      own.lastWrite = countWrite(vmId);
+      for (const id of volumeIds) (own.volumes ??= new Map()).set(id, countWrite(id));
       if (own.volumes !== undefined) ledger.history.set(`${vmId} ${own.lastWrite}`, new Map(own.volumes));
     },
     /** Another host has sent the VM's disks up to this write. */
