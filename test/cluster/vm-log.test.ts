@@ -8,6 +8,23 @@ import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
 
 const COUNT = "(i=0; while :; do echo count-$i; i=$((i+1)); sleep 0.05; done) >/dev/console 2>&1 </dev/null &";
 
+/** Follows the log of `web` until the end of the test. */
+function followLog(machine: ClusterMachine) {
+  let log = "";
+  let failure: unknown;
+  void (async () => {
+    const chunks = machine.client(VmService).readVmLog({ vm: "web", follow: true }, { timeoutMs: 0 });
+    for await (const { data } of chunks) log += Buffer.from(data).toString();
+  })().catch((error: unknown) => (failure = error));
+  return {
+    async until(isComplete: (log: string) => boolean): Promise<string> {
+      await waitFor("the follower to catch up", () => failure !== undefined || isComplete(log));
+      assert.ifError(failure);
+      return log;
+    },
+  };
+}
+
 test("the log of a VM is whole after migrations, a drain and a failover", (context) =>
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     let caller = cluster.machine(1);
@@ -37,14 +54,7 @@ test("the log of a VM is whole after migrations, a drain and a failover", (conte
     await run("vm", "create", "web", "--image", "demo", "--memory", "128MiB", "--wait");
     await run("vm", "exec", "web", "--", "sh", "-c", COUNT);
     await waitFor("the guest to count", async () => (await readLog()).includes("count-3"));
-    const following = new AbortController();
-    let followed = "";
-    const follower = (async () => {
-      const log = caller
-        .client(VmService)
-        .readVmLog({ vm: "web", follow: true }, { signal: following.signal, timeoutMs: 0 });
-      for await (const { data } of log) followed += Buffer.from(data).toString();
-    })().catch((error: unknown) => assert.ok(following.signal.aborted, String(error)));
+    const throughMoves = followLog(caller);
 
     const first = await owner();
     for (const { id } of [...cluster.others(first), first]) {
@@ -55,9 +65,7 @@ test("the log of a VM is whole after migrations, a drain and a failover", (conte
       );
       await readLog();
     }
-    await waitFor("the follower to catch up", () => followed.length >= known.length);
-    following.abort();
-    await follower;
+    const followed = await throughMoves.until((log) => log.length >= known.length);
     assert.equal(followed.slice(0, known.length), known);
 
     await run("vm", "stop", "web", "--wait");
@@ -74,8 +82,11 @@ test("the log of a VM is whole after migrations, a drain and a failover", (conte
     await cluster.waitForVoters(3);
 
     caller = cluster.others(lost)[0] ?? assert.fail();
+    const throughFailover = followLog(caller);
+    await throughFailover.until((log) => bootsIn(log) === 2);
     await lost.crash();
     await owner(lost);
+    await throughFailover.until((log) => bootsIn(log) === 3);
     assert.match((await run("vm", "logs", "web")).stderr, new RegExp(`earlier part of the log is on node ${lost.id}`));
     await lost.start();
     await waitFor("the lost part", async () => (await caller.node.cli(["vm", "logs", "web"])).stderr === "");

@@ -62,6 +62,24 @@ test("a followed log continues when the VM moves to another node, and ends when 
   assert.equal((await end).done, true);
 });
 
+test("a followed log waits while its node does not answer, and continues where it was", async () => {
+  const end = { epoch: 1, offset: 5 };
+  let calls = 0;
+  const readLog: ReadLog = async function* (_vmId, { after }) {
+    calls++;
+    if (calls === 1) yield { data: Buffer.from("first"), skippedBytes: 0, end };
+    if (calls <= 3) throw new BlixardError("NODE_UNREACHABLE", "node-1 does not answer");
+    yield { data: Buffer.from(`after ${after?.offset}`), skippedBytes: 0 };
+  };
+  const clock = { ...createSystemClock(), delay: () => Promise.resolve() };
+  const options = { vmId: "vm", tail: { tailBytes: 0 }, machines: { readLog }, cache: aCluster().cache, clock };
+  const chunks = await Array.fromAsync(followVmLog(options, new AbortController().signal));
+  assert.deepEqual(
+    chunks.map(({ data }) => String(data)),
+    ["first", "after 5"],
+  );
+});
+
 test("a log that cannot be read at first is an error, and one that its reader leaves ends", async () => {
   const { cache } = aCluster();
   const clock = createSystemClock();

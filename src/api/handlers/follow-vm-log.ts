@@ -1,9 +1,10 @@
 /** Reads the log of a VM from its node, which has the parts from earlier nodes too. */
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { toBlixardError } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import { earlierStays } from "#model/vm/vm-log.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
+import { isPassing } from "#wire/rpc-error.ts";
 import type { LogChunk, Machines, ReadLogOptions } from "#agent/machines.ts";
 
 export interface FollowVmLogOptions {
@@ -15,8 +16,8 @@ export interface FollowVmLogOptions {
   readonly clock: Clock;
 }
 
-/** A node learns about a VM a moment after it was placed there. */
-const RETRY_MS = 200;
+/** A node learns about a VM a moment after it was placed there, and a daemon needs a second to restart. */
+const RETRY_MS = 250;
 
 /** @throws BlixardError as `Machines.readLog` */
 export function readStoredLog(source: FollowVmLogOptions, signal: AbortSignal): AsyncIterable<LogChunk> {
@@ -34,7 +35,8 @@ function readOnNode(
 }
 
 /**
- * Follows the VM from node to node, and continues on each where it was. Ends when the VM was deleted.
+ * Follows the VM from node to node, and continues on each where it was. Once it has begun, it waits for a node that
+ * restarts or is lost. Ends when the VM was deleted.
  * @throws BlixardError as `Machines.readLog`
  */
 export async function* followVmLog(source: FollowVmLogOptions, signal: AbortSignal): AsyncGenerator<LogChunk, void> {
@@ -48,20 +50,22 @@ export async function* followVmLog(source: FollowVmLogOptions, signal: AbortSign
   }
 
   let options: ReadLogOptions = { follow: true, ...source.tail };
-  for (let hasMoved = false; ; hasMoved = true) {
+  for (let hasBegun = false; ; hasBegun = true) {
     const { nodeId, epoch } = placementOf() ?? {};
     const moved = new AbortController();
     void waitUntil(() => nodeOf() !== nodeId || placementOf()?.epoch !== epoch, moved.signal).then(() => moved.abort());
     try {
       for await (const chunk of readOnNode(source, options, AbortSignal.any([signal, moved.signal]))) {
         options = { follow: true, tailBytes: 0, after: chunk.end ?? options.after };
+        hasBegun = true;
         yield chunk;
       }
       if (!moved.signal.aborted) return;
     } catch (error) {
-      const isExpectedSoon = hasMoved && error instanceof BlixardError && error.code === "VM_NOT_ON_NODE";
-      if (!moved.signal.aborted && !isExpectedSoon) throw error;
-      await pause(clock, RETRY_MS, signal);
+      const failure = toBlixardError(error);
+      const mayPass = isPassing(failure) || failure.code === "VM_NOT_ON_NODE";
+      if (!moved.signal.aborted && !(hasBegun && mayPass)) throw error;
+      if (!(await pause(clock, RETRY_MS, signal))) return;
     } finally {
       moved.abort();
     }
