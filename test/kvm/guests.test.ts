@@ -31,7 +31,7 @@ test("a restart of the node and an upgrade of the package do not touch the guest
   for (const restart of [() => host.run("systemctl restart blixard"), () => host.installPackage()]) {
     const daemon = await pidOf("blixard");
     await restart();
-    assert.equal((await host.node())?.accelerator, "kvm");
+    await host.waitForKvm();
     assert.notEqual(await pidOf("blixard"), daemon);
     assert.deepEqual([await pidOf("blixard-guardian"), await host.pidOf("web")], [guardian, guest]);
   }
