@@ -44,6 +44,9 @@ enum {
   MAXIMUM_WORDS = 16 * 1024,
   // The bytes of a lane that may be on their way.
   WINDOW = 128 * 1024,
+  // For the content of a file. Each credit wakes four processes, so a copy is faster with fewer of them. It delays no
+  // other stream, because the agent always reads the port. Outputs would wait in the driver's queue instead.
+  WIDE_WINDOW = 4 * WINDOW,
 };
 
 bool open_port(void);
@@ -86,9 +89,9 @@ struct stream {
   // Descriptors are -1 when they are closed.
   struct input {
     int file;
-    // A ring of WINDOW bytes, for data that the file has not taken yet.
+    // A ring of `window` bytes, for data that the file has not taken yet.
     char *buffer;
-    uint32_t start, length;
+    uint32_t window, start, length;
     // Bytes that the file has taken, and for which the node has no new credit yet.
     uint32_t taken;
     bool has_ended;
@@ -113,6 +116,8 @@ struct stream {
 
 // NULL: there are too many, and the node has got the error.
 struct stream *add_stream(uint32_t id, enum stream_kind kind);
+// Before any input has arrived.
+void widen_input(struct stream *stream);
 void fail_stream(struct stream *stream, long error, const char *step);
 void close_all_streams(void);
 // False: the frame breaks the protocol.
@@ -142,6 +147,7 @@ struct launch {
   const char *root;
   // It keeps running while all other programs are frozen.
   bool stays_with_agent;
+  bool has_wide_input;
 };
 
 // Like fork: returns true in the new process, whose standard descriptors belong to the new stream.

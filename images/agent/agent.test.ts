@@ -153,15 +153,16 @@ describe("a command", () => {
 describe("a file", () => {
   test("is written and read with its mode, which it keeps when it is replaced", async () => {
     const [files, content] = [guest.files(), randomBytes(1_000_003)];
-    await files.write("data", piecesOf(content), 0o751, never);
+    await files.write("data", piecesOf(content), { mode: 0o751, modifiedTimeMs: 1_500_000_000_123 }, never);
+    assert.equal((await files.stat("data", never)).modifiedTimeMs, 1_500_000_000_123);
     assert.ok(content.equals(await contentOf(guest, "data")));
-    await files.write("data", piecesOf(Buffer.alloc(0)), undefined, never);
+    await files.write("data", piecesOf(Buffer.alloc(0)), {}, never);
     assert.partialDeepStrictEqual(await files.stat("data", never), { kind: "file", mode: 0o751, sizeBytes: 0 });
   });
 
   test("stays as it was if its content or its session breaks", async () => {
     await guest.files().makeDirectory("kept", 0o755, never);
-    await guest.files().write("kept/file", piecesOf(Buffer.from("old")), undefined, never);
+    await guest.files().write("kept/file", piecesOf(Buffer.from("old")), {}, never);
     const names = (): Promise<string[]> => readdir(join(agent.directory, "kept"));
     async function* until(breaks: () => void): AsyncGenerator<Uint8Array> {
       yield* piecesOf(randomBytes(500_000));
@@ -172,7 +173,7 @@ describe("a file", () => {
       [() => assert.fail("the source has failed"), /the source has failed/],
       [() => guest.restart("a test"), isInterrupted],
     ] as const) {
-      await assert.rejects(guest.files().write("kept/file", until(breaks), undefined, never), error);
+      await assert.rejects(guest.files().write("kept/file", until(breaks), {}, never), error);
       await waitFor("the temporary file to be removed", async () => (await names()).length === 1);
       assert.equal(String(await contentOf(guest, "kept/file")), "old");
     }
@@ -196,7 +197,7 @@ describe("a file", () => {
   });
 
   test("that cannot be used says why", async () => {
-    const write = (path: string) => guest.files().write(path, piecesOf(randomBytes(2 ** 20)), undefined, never);
+    const write = (path: string) => guest.files().write(path, piecesOf(randomBytes(2 ** 20)), {}, never);
     await assert.rejects(contentOf(guest, "gone"), { code: "GUEST_FILE_NOT_FOUND", message: /^gone: no such file/ });
     await assert.rejects(write("gone/file"), { code: "GUEST_FILE_NOT_FOUND" });
     await assert.rejects(write("/file"), { code: "GUEST_REQUEST_FAILED", message: "/file: permission denied" });

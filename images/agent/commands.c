@@ -121,7 +121,13 @@ void run_command(uint32_t stream, char **words) {
       !parse_number(words[5], given, &count))
     return send_error(stream, -EINVAL, "request");
   bool is_outside = equal(words[2], "outside"), is_in_container = !is_outside && *settings.root != 0;
-  struct launch launch = {COMMAND, columns > 0 ? TERMINAL : PIPES, columns, rows, is_outside ? "" : settings.root, false};
+  struct launch launch = {
+      .kind = COMMAND,
+      .connection = columns > 0 ? TERMINAL : PIPES,
+      .columns = columns,
+      .rows = rows,
+      .root = is_outside ? "" : settings.root,
+  };
   if (!fork_for_stream(stream, &launch)) return;
 
   if (columns > 0) set_variable("TERM=xterm");

@@ -16,7 +16,7 @@ static long parse_mode(const char *text) {
   return mode;
 }
 
-static void read_file(const char *path, const char *) {
+static void read_file(const char *path, char **) {
   int file = or_fail(open_file(path, O_RDONLY), "file");
   for (long length; (length = or_fail(sys(read, file, buffer, sizeof buffer), "file")) > 0;)
     or_fail(write_fully(OUTPUT, buffer, length), "output");
@@ -58,7 +58,10 @@ static void replace_unless_failed(long result, const char *temporary, const char
   or_fail(result, "file");
 }
 
-static void write_file(const char *path, const char *mode_text) {
+static void write_file(const char *path, char **arguments) {
+  const char *mode_text = arguments[0];
+  long modified_ms = -1;
+  if (arguments[1] != NULL && !parse_number(arguments[1], LONG_MAX, &modified_ms)) fail(-EINVAL, "request");
   struct stat old;
   bool exists = sys(stat, path, &old) == 0;
   long mode = *mode_text != 0 ? parse_mode(mode_text) : exists ? old.st_mode & PERMISSIONS : 0644;
@@ -74,19 +77,21 @@ static void write_file(const char *path, const char *mode_text) {
   // Only root may keep the owner.
   if (exists) sys(fchown, file, old.st_uid, old.st_gid);
   if (result == 0) result = sys(fchmod, file, mode);
+  struct timespec times[] = {{0, UTIME_OMIT}, {modified_ms / 1000, modified_ms % 1000 * 1000000}};
+  if (result == 0 && modified_ms >= 0) result = sys(utimensat, file, NULL, times, 0);
   if (result == 0) result = sys(close, file);
   replace_unless_failed(result, temporary, path);
 }
 
-static void make_link(const char *path, const char *target) {
+static void make_link(const char *path, char **arguments) {
   char temporary[PATH_MAX];
   choose_temporary(temporary, path);
-  or_fail(sys(symlink, target, temporary), "file");
+  or_fail(sys(symlink, arguments[0], temporary), "file");
   replace_unless_failed(0, temporary, path);
 }
 
-static void make_directory(const char *path, const char *mode_text) {
-  long mode = parse_mode(mode_text);
+static void make_directory(const char *path, char **arguments) {
+  long mode = parse_mode(arguments[0]);
   char partial[PATH_MAX];
   size_t length = length_of(JOIN(partial, path));
   while (length > 1 && partial[length - 1] == '/') partial[--length] = 0;
@@ -117,11 +122,11 @@ static long describe(int directory, const char *path, const char *name) {
   return write_fully(OUTPUT, buffer, length);
 }
 
-static void describe_file(const char *path, const char *) {
+static void describe_file(const char *path, char **) {
   or_fail(describe(AT_FDCWD, path, "file"), "file");
 }
 
-static void list_directory(const char *path, const char *) {
+static void list_directory(const char *path, char **) {
   struct directory directory;
   open_directory(&directory, path);
   or_fail(directory.file, "file");
@@ -135,19 +140,20 @@ static void list_directory(const char *path, const char *) {
 
 static const struct {
   const char *name;
-  void (*perform)(const char *path, const char *argument);
+  void (*perform)(const char *path, char **arguments);
 } operations[] = {
     {"read", read_file},      {"write", write_file},     {"stat", describe_file},
     {"list", list_directory}, {"mkdir", make_directory}, {"link", make_link},
 };
 
-// file OPERATION USER PATH ARGUMENT → WAIT_STATUS. The argument is a mode, the target of a link, or empty.
+// file OPERATION USER PATH ARGUMENT [MODIFIED_MS] → WAIT_STATUS
+// The argument is a mode, the target of a link, or empty. Only `write` takes the time.
 void serve_file(uint32_t stream, char **words) {
   size_t index = 0;
   while (index < COUNT_OF(operations) && !equal(words[0], operations[index].name)) index++;
   if (index == COUNT_OF(operations)) return send_error(stream, -ENOSYS, "request");
-  if (!fork_for_stream(stream, &(struct launch){.kind = WORKER})) return;
+  if (!fork_for_stream(stream, &(struct launch){.kind = WORKER, .has_wide_input = equal(words[0], "write")})) return;
   enter_guest(words[1], "", false);
-  operations[index].perform(words[2], words[3]);
+  operations[index].perform(words[2], words + 3);
   exit_with(0);
 }

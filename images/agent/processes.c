@@ -185,6 +185,7 @@ bool fork_for_stream(uint32_t id, const struct launch *launch) {
   stream->process.id = result;
   int ours[] = {stream->input.file, stream->outputs[0].file, stream->outputs[1].file, stream->process.report};
   for (size_t index = 0; index < COUNT_OF(ours); index++) sys(fcntl, ours[index], F_SETFL, O_NONBLOCK);
+  if (launch->has_wide_input) widen_input(stream);
   return false;
 }
 

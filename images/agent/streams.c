@@ -39,7 +39,7 @@ struct stream *add_stream(uint32_t id, enum stream_kind kind) {
   streams[index] = (struct stream){
       .id = id,
       .kind = kind,
-      .input.file = -1,
+      .input = {.file = -1, .window = WINDOW},
       .outputs = {{.file = -1, .credit = WINDOW}, {.file = -1, .credit = WINDOW}},
       .process.report = -1,
   };
@@ -53,7 +53,7 @@ static void remove_stream(struct stream *stream) {
   close_file(&stream->outputs[0].file);
   close_file(&stream->outputs[1].file);
   close_file(&stream->process.report);
-  if (stream->input.buffer != NULL) sys(munmap, stream->input.buffer, WINDOW);
+  if (stream->input.buffer != NULL) sys(munmap, stream->input.buffer, stream->input.window);
   stream->id = 0;
   while (stream_limit > 0 && streams[stream_limit - 1].id == 0) stream_limit--;
 }
@@ -89,12 +89,12 @@ static size_t write_input(struct input *input, const char *bytes, size_t length)
 static void continue_input(struct stream *stream) {
   struct input *input = &stream->input;
   while (input->length > 0) {
-    size_t written = write_input(input, input->buffer + input->start, MINIMUM(input->length, WINDOW - input->start));
+    size_t written = write_input(input, input->buffer + input->start, MINIMUM(input->length, input->window - input->start));
     if (written == 0) break;
-    input->start = (input->start + written) % WINDOW;
+    input->start = (input->start + written) % input->window;
     input->length -= written;
   }
-  if (input->taken >= WINDOW / 4) {
+  if (input->taken >= input->window / 4) {
     copy(next_payload(), &input->taken, sizeof input->taken);
     send_frame(CREDIT, 0, stream->id, sizeof input->taken);
     input->taken = 0;
@@ -108,20 +108,28 @@ static void continue_input(struct stream *stream) {
 
 static bool receive_data(struct stream *stream, const char *bytes, size_t length) {
   struct input *input = &stream->input;
-  if (input->has_ended || length > WINDOW - input->length - input->taken) return false;
+  if (input->has_ended || length > input->window - input->length - input->taken) return false;
   size_t done = input->length == 0 ? write_input(input, bytes, length) : 0;
-  if (done < length && input->buffer == NULL && (input->buffer = allocate(WINDOW)) == NULL) {
+  if (done < length && input->buffer == NULL && (input->buffer = allocate(input->window)) == NULL) {
     fail_stream(stream, -ENOMEM, "input");
     return true;
   }
   while (done < length) {
-    size_t end = (input->start + input->length) % WINDOW, part = MINIMUM(length - done, WINDOW - end);
+    size_t end = (input->start + input->length) % input->window, part = MINIMUM(length - done, input->window - end);
     copy(input->buffer + end, bytes + done, part);
     input->length += part;
     done += part;
   }
   continue_input(stream);
   return true;
+}
+
+void widen_input(struct stream *stream) {
+  // Usually the pipe takes all of it, and the ring is not needed.
+  sys(fcntl, stream->input.file, F_SETPIPE_SZ, WIDE_WINDOW);
+  stream->input.window = WIDE_WINDOW;
+  stream->input.taken = WIDE_WINDOW - WINDOW;
+  continue_input(stream);
 }
 
 // --- Output: from a descriptor to the node

@@ -91,11 +91,8 @@ export type GuestProcessExit =
 export interface GuestFiles {
   /** Follows symbolic links. The iteration throws unless the content is complete. */
   read(path: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /**
-   * Replaces the file when all content has arrived; after a failure, it is unchanged. Its directory must exist.
-   * @param mode permission bits; undefined: those of the file that it replaces, or else 0644
-   */
-  write(path: string, content: AsyncIterable<Uint8Array>, mode: number | undefined, signal: AbortSignal): Promise<void>;
+  /** Replaces the file when all content has arrived; after a failure, it is unchanged. Its directory must exist. */
+  write(path: string, content: AsyncIterable<Uint8Array>, facts: NewFileFacts, signal: AbortSignal): Promise<void>;
   /** Does not follow a symbolic link, unless the path ends with a slash. */
   stat(path: string, signal: AbortSignal): Promise<GuestFileInfo>;
   /** In no particular order. Names are never empty, `.` or `..`, and contain no slash. */
@@ -104,6 +101,13 @@ export interface GuestFiles {
   makeDirectory(path: string, mode: number, signal: AbortSignal): Promise<void>;
   /** Replaces an existing file or link. */
   makeLink(path: string, target: string, signal: AbortSignal): Promise<void>;
+}
+
+interface NewFileFacts {
+  /** Permission bits. Default: those of the file that it replaces, or else 0644. */
+  readonly mode?: number | undefined;
+  /** Default: the guest's present time. */
+  readonly modifiedTimeMs?: number | undefined;
 }
 
 export interface GuestFileInfo {

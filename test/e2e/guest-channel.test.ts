@@ -95,7 +95,7 @@ test("64 commands run at once", async () => {
 
 test("a file arrives and returns unchanged", async () => {
   const content = randomBytes(4 * 2 ** 20);
-  await machine.guest.files().write("/tmp/data", piecesOf(content), 0o600, never);
+  await machine.guest.files().write("/tmp/data", piecesOf(content), { mode: 0o600 }, never);
   assert.ok(content.equals(await contentOf(machine.guest, "/tmp/data")));
   await outputOf(machine.guest, "rm /tmp/data");
 });
@@ -180,7 +180,7 @@ test("a restart of the daemon ends a command with an error, and the next daemon 
 });
 
 test("a suspension in the middle of a transfer ends it with an error, and leaves no half file", async () => {
-  const write = assert.rejects(machine.guest.files().write("/tmp/half", endless(), undefined, never), isInterrupted);
+  const write = assert.rejects(machine.guest.files().write("/tmp/half", endless(), {}, never), isInterrupted);
   const flood = await startScript(machine.guest, "cat /dev/zero");
   flood.stdout.resume();
   await waitFor("a temporary file", async () => (await outputOf(machine.guest, "ls -A /tmp")) !== "");

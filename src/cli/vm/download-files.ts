@@ -6,6 +6,7 @@
 import { randomUUID } from "node:crypto";
 import { type FileHandle, lstat, mkdir, open, realpath, rename, rm, stat, symlink } from "node:fs/promises";
 import { dirname, join, posix } from "node:path";
+import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { BlixardError } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { type FileEntry, FileKind, type ReadFilesResponse } from "#gen/api/blixard/v1/guest_pb.ts";
@@ -34,11 +35,12 @@ export async function downloadFiles(
   const folders = new Set<string>();
   let file: ArrivingFile | undefined;
 
-  async function store({ path, kind, mode = 0o644, target: linkTarget }: FileEntry): Promise<ArrivingFile | undefined> {
+  async function store(entry: FileEntry): Promise<ArrivingFile | undefined> {
+    const { path, kind, mode = 0o644, target: linkTarget } = entry;
     const isInside = path === "" ? folders.size === 0 : isPathBelow(path) && folders.has(posix.dirname(path));
     if (!isInside) throw new Error("it is not in a folder of this copy");
     const local = join(root, path);
-    if (kind === FileKind.FILE) return openFile(path, local, mode & PERMISSIONS);
+    if (kind === FileKind.FILE) return openFile(entry, local, mode & PERMISSIONS);
     if (kind === FileKind.DIRECTORY) {
       // Its owner must be able to fill it.
       await mkdir(local, { mode: (mode & PERMISSIONS) | 0o700 }).catch(async (error: unknown) => {
@@ -92,7 +94,7 @@ export async function downloadFiles(
 }
 
 /** A file gets its name when it is complete. Renaming replaces a link, and does not follow it. */
-async function openFile(path: string, local: string, mode: number): Promise<ArrivingFile> {
+async function openFile({ path, modifyTime }: FileEntry, local: string, mode: number): Promise<ArrivingFile> {
   const existing = await (path === "" ? stat : lstat)(local).catch(() => undefined);
   if (path === "" && existing !== undefined && !existing.isFile()) {
     const handle = await open(local, "w");
@@ -106,6 +108,7 @@ async function openFile(path: string, local: string, mode: number): Promise<Arri
     async finish() {
       // As with cp, a file that is replaced keeps its permissions.
       if (existing?.isFile() === true) await handle.chmod(existing.mode & PERMISSIONS);
+      if (modifyTime !== undefined) await handle.utimes(new Date(), timestampDate(modifyTime));
       await handle.close();
       await rename(temporary, local);
     },

@@ -3,6 +3,7 @@ import type { Stats } from "node:fs";
 import { lstat, open, readdir, readlink, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { MessageInitShape } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Client } from "@connectrpc/connect";
 import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/api/blixard/v1/guest_pb.ts";
 
@@ -22,7 +23,8 @@ export interface Upload {
 
 type Request = MessageInitShape<typeof WriteFilesRequestSchema>;
 
-const PIECE_BYTES = 256 * 1024;
+/** Below the size at which `bin/blixard` lets the C library map each buffer by itself. */
+const PIECE_BYTES = 120 * 1024;
 const PERMISSIONS = 0o777;
 
 export async function uploadFiles(guests: Client<typeof GuestService>, upload: Upload): Promise<void> {
@@ -52,7 +54,10 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
     } else if (facts.isFile() || path === "") {
       await using file = await attempt(path, open(local));
       if (file === undefined) return;
-      yield { message: { case: "entry", value: { path, ...(path === "" && upload.keepsMode ? {} : { mode }) } } };
+      const time = facts.isFile() && { modifyTime: timestampFromMs(Math.floor(facts.mtimeMs)) };
+      yield {
+        message: { case: "entry", value: { path, ...time, ...(path === "" && upload.keepsMode ? {} : { mode }) } },
+      };
       for await (const value of file.createReadStream({ highWaterMark: PIECE_BYTES, autoClose: false })) {
         yield { message: { case: "data", value: value as Buffer } };
       }

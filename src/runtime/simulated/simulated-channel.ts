@@ -153,10 +153,14 @@ function createFiles(clock: Clock): GuestFiles {
     return entry;
   }
 
-  function put(path: string, entry: Pick<Entry, "kind" | "mode" | "content" | "target">): void {
+  function put(
+    path: string,
+    entry: Pick<Entry, "kind" | "mode" | "content" | "target">,
+    modifiedTimeMs = clock.now(),
+  ): void {
     if (resolve(path) !== "/") find(posix.dirname(resolve(path)), "directory");
     if (entries.get(resolve(path))?.kind === "directory") throw refuse(path, "is a directory");
-    entries.set(resolve(path), { ...entry, sizeBytes: entry.content?.length ?? 0, modifiedTimeMs: clock.now() });
+    entries.set(resolve(path), { ...entry, sizeBytes: entry.content?.length ?? 0, modifiedTimeMs });
   }
 
   function makeDirectory(path: string, mode: number): void {
@@ -172,10 +176,10 @@ function createFiles(clock: Clock): GuestFiles {
       const { content } = find(target === undefined ? path : posix.resolve("/", path, "..", target), "file");
       if (content !== undefined && content.length > 0) yield content;
     },
-    async write(path, content, mode, signal) {
+    async write(path, content, { mode, modifiedTimeMs }, signal) {
       const pieces = await unlessAborted(Array.fromAsync(content), signal);
       const kept = entries.get(resolve(path))?.mode;
-      put(path, { kind: "file", mode: mode ?? kept ?? 0o644, content: Buffer.concat(pieces) });
+      put(path, { kind: "file", mode: mode ?? kept ?? 0o644, content: Buffer.concat(pieces) }, modifiedTimeMs);
     },
     stat: async (path) => describe(find(path)),
     async *list(path) {

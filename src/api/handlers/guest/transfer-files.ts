@@ -4,6 +4,7 @@
  */
 import { posix } from "node:path";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import type { Guests } from "#agent/machines.ts";
 import { BlixardError } from "#base/errors.ts";
 import {
@@ -96,11 +97,17 @@ export async function writeFiles(
   const files = guests.files(start.vm, parseGuestUser(start.user, "user"));
   for await (const { message } of rest) {
     if (message.case !== "entry") throw outOfOrder("a message is not the entry that is expected");
-    const { kind, mode, target } = message.value;
+    const { kind, mode, target, modifyTime } = message.value;
     const path = parseGuestPath(below(root, parseEntry(message.value)), "entry.path");
     if (kind === FileKind.DIRECTORY) await files.makeDirectory(path, mode ?? 0o755, signal);
     else if (kind === FileKind.LINK) await files.makeLink(path, parseGuestPath(target, "entry.target"), signal);
-    else await files.write(path, contentOf(rest), mode, signal);
+    else
+      await files.write(
+        path,
+        contentOf(rest),
+        { mode, modifiedTimeMs: modifyTime && limitTime(timestampMs(modifyTime)) },
+        signal,
+      );
   }
 }
 
@@ -141,9 +148,13 @@ function below(root: string, path: string): string {
 }
 
 function entryOf({ path, info: { kind, mode, sizeBytes, modifiedTimeMs, target = "" } }: Found) {
-  const modifyTime = timeToMessage(Math.min(Math.max(0, modifiedTimeMs), MAXIMUM_TIME_MS));
+  const modifyTime = timeToMessage(limitTime(modifiedTimeMs));
   const size = BigInt(Math.min(Math.max(0, sizeBytes), Number.MAX_SAFE_INTEGER));
   return { path, kind: kinds[kind], mode: mode & MAXIMUM_MODE, sizeBytes: size, modifyTime, target };
+}
+
+function limitTime(timeMs: number): number {
+  return Math.min(Math.max(0, timeMs), MAXIMUM_TIME_MS);
 }
 
 function respond(event: NonNullable<MessageInitShape<typeof ReadFilesResponseSchema>["event"]>): ReadFilesResponse {

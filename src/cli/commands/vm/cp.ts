@@ -12,7 +12,7 @@ import { agentOrSshOptions, connectSshTo, type CopyPath, parseCopyPath } from ".
 
 export const vmCp = defineCommand({
   description:
-    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts where `blixard vm exec` does. Folders are copied with all they contain; links in them stay links. A file is replaced only when all its content has arrived. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
+    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts where `blixard vm exec` does. Folders are copied with all they contain; links in them stay links. A file is replaced only when all its content has arrived, and keeps the modification time of its source. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
   arguments: {
     paths: {
       description: "What to copy, and last where to. Several files or folders are copied into an existing folder.",

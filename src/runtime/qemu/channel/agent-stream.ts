@@ -6,7 +6,7 @@
  */
 import { Readable, Writable } from "node:stream";
 import { refusal, type Subjects } from "./channel-errors.ts";
-import { decodeWords, encodeNumber, firstPieceOf, type Frame, WINDOW_BYTES } from "./frames.ts";
+import { decodeWords, encodeNumber, firstPieceOf, type Frame, WIDE_WINDOW_BYTES, WINDOW_BYTES } from "./frames.ts";
 
 export interface StreamCarrier {
   send(type: Frame["type"], lane: number, payload: Buffer): void;
@@ -105,7 +105,7 @@ export class AgentStream {
     else if (type === "result") this.#finish(decodeWords(payload));
     else if (type === "credit" && payload.length === 4) {
       this.#credit += payload.readUInt32LE();
-      if (this.#credit > WINDOW_BYTES) return false;
+      if (this.#credit > WIDE_WINDOW_BYTES) return false;
       this.continueInput();
     } else return false;
     return true;

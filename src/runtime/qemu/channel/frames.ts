@@ -17,6 +17,8 @@ export interface Frame {
 
 /** The bytes of a lane that may be on their way. */
 export const WINDOW_BYTES = 128 * 1024;
+/** The agent widens the window of an input to this size for the content of a file. */
+export const WIDE_WINDOW_BYTES = 4 * WINDOW_BYTES;
 export const MAXIMUM_DATA_BYTES = 32 * 1024 - 16;
 export const MAXIMUM_REQUEST_BYTES = 128 * 1024;
 export const MAXIMUM_WORDS = 16 * 1024;

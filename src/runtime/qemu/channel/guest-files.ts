@@ -15,15 +15,15 @@ const WORDS_OF_ENTRY = 5;
 const MAXIMUM_ENTRY_LENGTH = 8 * 1024;
 
 export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
-  async function begin(operation: string, path: string, argument: string, signal: AbortSignal): Promise<AgentStream> {
+  async function begin(operation: string, path: string, words: string[], signal: AbortSignal): Promise<AgentStream> {
     const subjects = { file: path, ...(user === "" ? {} : { user, group: user }) };
-    return open({ kind: "process", words: ["file", operation, user, path, argument], subjects }, signal);
+    return open({ kind: "process", words: ["file", operation, user, path, ...words], subjects }, signal);
   }
 
   const finish = (stream: AgentStream): Promise<void> => requireSuccess(stream, "the guest's process for the file");
 
   async function* read(operation: string, path: string, signal: AbortSignal): AsyncGenerator<Buffer> {
-    const stream = await begin(operation, path, "", signal);
+    const stream = await begin(operation, path, [""], signal);
     try {
       yield* stream.output as AsyncIterable<Buffer>;
       await finish(stream);
@@ -34,8 +34,14 @@ export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
 
   return {
     read: (path, signal) => read("read", path, signal),
-    async write(path, content, mode, signal) {
-      const stream = await begin("write", path, mode === undefined ? "" : String(mode & PERMISSIONS), signal);
+    async write(path, content, { mode, modifiedTimeMs }, signal) {
+      const time = modifiedTimeMs === undefined ? [] : [String(Math.max(0, Math.floor(modifiedTimeMs)))];
+      const stream = await begin(
+        "write",
+        path,
+        [mode === undefined ? "" : String(mode & PERMISSIONS), ...time],
+        signal,
+      );
       sendContent(stream, content).catch((error: unknown) => stream.close(error));
       await finish(stream);
     },
@@ -44,8 +50,9 @@ export function createGuestFiles(open: OpenStream, user = ""): GuestFiles {
       throw malformed();
     },
     list: (path, signal) => parseEntries(read("list", path, signal)),
-    makeDirectory: async (path, mode, signal) => finish(await begin("mkdir", path, String(mode & PERMISSIONS), signal)),
-    makeLink: async (path, target, signal) => finish(await begin("link", path, target, signal)),
+    makeDirectory: async (path, mode, signal) =>
+      finish(await begin("mkdir", path, [String(mode & PERMISSIONS)], signal)),
+    makeLink: async (path, target, signal) => finish(await begin("link", path, [target], signal)),
   };
 }
 
@@ -54,7 +61,8 @@ async function sendContent(stream: AgentStream, content: AsyncIterable<Uint8Arra
   for await (const piece of content) {
     if (stream.failure !== undefined) return;
     if (piece.length === 0) continue;
-    await new Promise((resolve) => stream.input.write(Buffer.concat([encodeNumber(piece.length), piece]), resolve));
+    stream.input.write(encodeNumber(piece.length));
+    await new Promise((resolve) => stream.input.write(piece, resolve));
   }
   stream.input.end(encodeNumber(0));
 }
