@@ -26,7 +26,12 @@ import {
   MAXIMUM_WORDS,
   POWER_OFF_LINE,
 } from "./frames.ts";
-import { COST_OF_PIECE_BYTES, createPortConnection, type PortConnection } from "./port-connection.ts";
+import {
+  COST_OF_PIECE_BYTES,
+  createPortConnection,
+  MAXIMUM_LEFTOVER_BYTES,
+  type PortConnection,
+} from "./port-connection.ts";
 
 /** How many streams of each kind may be open. The guest has room for their sum. */
 export const streamLimits = { process: 128, connection: 64, request: 16 } as const;
@@ -75,6 +80,8 @@ export class AgentPort {
   #greeting: string | undefined;
   #session: Session | undefined;
   #unread: Buffer = Buffer.alloc(0);
+  /** Since the last hello, or since they were counted as a fault. */
+  #skippedBytes = 0;
 
   constructor(options: AgentPortOptions) {
     this.#options = options;
@@ -94,6 +101,7 @@ export class AgentPort {
   /** Begins a new session. The guest then kills the commands of the last one. @param why that one ends */
   greet(why: string): void {
     this.#endSession(why);
+    this.#skippedBytes = 0;
     this.#greeting = randomBytes(16).toString("hex");
     this.#connection.write(helloLine(this.#greeting));
   }
@@ -136,7 +144,7 @@ export class AgentPort {
   #findEcho(): boolean {
     const [bytes, id] = [this.#unread, this.#greeting];
     const echo = id === undefined ? -1 : bytes.indexOf(helloLine(id));
-    this.#connection.charge(echo === -1 ? Math.max(0, bytes.length - KEPT_BYTES) : echo);
+    this.#skip(echo === -1 ? Math.max(0, bytes.length - KEPT_BYTES) : echo);
     if (id === undefined || echo === -1) {
       const isOld = id !== undefined && bytes.includes(OLD_AGENT);
       this.#unread = Buffer.from(isOld ? [] : bytes.subarray(-KEPT_BYTES));
@@ -151,6 +159,14 @@ export class AgentPort {
     });
     this.#options.onSession(this.#session);
     return true;
+  }
+
+  #skip(bytes: number): void {
+    this.#connection.charge(bytes);
+    this.#skippedBytes += bytes;
+    if (this.#skippedBytes <= MAXIMUM_LEFTOVER_BYTES) return;
+    this.#skippedBytes = 0;
+    this.#options.onFault("invalid_frame");
   }
 
   /** Returns whether there may be more to do. */

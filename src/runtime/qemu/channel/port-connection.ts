@@ -32,7 +32,8 @@ export interface PortConnectionOptions {
 export const COST_OF_PIECE_BYTES = 256;
 const ALLOWANCE_BYTES_PER_MS = 2 * 1024;
 /** The guest's driver may have queued 4 MiB of an earlier session. */
-const ALLOWANCE_BYTES = 8 * 2 ** 20;
+export const MAXIMUM_LEFTOVER_BYTES = 8 * 2 ** 20;
+const ALLOWANCE_BYTES = MAXIMUM_LEFTOVER_BYTES;
 const MINIMUM_THROTTLE_MS = 100;
 /** QEMU empties the queue of a halted guest without pauses. */
 const QUIET_MS = 20;

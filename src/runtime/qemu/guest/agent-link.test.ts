@@ -8,7 +8,14 @@ import { resultOf } from "#test/support/guest-commands.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { linkTo } from "#test/support/native-agent.ts";
 import { ScriptedAgent } from "#test/support/scripted-agent.ts";
-import { encodeFrame, encodeNumber, encodeWords, frameTypes, POWER_OFF_LINE } from "../channel/frames.ts";
+import {
+  encodeFrame,
+  encodeNumber,
+  encodeWords,
+  frameTypes,
+  POWER_OFF_LINE,
+  WIDE_WINDOW_BYTES,
+} from "../channel/frames.ts";
 import { parseInstanceNote } from "../plan/instance-note.ts";
 import type { AgentLinkOptions } from "./agent-link.ts";
 
@@ -87,7 +94,7 @@ describe("a hostile agent", () => {
     const attacks: readonly ((agent: ScriptedAgent, stream: number) => void)[] = [
       (agent, stream) => agent.write(encodeFrame({ type: "data", stream, lane: 1, payload: Buffer.from("old") }, 0)),
       (agent, stream) => Array.from({ length: 9 }, () => agent.send("data", stream, Buffer.alloc(32_000), 2)),
-      (agent, stream) => agent.send("credit", stream, encodeNumber(1)),
+      (agent, stream) => agent.send("credit", stream, encodeNumber(WIDE_WINDOW_BYTES)),
       (agent, stream) => agent.send("started", stream + 1_000),
     ];
     for (const attack of attacks) {
@@ -124,6 +131,19 @@ describe("a hostile agent", () => {
     for (let step = 0; step < 100; step++) await clock.advance(100);
     assert.ok(readBytes > 8 * 2 ** 20 && readBytes < 30 * 2 ** 20, `${readBytes} bytes of 1 GiB in 10 s`);
     assert.ok(reports.includes("flood"));
+  });
+
+  it("is counted when it answers the hello with garbage, also if that comes slowly", async () => {
+    const { agent, clock, link, reports } = start();
+    await settle();
+    agent.answersHello = false;
+    link.restart("the guest's agent has ended");
+    for (let second = 0; second < 9; second++) {
+      assert.deepEqual(reports, []);
+      agent.write(Buffer.alloc(1_000_000));
+      await clock.advance(1000);
+    }
+    assert.deepEqual(reports, ["invalid_frame"]);
   });
 
   it("cannot name a file outside the directory that is listed", async () => {
