@@ -86,7 +86,7 @@ describe("a snapshot", () => {
     const before = await written();
     const snapshot = await runtime.changeSnapshots(vmId, change("create", "one"));
     const after = await written();
-    assert.deepEqual([snapshot.disks, snapshot.guest], [["root", "data"], "running"]);
+    assert.deepEqual([snapshot.disks, snapshot.guest], [["root", "data"], "frozen"]);
     await waitFor("the guest to write more", async () => (await written()) > after + 3);
     await assert.rejects(runtime.changeSnapshots(vmId, change("restore", "one")), { code: "VM_STATE_CONFLICT" });
     await first.shutdown({ timeoutMs: 0, force: true });

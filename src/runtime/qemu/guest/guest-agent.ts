@@ -87,6 +87,8 @@ export class GuestAgent {
   }
 
   async freezeFileSystems(timeoutMs: number, signal: AbortSignal): Promise<FrozenFileSystems> {
+    // Callers go on without a freeze, so they should not wait for an agent that has not started.
+    if (this.#known !== "current") throw this.#explainSilence();
     const words = ["freeze-file-systems", String(Math.ceil(timeoutMs))];
     const stream = await this.open({ kind: "process", words, subjects: { freeze: "cannot freeze them" } }, signal);
     await stream.started;

@@ -2,6 +2,7 @@
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import type { SnapshotGuest } from "#model/vm/vm-snapshot.ts";
+import type { GuestChannel } from "../../guest-channel.ts";
 import type { AroundSnapshot } from "../copy/copy-snapshots.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
@@ -10,10 +11,10 @@ import { thawFileSystems, whileFileSystemsFrozen } from "../guest/qemu-guest-age
 import { query } from "../monitor/qmp-query.ts";
 
 export interface MachineSnapshots {
-  /** All disks at one moment. If the guest has the QEMU guest agent, its file systems are complete on them. */
+  /** All disks at one moment. If the guest has an agent, its file systems are complete on them. */
   take(tag: string, around?: AroundSnapshot): Promise<SnapshotGuest>;
   discard(tag: string, around?: AroundSnapshot): Promise<void>;
-  /** Does `work`. Resolves with whether the QEMU guest agent kept the file systems frozen meanwhile. */
+  /** Does `work`. Resolves with whether Blixard's agent, or else QEMU's, kept the file systems frozen meanwhile. */
   whileFrozen(work: () => Promise<void>): Promise<boolean>;
   /** An earlier daemon may have crashed while the guest's file systems were frozen. */
   thaw(): Promise<void>;
@@ -22,11 +23,17 @@ export interface MachineSnapshots {
 export interface MachineSnapshotsOptions {
   readonly execute: Execute;
   readonly openChannel: (name: string) => Promise<Duplex>;
+  readonly guest: Pick<GuestChannel, "freezeFileSystems">;
+  /** The guest cannot answer. */
+  readonly isHalted: () => boolean;
   readonly note: Pick<InstanceNote, "diskNodes">;
   readonly clock: Clock;
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortSignal;
 }
+
+/** The guest thaws its file systems by itself after this time. */
+const FREEZE_TIMEOUT_MS = 30_000;
 
 const atOnce: AroundSnapshot = (here) => here();
 
@@ -41,9 +48,19 @@ export function createMachineSnapshots(options: MachineSnapshotsOptions): Machin
   }
 
   async function whileFrozen(work: () => Promise<void>): Promise<boolean> {
-    if (await hasAgent()) return whileFileSystemsFrozen(agent, work, lifetime);
-    await work();
-    return false;
+    if (options.isHalted()) return work().then(() => false);
+    const signal = AbortSignal.any([lifetime, AbortSignal.timeout(FREEZE_TIMEOUT_MS)]);
+    const frozen = await options.guest.freezeFileSystems(FREEZE_TIMEOUT_MS, signal).catch(() => undefined);
+    if (frozen === undefined) {
+      return (await hasAgent()) ? whileFileSystemsFrozen(agent, work, lifetime) : work().then(() => false);
+    }
+    try {
+      await work();
+    } catch (error) {
+      await frozen.thaw();
+      throw error;
+    }
+    return frozen.thaw();
   }
 
   async function discard(tag: string): Promise<void> {

@@ -23,7 +23,6 @@ import type { ChannelFault } from "../channel/agent-port.ts";
 import { createDiskMirror, type DiskMirror } from "../copy/mirror-disks.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { hasRoom } from "../disks/vm-disks.ts";
-import { whileFrozenByAgent } from "../guest/freeze-file-systems.ts";
 import { AgentLink } from "../guest/agent-link.ts";
 import { createGuestPause, type HaltedWork } from "../guest/guest-pause.ts";
 import { bestReadiness, readReadiness } from "../guest/guest-readiness.ts";
@@ -136,15 +135,13 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
   const connections =
     network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
 
-  const snapshots = createMachineSnapshots(shared);
   const files = { vmId, directory, host: options.host };
+  const snapshots = createMachineSnapshots({ ...shared, guest: agent, isHalted: () => pause.isHalted });
   const backups = createMachineBackups({
     ...shared,
     files,
     disks: () => disksOf(note),
-    // A guest that is halted cannot answer.
-    whileFrozen: (work) =>
-      pause.isHalted ? work().then(() => false) : whileFrozenByAgent(agent, snapshots, work, lifetime),
+    whileFrozen: snapshots.whileFrozen,
     thaw: snapshots.thaw,
     whileHalted: pause.whileHalted,
   });
