@@ -5,11 +5,13 @@
 import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
-import type { Transport } from "@connectrpc/connect";
+import { createClient, type Transport } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
-import { backoffMs, unlessAborted } from "#base/waiting.ts";
+import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { connectToCluster } from "#cli/client/cluster-socket.ts";
-import { findNode } from "#cli/client/find-node.ts";
+import { findNode, type NodeAddress } from "#cli/client/find-node.ts";
+import { renewLogin } from "#cli/client/renew-login.ts";
+import type { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { type CallPool, createCallPool } from "#peer/call-pool.ts";
 import { fillProject } from "#view/project-field.ts";
 import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
@@ -51,6 +53,7 @@ const IDLE_TIMEOUT_MS = 60_000;
 const MAXIMUM_MESSAGE_BYTES = 64 * 2 ** 20;
 const WINDOW_BYTES = 2 ** 20;
 const MAXIMUM_ATTEMPTS = 7;
+const RENEWAL_INTERVAL_MS = 3_600_000;
 const RETRY = { initialMs: 200, maximumMs: 5000 };
 
 export async function openConnection(settings: ConnectOptions): Promise<Connection> {
@@ -61,6 +64,7 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
   const closed = new AbortController();
   const calls = new Set<AbortController>();
   let route: Promise<Route> | undefined;
+  let renewalTimeMs = 0;
 
   async function findRoute(): Promise<Route> {
     if (first.kind === "unix") return routeTo("http://localhost", () => connect(first.path));
@@ -70,17 +74,38 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
         connect({ host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || 80), noDelay: true });
       return routeTo(first.url, open);
     }
-    // The CLI may have renewed the certificate, or learned of other servers.
-    const now = await findNode({ endpoint, dataDir, tokenFile, context: first.context }, host);
-    const cluster = now.kind === "cluster" && now.clusterId === first.clusterId ? now : first;
-    const { baseUrl, socket, open } = await connectToCluster(cluster, Date.now, closed.signal);
+    const { baseUrl, socket, open } = await connectToCluster(await findAgain(first), Date.now, closed.signal);
     socket.destroy();
     return routeTo(baseUrl, () => open("h2").setNoDelay());
+  }
+
+  /** The CLI may have renewed the certificate, or learned of other servers. */
+  async function findAgain(cluster: NodeAddress & { readonly kind: "cluster" }): Promise<typeof cluster> {
+    const now = await findNode({ endpoint, dataDir, tokenFile, context: cluster.context }, host);
+    return now.kind === "cluster" && now.clusterId === cluster.clusterId ? now : cluster;
+  }
+
+  /** A program may be the only user of its login. Never rejects: a login that fails shows in the call itself. */
+  async function renewIfDue(): Promise<void> {
+    if (first.kind !== "cluster" || Date.now() < renewalTimeMs) return;
+    renewalTimeMs = Date.now() + RENEWAL_INTERVAL_MS;
+    const renew = async ({ transport }: Call): Promise<void> => {
+      const node = { client: async (service: typeof AccessService) => createClient(service, transport) };
+      const isRenewed = await renewLogin(node, await findAgain(first), {
+        ...host,
+        now: Date.now,
+        warn: async () => {},
+      });
+      // The next connection has the new certificate.
+      if (isRenewed) route = undefined;
+    };
+    await succeeds(once({}, renew));
   }
 
   async function begin({ signal, traceparent = settings.traceparent }: CallOptions): Promise<Call> {
     const headers = traceHeaders(traceparent, host.environment);
     if (first.kind === "tcp" && first.token !== undefined) headers["authorization"] = `Bearer ${first.token.reveal()}`;
+    await unlessAborted(renewIfDue(), signal);
     const used = (route ??= findRoute());
     const forget = (): void => void (route === used && (route = undefined));
     used.catch(forget);

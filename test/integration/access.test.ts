@@ -15,6 +15,7 @@ import { MembershipService } from "#gen/api/blixard/node/v1/membership_pb.ts";
 import { joinCluster, type JoinedCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections } from "#peer/peer-connections.ts";
 import { createRemoteControlPlane } from "#peer/remote-control-plane.ts";
+import { connect } from "#sdk/main.ts";
 import { type ApiFixture, startApi } from "#test/support/api-server.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
@@ -103,6 +104,26 @@ describe("a person", () => {
     assert.notEqual(second.certificatePem, first.certificatePem);
     assert.equal((await onLaptop("vm", "list")).exitCode, 0);
     assert.match((await onNode("access", "list")).output, new RegExp(`^${name} +operator +1 `, "m"));
+  });
+
+  test("who only runs a program with the client keeps access too", async (context) => {
+    await logIn();
+    const files = openContextFiles({ HOME: home });
+    const first = await files.readTrust("test");
+    context.mock.property(process, "env", { HOME: home });
+    await using blixard = await connect();
+    await assert.rejects(blixard.getVm("missing"), { code: "VM_NOT_FOUND" });
+    assert.equal((await files.readTrust("test")).certificatePem, first.certificatePem, "it is not due");
+    const laterMs = Date.now() + 250 * DAY_MS;
+    const now = context.mock.method(Date, "now", () => laterMs);
+    const answered = assert.rejects(blixard.getVm("missing"), { code: "VM_NOT_FOUND" });
+    await waitFor(
+      "a new certificate",
+      async () => (await files.readTrust("test")).certificatePem !== first.certificatePem,
+    );
+    // The node's own certificate is not valid for so long.
+    now.mock.restore();
+    await answered;
   });
 
   test("can give copies of the login to many machines, which renew it independently", async () => {

@@ -1,4 +1,5 @@
 /** AccessService. `control/` makes all decisions. */
+import { X509Certificate } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import type { ServiceImpl } from "@connectrpc/connect";
@@ -91,13 +92,14 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
       };
     },
     async renewLogin({ certificateRequest }, { signal, values }) {
-      const principal = values.get(callKey)?.caller.principal;
-      if (principal?.kind !== "user") {
+      const { principal, certificate } = values.get(callKey)?.caller ?? {};
+      if (principal?.kind !== "user" || certificate === undefined) {
         throw new BlixardError("PERMISSION_DENIED", "only a user with a certificate can renew it", {
           hint: "Log in first: `blixard login TOKEN@HOST:PORT`.",
         });
       }
-      const renewed = await access.renew(principal.name, certificateRequest, { signal });
+      const key = certificateRequest || new X509Certificate(certificate).publicKey;
+      const renewed = await access.renew(principal.name, key, { signal });
       await readBack(cache, clock, renewed.revision, signal);
       return {
         certificate: renewed.certificatePem,

@@ -3,7 +3,7 @@
  * whether an authority must be replaced. This is often enough, because every node renews its certificate long before an
  * authority expires.
  */
-import { X509Certificate } from "node:crypto";
+import { type KeyObject, X509Certificate } from "node:crypto";
 import type { CertifiedKey } from "#model/access/access.ts";
 import type { ClusterAuthorities } from "#model/access/authority.ts";
 import type { Clock } from "#base/clock.ts";
@@ -19,15 +19,15 @@ import { readCertificateRequest } from "#trust/x509.ts";
 
 /** A validated request: the owner of the key, as it will be stored. */
 export interface CertificateRequest {
-  readonly publicKey: Awaited<ReturnType<typeof readCertificateRequest>>;
+  readonly publicKey: KeyObject;
   readonly key: CertifiedKey;
 }
 
 export interface CertificateIssuer {
   /** Current authorities. Creates them if there are none. */
   authorities(options?: CallOptions): Promise<ClusterAuthorities>;
-  /** @throws BlixardError INVALID_ARGUMENT */
-  readRequest(requestPem: string, holder: "node" | "user"): Promise<CertificateRequest>;
+  /** @param request in PEM, or a key whose owner is known. @throws BlixardError INVALID_ARGUMENT */
+  readRequest(request: string | KeyObject, holder: "node" | "user"): Promise<CertificateRequest>;
   forNode(request: CertificateRequest, node: NodeSubject, options?: CallOptions): Promise<IssuedCertificate>;
   /** For traffic between etcd members, which has its own authority. */
   forPeer(request: CertificateRequest, node: NodeSubject, options?: CallOptions): Promise<IssuedCertificate>;
@@ -81,8 +81,8 @@ export function createCertificateIssuer(options: CertificateIssuerOptions): Cert
 
   return {
     authorities: currentAuthorities,
-    async readRequest(requestPem, holder) {
-      const publicKey = await readCertificateRequest(requestPem);
+    async readRequest(request, holder) {
+      const publicKey = typeof request === "string" ? await readCertificateRequest(request) : request;
       const expireTimeMs = clock.now() + certificateLifetimesMs[holder];
       return { publicKey, key: { fingerprint: fingerprintOf(publicKey), expireTimeMs } };
     },

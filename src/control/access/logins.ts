@@ -1,4 +1,5 @@
 /** Exchanges tokens for personal certificates, and renews these. access.ts creates the tokens. */
+import type { KeyObject } from "node:crypto";
 import { accessLimits, addKey, DEFAULT_USER_ROLE, grantRole, type User } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -27,7 +28,7 @@ export interface Logins {
   /** @throws BlixardError TOKEN_INVALID, INVALID_ARGUMENT, TOO_MANY_REQUESTS, STORE_* */
   login(input: LoginInput, options?: CallOptions): Promise<Login>;
   /** Another certificate for an existing user. @throws BlixardError TOKEN_INVALID if the user was revoked; STORE_* */
-  renew(userName: string, requestPem: string, options?: CallOptions): Promise<Login>;
+  renew(userName: string, key: string | KeyObject, options?: CallOptions): Promise<Login>;
 }
 
 export interface LoginsOptions {
@@ -81,8 +82,8 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
       });
       return { ...entered, ...(await issuer.forUser(request, entered.user.name, options)) };
     },
-    async renew(userName, requestPem, options) {
-      const request = await issuer.readRequest(requestPem, "user");
+    async renew(userName, key, options) {
+      const request = await issuer.readRequest(key, "user");
       const renewed = await settle("renew a login", async () => {
         const previous = await repository.user(userName, options);
         if (previous === undefined) throw wasRevoked(userName);

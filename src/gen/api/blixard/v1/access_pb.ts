@@ -479,7 +479,7 @@ export const LoginRequestSchema: GenMessage<LoginRequest> = /*@__PURE__*/
  */
 export type RenewLoginRequest = Message<"blixard.v1.RenewLoginRequest"> & {
   /**
-   * As in LoginRequest.
+   * As in LoginRequest. Empty: the new certificate is for the key of the caller's present one.
    *
    * @generated from field: string certificate_request = 1;
    */
