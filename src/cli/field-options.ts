@@ -22,8 +22,11 @@ export function fieldOption(field: Field): OptionDefinition<FieldValue> {
       return option(placeholder ?? "N", description, within(field, wholeNumber, String), hints);
     case "size":
       return option(placeholder ?? "SIZE", description, within(field, sizeBytes, formatSize), hints);
-    case "duration":
-      return option(placeholder ?? "DURATION", description, within(field, durationMs, formatDuration), hints);
+    case "duration": {
+      const parseTime = within(field, durationMs, formatDuration);
+      const parse = (text: string): number => (text === "none" && field.isRemovable === true ? 0 : parseTime(text));
+      return option(placeholder ?? "DURATION", description, parse, hints);
+    }
     case "text":
       if (field.isFromFile === true) return option("FILE", description, anyText, { complete: "file" });
       return option(placeholder ?? "TEXT", description, anyText, hints);

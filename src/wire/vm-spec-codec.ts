@@ -107,8 +107,11 @@ function conversionOf(property: string, field: VmField): Conversion {
       return {
         toMessage: (timeMs: number) => (timeMs === 0 ? undefined : durationFromMs(timeMs)),
         fromMessage: (value?: Duration) => (value === undefined ? field.default : durationMs(value)),
-        // A time of zero was chosen, so it must be refused as too short, not taken for the default.
-        toInput: (value?: Duration) => (value === undefined ? undefined : durationMs(value) || "0"),
+        // A time of zero was chosen, so it must not be taken for the default.
+        toInput: (value?: Duration) =>
+          value === undefined
+            ? undefined
+            : durationMs(value) || (field.isRemovable === true && value.nanos === 0 ? 0 : "0"),
       };
     case "choice": {
       const numbers = numbersOfWords(property);

@@ -48,7 +48,12 @@ interface Limits {
 
 export type IntegerField = FieldKind<"integer", number> & Limits;
 export type SizeField = FieldKind<"size", number> & Limits & { readonly multipleOf: number };
-export type DurationField = FieldKind<"duration", number> & Limits;
+export type DurationField = FieldKind<"duration", number> & Limits & Removable;
+
+interface Removable {
+  /** Zero means "none", so an update can remove it. Otherwise, a request with zero is refused. */
+  readonly isRemovable?: boolean;
+}
 export type TextField = FieldKind<"text", string> & { readonly maximumLength: number };
 export type ChoiceField<Word extends string = string, Value = Word | undefined> = FieldKind<"choice", Value> & {
   readonly choices: readonly Word[];
@@ -157,7 +162,9 @@ export function parseSizeWithin(value: unknown, { minimum, maximum, multipleOf }
 }
 
 /** 0 if the user has not chosen one. `otherwise` says what applies then. */
-export function durationField(options: FieldWords & Limits & { readonly otherwise: string }): DurationField {
+export function durationField(
+  options: FieldWords & Limits & Removable & { readonly otherwise: string },
+): DurationField {
   const { minimum, maximum } = options;
   return {
     ...options,

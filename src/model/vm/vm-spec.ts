@@ -34,7 +34,7 @@ type Loose<Value> = Value extends string ? string : Value extends number ? numbe
  */
 export function isAbsent(input: VmSpecInput, name: VmFieldName): boolean {
   const [value, field] = [input[name], vmFields[name]];
-  if (field.kind === "limit") return value === undefined;
+  if (field.kind === "limit" || (field.kind === "duration" && field.isRemovable === true)) return value === undefined;
   if (typeof value === "object" && value !== null) return Object.keys(value).length === 0;
   if (value === false) return field.kind !== "flag" || field.default !== undefined;
   return value === undefined || value === "" || value === 0 || value === 0n;

@@ -1,5 +1,6 @@
 /** `blixard vm update` */
 import { create } from "@bufbuild/protobuf";
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { UpdateVmRequestSchema, UpdateVmResponseSchema, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { vmSpecFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { pendingText } from "#view/vm-texts.ts";
@@ -55,6 +56,8 @@ export const vmUpdate = defineCommand({
       usageError("--protect and --unprotect contradict each other", "Give one of them.");
     const { merged, expectedNetwork } = await completeNetwork(context, vm, network);
     const spec = vmSpecToMessage({ ...others, network: merged, ...(unprotect && { protect: false }) });
+    // Elsewhere, a VM without a lifetime has no such field.
+    if (others.lifetimeMs === 0) spec.lifetime = durationFromMs(0);
     const removedLabels = [...removeLabel];
     const request = create(UpdateVmRequestSchema, {
       vm,

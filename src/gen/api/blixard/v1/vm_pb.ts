@@ -303,6 +303,7 @@ export type VmSpec = Message<"blixard.v1.VmSpec"> & {
 
   /**
    * The cluster deletes the VM this long after its creation, in any state, unless it is protected. From 1 s. Absent: never.
+   * In an update, zero removes it.
    *
    * @generated from field: google.protobuf.Duration lifetime = 48;
    */
@@ -3717,7 +3718,7 @@ export const SnapshotGuest = {
   RUNNING: 2,
 
   /**
-   * It ran, and the QEMU guest agent had frozen its file systems, so they are complete.
+   * It ran, and an agent in it had frozen its file systems, so they are complete.
    *
    * @generated from enum value: SNAPSHOT_GUEST_FROZEN = 3;
    */
