@@ -46,6 +46,7 @@ export async function benchForwardSpans(): Promise<BenchmarkRow[]> {
       ...{ vmId: crypto.randomUUID(), vmName: "web", project: "shop", bootId: () => "0a1b2c3d" },
       causes: () => [{ relation: "boot", context: boot, startTimeMs: 0, endTimeMs: 1 }],
       interruptions: () => [],
+      interruptionLagMs: () => 0,
     },
   );
   const forward = (encoding: GuestRequest["encoding"], bytes: Buffer) => async () => {

@@ -33,6 +33,9 @@ export function createTurns(clock: Pick<Clock, "monotonicMs" | "delay">, signal?
   };
 }
 
+/** A computation that yields wherever it can pause. */
+export type Steps<T> = Generator<void, T, void>;
+
 /** Like `flatMap`, for many items. */
 export async function flatMapInTurns<T, R>(
   items: Iterable<T>,

@@ -24,6 +24,8 @@ export interface GuestSource extends VmIdentity {
   bootId(): string;
   causes(): readonly GuestCause[];
   interruptions(): readonly Interruption[];
+  /** Some interruptions are only measured now and then, and may be missing for this long. */
+  interruptionLagMs(): number;
 }
 
 /** A boot or a command. Traces that begin during it are linked to it. */

@@ -139,6 +139,7 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "attribute blixard.node.moved_vm_count": nodeLoss,
   "span vm.prepare": { why: "needs warm start or a template that does not fit; test/e2e/runtime-templates.test.ts" },
   "metric blixard.vm.disk.faults": diskFault,
+  "span vm.await_disk": diskFault,
   "event blixard.vm.disk_fault": diskFault,
   "metric blixard.telemetry.spool.dropped": { why: "needs an outage that is longer than the spool" },
   "metric blixard.telemetry.scrape.rejected": { why: "needs a hostile scraper; src/telemetry/http has them" },

@@ -46,10 +46,15 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
   const page = await telemetry.startMetricsServer({ bind: { host: "127.0.0.1", port: 0 }, readiness });
   cleanup.defer(() => page.close());
 
-  async function startGuest(vmName: string, project = "shop") {
+  async function startGuest(vmName: string, project = "shop", lagMs = 0) {
     const interruptions: Interruption[] = [];
     const vm = { vmId: `id-${vmName}`, vmName, project };
-    const history = { bootId: () => "boot", causes: () => [], interruptions: () => interruptions };
+    const history = {
+      bootId: () => "boot",
+      causes: () => [],
+      interruptions: () => interruptions,
+      interruptionLagMs: () => lagMs,
+    };
     const inlet = cleanup.use(telemetry.guests.open({ ...vm, ...history }));
     const { clock } = telemetry;
     const receiver = cleanup.use(createOtlpReceiver({ inlet, bytesPerSecond: telemetry.guests.bytesPerSecond, clock }));
@@ -154,7 +159,7 @@ describe("a program in a guest", () => {
       aGuestSpan({ traceId, spanId: digit.repeat(16), startTimeMs: at + fromMs, durationMs });
     // The guest's clock stood still: the first span seems to end during the halt, and the third to begin in it.
     await post("traces", tracesRequest([span("1", -5, 8), span("2", -50, 10), span("3", 2, 5), span("4", 2600, 900)]));
-    await site.waitFor(({ spans }) => spans.length > 0);
+    await site.waitFor(({ spans }) => spans.length > 4);
     const ofHost = site.spans.filter(({ resource }) => resource["service.name"] === "blixard");
     assert.deepEqual(
       ofHost.map(({ parentSpanId, name, attributes }) => [
@@ -172,6 +177,18 @@ describe("a program in a guest", () => {
       spans.flatMap(({ links }) => links.map((link) => link.traceId)),
       [cause.traceId, cause.traceId],
     );
+  });
+
+  test("also gets it if its span arrives before the node has measured the wait", async (t) => {
+    const { site, startGuest } = await startNode(t);
+    const { post, interruptions, inlet } = await startGuest("web", "shop", 3_600_000);
+    const startTimeMs = Date.now() - 1000;
+    await post("traces", tracesRequest([aGuestSpan({ startTimeMs, durationMs: 1000 })]));
+    await site.waitFor(({ spans }) => spans.length === 1);
+    interruptions.push({ kind: "waited", startTimeMs, endTimeMs: startTimeMs + 300, reason: "slow", cause: undefined });
+    // A guest that ends does not wait any longer.
+    inlet[Symbol.dispose]();
+    await site.waitFor(({ spans }) => spans[1]?.name === "waited: slow");
   });
 });
 

@@ -59,6 +59,19 @@ test("the daemon and the guardian win against a busy guest, and a CPU limit appl
   assert.deepEqual((await host.statusOf("busy")).warnings, []);
 });
 
+test("a span of the guest says that the limit held it back, with a link to the command that set it", async () => {
+  const [traceId, ids] = ["1".repeat(32), `"traceId":"${"1".repeat(32)}","spanId":"${"1".repeat(16)}"`];
+  const times = `"startTimeUnixNano":"'\${start/./}'000","endTimeUnixNano":"'\${EPOCHREALTIME/./}'000"`;
+  const body = `'{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"job",${ids},${times}}]}]}]}'`;
+  const send = `wget -qO- --header Content-Type:application/json --post-data ${body} http://localhost:4318/v1/traces`;
+  await host.exec("busy", `start=$EPOCHREALTIME; sleep 3; ${send}`);
+  const [, cause = ""] = await waitFor("the host's span", async () => {
+    const trace = await host.blixard("vm", "trace", "busy", "--id", traceId);
+    return /throttled about \d+ m?s: the VM reached its CPU limit of 0.2\n.*linked to cause trace (\w+)/.exec(trace);
+  });
+  assert.match(await host.blixard("vm", "trace", "busy", "--id", cause), /blixard vm update/);
+});
+
 test("a guest that the kernel kills for memory says so, and its group is removed", async () => {
   // In place of a QEMU that leaks.
   await host.run(`cd ${GROUP}; echo 8M >memory.max`);

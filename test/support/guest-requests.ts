@@ -1,6 +1,7 @@
 /** Export requests as programs in guests send them. */
 import { randomBytes } from "node:crypto";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import type { Steps } from "#base/turns.ts";
 import { ExportMetricsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { KeyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
@@ -71,4 +72,12 @@ export function metricsRequest(name: string, points: readonly GuestPoint[], reso
   ];
   const request = create(ExportMetricsServiceRequestSchema, { resourceMetrics });
   return Buffer.from(toBinary(ExportMetricsServiceRequestSchema, request));
+}
+
+/** Without pauses. */
+export function runSteps<T>(work: Steps<T>): { readonly result: T; readonly steps: number } {
+  for (let steps = 1; ; steps++) {
+    const step = work.next();
+    if (step.done === true) return { result: step.value, steps };
+  }
 }

@@ -45,9 +45,12 @@ test("a pause, a full disk and a suspension halt the guest, each with its cause"
   await bench.assign(request(4, "suspend", "stopped"));
   await bench.clock.advance(9000);
   await bench.assign(request(5, "resume", "running"));
+  const [fault] = bench.telemetry.spansNamed("vm.await_disk");
+  assert.match(fault?.status.message ?? "", /cannot write disk root .*: No space left/);
+  assert.equal(bench.sources[0]?.interruptions()[1]?.cause?.spanId, fault?.spanId);
   assert.deepEqual(bench.interruptions(), [
     { text: "halted: the VM was paused", cause: "2", lostSeconds: 5 },
-    { text: "halted: the disk of node-1 was full", cause: "a", lostSeconds: 3 },
+    { text: "halted: the disk of node-1 was full", cause: fault?.traceId[0], lostSeconds: 3 },
     { text: "halted: the VM was suspended", cause: "4", lostSeconds: 10 },
   ]);
 });
@@ -68,7 +71,7 @@ test("after a move, the new node knows when the old one halted the guest, by the
   assert.equal(bench.sources[0]?.interruptions()[0]?.startTimeMs, haltTimeMs + 60_000);
 });
 
-test("waits for a disk copy and throttling that goes on are recorded", async (t) => {
+test("waits for a disk copy and throttling that goes on are recorded, with the request that set the limit", async (t) => {
   const { events, push } = createMachineEvents();
   let fromMs = Infinity;
   const throttledSeconds = async () => Math.max(0, bench.clock.now() - fromMs) / 2000;
@@ -77,9 +80,12 @@ test("waits for a disk copy and throttling that goes on are recorded", async (t)
   fromMs = bench.clock.now();
   push({ kind: "copy_waited", startTimeMs: fromMs - 1000, timeMs: fromMs, nodeId: "node-3" });
   await bench.clock.advance(8000);
+  await bench.assign(anAssignment({ generation: 2, operationKind: "update", cause: trace("2") }, { cpuLimit: 0.4 }));
+  await bench.clock.advance(5000);
   assert.deepEqual(bench.interruptions(), [
-    { text: "waited: the copy of the disks on node-3 was slow", cause: "a", lostSeconds: 1 },
+    { text: "waited: the copy of the disks on node-3 was slow", cause: undefined, lostSeconds: 1 },
     { text: "throttled: the VM reached its CPU limit of 0.5", cause: "a", lostSeconds: 4 },
+    { text: "throttled: the VM reached its CPU limit of 0.4", cause: "2", lostSeconds: 3 },
   ]);
 });
 

@@ -32,7 +32,12 @@ export interface GuestSignals extends Pick<GuestHistory, "begin" | "halted" | "c
   /** Until the machine has exited, or until `detach`. */
   attach(machine: Machine): void;
   detach(): void;
-  follow(event: MachineEvent): void;
+  /** @param faultTrace the span about the fault of a disk, if the event has one */
+  follow(event: MachineEvent, faultTrace: TraceContext | undefined): void;
+  /** Call it for each new assignment. */
+  assigned(before: VmAssignment | undefined, after: VmAssignment): void;
+  /** The span in which the present copy of the disks was made, or was taken over. */
+  readonly copyBegan: (context: TraceContext) => void;
   /** Records that the guest is halted while `work` is done. */
   whileHalted<T>(reason: string, cause: TraceContext | undefined, work: () => Promise<T>): Promise<T>;
   /** Returns what to call when the command has ended. */
@@ -53,6 +58,8 @@ interface Attached {
 /** A little less than three readings of the node. */
 const SYSTEM_INTERVAL_MS = 25_000;
 const THROTTLING_INTERVAL_MS = 1_000;
+/** Waits for a disk copy are collected more often than throttling. */
+const MEASURING_LAG_MS = THROTTLING_INTERVAL_MS + 250;
 const LEAST_THROTTLED_SHARE = 0.02;
 
 /** @param assignment the current one; undefined for an orphan, of which the node cannot say whose it is */
@@ -63,6 +70,9 @@ export function createGuestSignals(
 ): GuestSignals {
   const { clock } = environment;
   let attached: Attached | undefined;
+  let copyTrace: TraceContext | undefined;
+  /** The request that has changed the CPU limit, as far as this daemon has seen. */
+  let limitTrace: TraceContext | undefined;
   const history = createGuestHistory(() => attached?.machine.guest.clockOffsetMs ?? 0);
 
   function attach(machine: Machine): void {
@@ -77,6 +87,10 @@ export function createGuestSignals(
       bootId: () => (machine.guest.bootId ?? machine.instanceId).replaceAll(/\W/g, "").slice(0, 8),
       causes: () => history.causes(clock.now()),
       interruptions: () => history.interruptions(clock.now()),
+      interruptionLagMs() {
+        const { cpuLimit, diskCopies } = (assignment() ?? current).spec;
+        return cpuLimit === undefined && diskCopies === 1 ? 0 : MEASURING_LAG_MS;
+      },
     });
     const wantsJournal = spec.guestTelemetry === "journal";
     attached = { machine, endpoint, ended: new AbortController(), wantsJournal, reportedAtMs: -Infinity };
@@ -104,7 +118,8 @@ export function createGuestSignals(
       const share = Math.min(1, ((seconds - before.seconds) * 1000) / (timeMs - before.timeMs) / (spec?.vcpus ?? 1));
       if (share < LEAST_THROTTLED_SHARE) continue;
       const reason = `the VM reached its CPU limit of ${limit}`;
-      history.add({ kind: "throttled", startTimeMs: before.timeMs, endTimeMs: timeMs, share, reason, cause: origin });
+      const cause = limitTrace ?? origin;
+      history.add({ kind: "throttled", startTimeMs: before.timeMs, endTimeMs: timeMs, share, reason, cause });
     } while (await pause(clock, THROTTLING_INTERVAL_MS, ended.signal));
   }
 
@@ -116,24 +131,28 @@ export function createGuestSignals(
     });
   }
 
-  function halted({ fault, timeMs }: Extract<MachineEvent, { kind: "paused" }>, current: VmAssignment): void {
-    const { migration, origin, cause } = current;
-    if (fault !== undefined) history.halted(reasonOfFault(fault, environment.identity.nodeId), origin, timeMs);
+  function halted(
+    { fault, timeMs }: Extract<MachineEvent, { kind: "paused" }>,
+    current: VmAssignment,
+    faultTrace: TraceContext | undefined,
+  ): void {
+    const { migration, cause } = current;
+    if (fault !== undefined) history.halted(reasonOfFault(fault, environment.identity.nodeId), faultTrace, timeMs);
     else if (!isSender(current)) history.halted("the VM was paused", cause, timeMs);
     // If the move succeeds, the other node gets the spans.
     else history.halted(`a move to ${migration?.toNodeId} was called off`, migration?.trace, timeMs);
   }
 
-  function follow(event: MachineEvent): void {
+  function follow(event: MachineEvent, faultTrace: TraceContext | undefined): void {
     const current = assignment();
-    if (event.kind === "paused" && current !== undefined && !isReceiver(current)) halted(event, current);
+    if (event.kind === "paused" && current !== undefined && !isReceiver(current)) halted(event, current, faultTrace);
     // A suspended guest continues in a new machine.
     if (event.kind === "resumed" || event.kind === "ready") history.continued(event.timeMs);
     if (event.kind === "ready" && attached?.wantsJournal === true) void startJournal(attached);
     if (event.kind !== "copy_waited") return;
     const { startTimeMs, timeMs: endTimeMs, nodeId } = event;
     const reason = `the copy of the disks on ${nodeId} was slow`;
-    history.add({ kind: "waited", startTimeMs, endTimeMs, reason, cause: current?.origin });
+    history.add({ kind: "waited", startTimeMs, endTimeMs, reason, cause: copyTrace });
   }
 
   return {
@@ -141,6 +160,10 @@ export function createGuestSignals(
     attach,
     detach,
     follow,
+    assigned(before, after) {
+      if (before !== undefined && before.spec.cpuLimit !== after.spec.cpuLimit) limitTrace = after.cause;
+    },
+    copyBegan: (context) => void (copyTrace = context),
     async whileHalted(reason, cause, work) {
       history.halted(reason, cause, clock.now());
       try {

@@ -7,12 +7,13 @@ import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
-import type { Machine, MachineEvent } from "#runtime/runtime.ts";
+import type { DiskFault, Machine, MachineEvent } from "#runtime/runtime.ts";
+import type { ManualSpan } from "#telemetry/port.ts";
 import { createGuestSignals, type GuestSignals } from "../guest/guest-signals.ts";
 import { type BootAttempt, type BootAttemptOptions, beginBootAttempt } from "./vm-boot.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { endBeforeLaunch } from "../state/guest-end.ts";
-import { createOperationTracker } from "./vm-operation.ts";
+import { createOperationTracker, ownTrace } from "./vm-operation.ts";
 import { identityOf, isKnown, isWorthReporting, statusOf, type VmLife } from "./vm-status.ts";
 import type { StepOrder } from "./step-effects.ts";
 
@@ -44,6 +45,8 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
   let lastReport = reported;
   let boot: BootAttempt | undefined;
   let endBoot: ((timeMs: number) => void) | undefined;
+  /** Lasts while the host cannot write to the guest's disks. */
+  let faultSpan: ManualSpan | undefined;
   let currentMachine: Machine | undefined;
   let { goal: currentGoal } = first;
   const guest = createGuestSignals(environment, () => currentGoal.assignment, vmTelemetry.telemetry.logger);
@@ -61,8 +64,22 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
 
   function machineChanged(machine: Machine | undefined): void {
     currentMachine = machine;
-    if (machine === undefined) guest.detach();
-    else tracing.run(undefined, () => guest.attach(machine));
+    if (machine !== undefined) return tracing.run(undefined, () => guest.attach(machine));
+    guest.detach();
+    endFault();
+  }
+
+  /** It belongs to a boot or an operation that it holds up. Otherwise, it is a trace of its own. */
+  function beginFault(life: VmLife, fault: DiskFault, startTimeMs: number): void {
+    endFault();
+    const [parent, { assignment }] = [traceNow(), life.goal];
+    const place = parent === undefined && assignment !== undefined ? ownTrace(assignment) : { parent: parent ?? null };
+    faultSpan = vmTelemetry.diskFault(identityOf(life), fault, { ...place, startTimeMs });
+  }
+
+  function endFault(): void {
+    faultSpan?.end();
+    faultSpan = undefined;
   }
 
   /** Only VMs with an assignment have their own series. */
@@ -109,6 +126,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     inCurrentTrace,
     follow(before, after) {
       currentGoal = after.goal;
+      if (after.goal.assignment !== undefined) guest.assigned(before.goal.assignment, after.goal.assignment);
       // An orphan was adopted.
       if (before.goal.kind !== after.goal.kind) machineChanged(currentMachine);
       if (before.goal.kind !== after.goal.kind || isCounted(before) !== isCounted(after)) {
@@ -132,9 +150,9 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     },
     machineChanged,
     machineReported(life, event) {
-      guest.follow(event);
-      const fault = event.kind === "paused" ? event.fault : undefined;
-      if (fault !== undefined) inCurrentTrace(() => vmTelemetry.diskFault(identityOf(life), fault));
+      if (event.kind === "paused" && event.fault !== undefined) beginFault(life, event.fault, event.timeMs);
+      if (event.kind === "resumed") endFault();
+      guest.follow(event, faultSpan?.context);
       if (event.kind !== "ready") return;
       endBoot?.(event.timeMs);
       boot?.ready(event);
@@ -145,6 +163,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
     },
     end(life) {
       guest.detach();
+      endFault();
       operation.abandon(clock.now());
       if (isCounted(life)) vmTelemetry.disappeared(life.vmId, life.observed);
     },

@@ -14,13 +14,14 @@ import {
   vmStateTransitions,
 } from "#gen/telemetry/metrics.ts";
 import { vmAdopted, vmDiskFault, vmExited, vmRestarted, vmStateChanged } from "#gen/telemetry/events.ts";
+import { vmAwaitDisk } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import { type VmAssignment, type VmState, vmStates, type ReadinessSource } from "#model/vm/vm.ts";
 import { vmAttributes, type VmIdentity } from "#model/telemetry/vm-attributes.ts";
 import type { DiskFault } from "#runtime/runtime.ts";
-import type { Attributes, CounterCell, GaugeCell, Telemetry } from "#telemetry/port.ts";
+import type { Attributes, CounterCell, GaugeCell, ManualSpan, SpanOptions, Telemetry } from "#telemetry/port.ts";
 import type { GuestEnd } from "../state/guest-end.ts";
 import type { VmObservation } from "../state/vm-observation.ts";
 
@@ -38,7 +39,8 @@ export interface VmTelemetry {
   restarted(assignment: VmAssignment, ended: GuestEnd, restarts: number): void;
   /** `source`: how it is known that the VM is ready. Without an agent, this may only be the start of its hypervisor. */
   recovered(exit: VmExit, source: ReadinessSource, downForMs: number, span: TraceContext): void;
-  diskFault(vm: VmIdentity, fault: DiskFault): void;
+  /** The caller ends the span when the guest runs again. */
+  diskFault(vm: VmIdentity, fault: DiskFault, place: Omit<SpanOptions<typeof vmAwaitDisk>, "attributes">): ManualSpan;
   adopted(vm: VmIdentity, instanceId: string, pid: number | undefined): void;
   phase(
     phase: "image" | "kernel_boot" | "guest_init" | "guest_ready",
@@ -184,12 +186,13 @@ export function createVmTelemetry(telemetry: Telemetry, nodeId: string): VmTelem
       metrics.bind(vmRecoveryDuration, attributes).record(seconds, span);
       metrics.bind(vmDowntime, attributes).add(seconds, span);
     },
-    diskFault(vm, { disk, reason, message }) {
-      logger.event(vmDiskFault, `the host cannot write disk ${disk} of VM ${vm.vmName}: ${message}`, {
-        ...identify(vm),
-        "blixard.vm.disk_name": disk,
-        "blixard.vm.disk_fault": reason,
-      });
+    diskFault(vm, { disk, reason, message }, place) {
+      const attributes = { ...identify(vm), "blixard.vm.disk_name": disk, "blixard.vm.disk_fault": reason };
+      const text = `the host cannot write disk ${disk} of VM ${vm.vmName}: ${message}`;
+      const span = telemetry.tracing.startSpan(vmAwaitDisk, { ...place, attributes });
+      span.setError(new BlixardError(reason === "disk_full" ? "DISK_FULL" : "HYPERVISOR_FAILED", text));
+      telemetry.tracing.run(span.context, () => logger.event(vmDiskFault, text, attributes));
+      return span;
     },
     adopted(vm, instanceId, pid) {
       logger.event(vmAdopted, `VM ${vm.vmName} was found running, and its guest was kept`, {

@@ -651,6 +651,23 @@ export const vmCopy = {
   },
 } as const;
 
+/** A guest is halted until the host can write to its disk again. */
+export const vmAwaitDisk = {
+  name: "vm.await_disk",
+  kind: "internal",
+  brief: "A guest is halted until the host can write to its disk again.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "blixard.vm.disk_name": { type: "string", requirement: "recommended" },
+    "blixard.vm.disk_fault": { type: "string", requirement: "required", values: attributes["blixard.vm.disk_fault"].values },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** The node prepares a machine for a guest that another node sends. */
 export const vmReceive = {
   name: "vm.receive",

@@ -15,7 +15,8 @@ import {
 import type { Clock } from "#base/clock.ts";
 import { systemCodeOf } from "#base/system-error.ts";
 import { createTokenBucket } from "#base/token-bucket.ts";
-import type { TurnQueue } from "#base/turns.ts";
+import type { Steps, TurnQueue } from "#base/turns.ts";
+import { pause } from "#base/waiting.ts";
 import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import {
@@ -28,7 +29,6 @@ import {
   MAXIMUM_GUEST_REQUEST_BYTES,
 } from "../guest-port.ts";
 import { spanEncoding } from "../otlp/encode/encode-spans.ts";
-import type { EncodedRequest } from "../otlp/encode/encoded-request.ts";
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
 import { RequestQueue } from "../otlp/request-queue.ts";
 import type { CounterCell, Logger, Metrics } from "../port.ts";
@@ -67,7 +67,6 @@ const LEAST_REQUEST_BYTES = 8_192;
 const LEAST_ITEM_BYTES = 64;
 /** Some content is slow to read. A millisecond counts as this much, so at 1 MiB/s a VM gets 4 % of the node's thread. */
 const BYTES_PER_CPU_MS = 26_000;
-const MAXIMUM_HOST_SPANS = 1_024;
 const HOST_ATTRIBUTES = ["service.namespace", "service.instance.id", "host.id", "host.name"];
 
 const dropTexts: Readonly<Record<DropReason, string>> = {
@@ -86,6 +85,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   const rate = createTokenBucket(BURST_SECONDS * bytesPerSecond, bytesPerSecond, () => clock.monotonicMs());
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
   const startTimeMs = clock.now();
+  const closed = new AbortController();
   let hasReceived = false;
   /** One request after the other: many that unpack at once would pass the limit together. */
   let last: Promise<unknown> = Promise.resolve();
@@ -94,13 +94,12 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     if (!routes.isReady) return refuse("unavailable", "the node is starting");
     if (rate.waitMs() > 0) return refuse("rate_limited", "the VM sends more than its limit allows");
     let costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
-    let cpuBefore: NodeJS.CpuUsage | undefined;
+    const spent = { cpuMs: 0 };
     try {
       const plain = isGzip ? await unpack(body) : body;
       costBytes = plain.length;
-      await environment.turns.enter();
-      cpuBefore = process.threadCpuUsage();
-      const stamped = pass(signal, encoding === "json" ? jsonToProtobuf(signal, plain) : plain);
+      const bytes = encoding === "json" ? await inTurns(jsonToProtobuf(signal, plain), spent) : plain;
+      const stamped = await inTurns(pass(signal, bytes), spent);
       const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
       costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
       hasReceived = true;
@@ -110,14 +109,28 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       if (error instanceof TooLargeError) costBytes = MAXIMUM_GUEST_REQUEST_BYTES;
       return refuseFor(error);
     } finally {
-      const { user = 0, system = 0 } = cpuBefore === undefined ? {} : process.threadCpuUsage(cpuBefore);
-      rate.charge(Math.max(costBytes, LEAST_REQUEST_BYTES, ((user + system) / 1000) * BYTES_PER_CPU_MS));
+      rate.charge(Math.max(costBytes, LEAST_REQUEST_BYTES, spent.cpuMs * BYTES_PER_CPU_MS));
+    }
+  }
+
+  /** Others work between its steps. Adds the CPU time of the steps to `spent`, also if one throws. */
+  async function inTurns<T>(steps: Steps<T>, spent = { cpuMs: 0 }): Promise<T> {
+    for (;;) {
+      await environment.turns.enter();
+      const before = process.threadCpuUsage();
+      try {
+        const step = steps.next();
+        if (step.done === true) return step.value;
+      } finally {
+        const { user, system } = process.threadCpuUsage(before);
+        spent.cpuMs += (user + system) / 1000;
+      }
     }
   }
 
   /** @throws MalformedError, TooLargeError */
-  function pass(signal: GuestSignal, bytes: Buffer): StampedRequest {
-    const stamped = stampRequest(signal, bytes, {
+  function* pass(signal: GuestSignal, bytes: Buffer): Steps<StampedRequest> {
+    const stamped = yield* stampRequest(signal, bytes, {
       attributes: { ...identity, "host.id": source.vmId, "host.name": source.vmName },
       instance: `${source.vmId}/${source.bootId()}`,
       serviceName: (claimed) => serviceNameOf(claimed || source.vmName, environment.resource),
@@ -127,22 +140,37 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     });
     counters.stamped(signal, stamped);
     if (stamped.items === 0) return stamped;
-    const request = signal === "traces" ? withHostSpans(stamped) : stamped;
-    if (signal === "traces") keeper.keep(request);
-    routes.forward(source, signal, request);
+    yield;
+    routes.forward(source, signal, stamped);
+    if (signal !== "traces") return stamped;
+    yield;
+    keeper.keep(stamped);
+    const lagMs = source.interruptionLagMs();
+    if (lagMs === 0) yield* addHostSpans(stamped);
+    else void addHostSpansLater(stamped, lagMs);
     return stamped;
   }
 
-  /** They travel with their parents, so they reach the same destination at any sampling ratio of the node. */
-  function withHostSpans(stamped: StampedRequest): EncodedRequest {
+  /** The VM's rate limits what waits here. */
+  async function addHostSpansLater(stamped: StampedRequest, lagMs: number): Promise<void> {
+    const spent = { cpuMs: 0 };
+    await pause(clock, lagMs, closed.signal);
+    await inTurns(addHostSpans(stamped), spent).catch(refuseFor);
+    rate.charge(spent.cpuMs * BYTES_PER_CPU_MS);
+  }
+
+  /** They take the route of their parents, so they reach the same destination at any sampling ratio of the node. */
+  function* addHostSpans(stamped: StampedRequest): Steps<void> {
     const origin = { ...environment, resource: hostResourceOf(environment.resource), attributes: identity };
-    const spans = [...planInterruptionSpans(stamped, source.interruptions(), origin).take(MAXIMUM_HOST_SPANS)];
-    if (spans.length === 0) return stamped;
+    const spans = yield* planInterruptionSpans(stamped, source.interruptions(), origin);
+    if (spans.length === 0) return;
     const queue = new RequestQueue(spanEncoding);
     for (const span of spans) queue.add(span);
-    const { bytes, items } = queue.take() ?? { bytes: Buffer.alloc(0), items: 0 };
-    rate.charge(bytes.length);
-    return { bytes: Buffer.concat([stamped.bytes, bytes]), items: stamped.items + items };
+    const request = queue.take();
+    if (request === undefined) return;
+    rate.charge(request.bytes.length);
+    keeper.keep(request);
+    routes.forward(source, "traces", request);
   }
 
   function refuseFor(error: unknown): GuestAnswer {
@@ -185,7 +213,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
         const entries = parse(data);
         rate.charge(Math.max(data.length, LEAST_REQUEST_BYTES));
         for (const { bytes } of encodeJournal(entries, scope, clock.now())) {
-          rate.charge(pass("logs", Buffer.from(bytes)).bytes.length);
+          rate.charge((await inTurns(pass("logs", Buffer.from(bytes)))).bytes.length);
         }
         const cursor = entries.at(-1)?.get("__CURSOR");
         if (cursor !== undefined) onCursor(cursor);
@@ -194,6 +222,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       }
     },
     [Symbol.dispose]() {
+      closed.abort();
       keeper[Symbol.dispose]();
       counters.remove();
     },

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createTraceSearch, type TraceQuery } from "#model/telemetry/trace-search.ts";
-import { aGuestSpan, type GuestSpanOptions, tracesRequest } from "#test/support/guest-requests.ts";
+import { aGuestSpan, type GuestSpanOptions, runSteps, tracesRequest } from "#test/support/guest-requests.ts";
 import type { GuestCause } from "../guest-port.ts";
 import { createGuestTraces, type GuestTraces } from "./guest-traces.ts";
 import { stampRequest } from "./stamp-request.ts";
@@ -21,7 +21,7 @@ function openVm(traces: GuestTraces, vmName: string, project = "shop", causes: r
     admitSeries: () => true,
   };
   return (...spans: GuestSpanOptions[]) =>
-    keeper.keep(stampRequest("traces", tracesRequest(spans.map(aGuestSpan)), stamp));
+    keeper.keep(runSteps(stampRequest("traces", tracesRequest(spans.map(aGuestSpan)), stamp)).result);
 }
 
 const namesOf = async (traces: GuestTraces, traceId: string, projects?: string[]) =>

@@ -3,6 +3,7 @@
  * what happened, with a link to its cause. Pure.
  */
 import { vmInterruption } from "#gen/telemetry/spans.ts";
+import type { Steps } from "#base/turns.ts";
 import type { RecordedSpan, SpanAttributes, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import type { Interruption } from "../guest-port.ts";
 import { readSpanHeads, type SpanHead } from "./read-spans.ts";
@@ -19,19 +20,25 @@ export interface InterruptionOrigin {
 /** Throttling is known only for each second, so less than this may not have hit the span at all. */
 const LEAST_THROTTLING_MS = 10;
 const MAXIMUM_PER_SPAN = 8;
+const MAXIMUM_PER_REQUEST = 1_024;
+const SPANS_PER_STEP = 128;
 
-/** Yields as many spans as the caller takes. */
 export function* planInterruptionSpans(
   request: StampedRequest,
   all: readonly Interruption[],
   origin: InterruptionOrigin,
-): Generator<RecordedSpan> {
+): Steps<readonly RecordedSpan[]> {
   const interruptions = all.filter((each) => overlapMs(each, request) >= 0);
-  if (interruptions.length === 0) return;
+  if (interruptions.length === 0) return [];
+  const children: RecordedSpan[] = [];
+  let spans = 0;
   for (const span of readSpanHeads(request.bytes)) {
+    if (++spans % SPANS_PER_STEP === 0) yield;
     const parts = interruptions.values().flatMap((interruption) => partIn(span, interruption));
-    yield* parts.take(MAXIMUM_PER_SPAN).map((part) => childOf(span, part, origin));
+    children.push(...parts.take(MAXIMUM_PER_SPAN).map((part) => childOf(span, part, origin)));
+    if (children.length >= MAXIMUM_PER_REQUEST) break;
   }
+  return children;
 }
 
 interface Part extends Interruption {

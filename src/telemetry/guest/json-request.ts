@@ -1,59 +1,78 @@
 /**
  * Converts OTLP/JSON to protobuf, so that one walker checks both. It writes the wire format directly, because building
- * messages first would block the node several times as long. Unknown members are ignored. Pure.
+ * messages first would cost several times as much. Unknown members are ignored. Pure.
  *
  * Source: OTLP 1.x, "JSON Protobuf Encoding": IDs are hexadecimal, and 64-bit integers are texts or numbers.
  */
 import { ScalarType } from "@bufbuild/protobuf";
+import type { Steps } from "#base/turns.ts";
 import type { GuestSignal } from "../guest-port.ts";
 import { type FieldRule, type MessageRule, requestRules } from "../otlp/encode/message-rules.ts";
 import { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
-import { MAXIMUM_DEPTH, TooLargeError } from "./stamp-request.ts";
+import { JsonReader } from "./json-reader.ts";
+import { MAXIMUM_DEPTH, TooLargeError, VALUES_PER_STEP } from "./stamp-request.ts";
 
 const HEXADECIMAL = /^[0-9a-f]{0,64}$/i;
 const INTEGER = /^-?\d{1,20}$/;
 /** More than 4 MiB of real telemetry has. */
-const MAXIMUM_VALUES = 400_000;
-const writer = new ProtobufWriter();
-let values = 0;
+const MAXIMUM_VALUES = 500_000;
 
 /** @throws MalformedError, TooLargeError */
-export function jsonToProtobuf(signal: GuestSignal, body: Buffer): Buffer {
-  let json: unknown;
-  try {
-    json = JSON.parse(body.toString());
-  } catch (cause) {
-    throw new MalformedError("it is not JSON", { cause });
+export function* jsonToProtobuf(signal: GuestSignal, body: Buffer): Steps<Buffer> {
+  const [json, writer] = [new JsonReader(body), new ProtobufWriter()];
+  let values = 0;
+
+  /** @param rule undefined: the members are skipped */
+  function* readMembers(rule: MessageRule | undefined, depth: number): Steps<void> {
+    for (let isFirst = true; json.hasMember("}", isFirst); isFirst = false) {
+      const name = json.name();
+      const field = rule?.named.get(name);
+      if (endsStep()) yield;
+      if (json.take("null")) continue;
+      if (field?.isRepeated !== true) yield* readValue(field, depth);
+      else if (json.take("[")) yield* readElements(field, depth);
+      else throw wrongType(field);
+    }
   }
-  writer.truncate(0);
-  values = 0;
-  writeMessage(requestRules[signal], json, 0);
+
+  function* readElements(field: FieldRule | undefined, depth: number): Steps<void> {
+    for (let isFirst = true; json.hasMember("]", isFirst); isFirst = false) {
+      if (endsStep()) yield;
+      yield* readValue(field, depth);
+    }
+  }
+
+  /** @param field undefined: the value is skipped */
+  function* readValue(field: FieldRule | undefined, depth: number): Steps<void> {
+    if (depth > MAXIMUM_DEPTH) throw new MalformedError("its values are nested too deeply");
+    if (field === undefined) {
+      if (json.take("{")) yield* readMembers(undefined, depth + 1);
+      else if (json.take("[")) yield* readElements(undefined, depth + 1);
+      else json.scalar();
+    } else if (field.message === undefined) writeScalar(writer, field, json.scalar());
+    else {
+      if (!json.take("{")) throw wrongType(field);
+      const mark = writer.begin(field.number);
+      yield* readMembers(field.message, depth + 1);
+      writer.end(mark);
+    }
+  }
+
+  /** Counts a value. */
+  function endsStep(): boolean {
+    if (++values > MAXIMUM_VALUES) throw new TooLargeError("it has too many values");
+    return values % VALUES_PER_STEP === 0;
+  }
+
+  if (!json.take("{")) throw new MalformedError("it is not an object in JSON");
+  yield* readMembers(requestRules[signal], 0);
+  json.requireEnd();
   return writer.toBytes();
 }
 
-function writeMessage(rule: MessageRule, json: unknown, depth: number): void {
-  if (typeof json !== "object" || json === null || Array.isArray(json))
-    throw new MalformedError("an object is missing");
-  if (depth > MAXIMUM_DEPTH) throw new MalformedError("its values are nested too deeply");
-  for (const name in json) {
-    const field = rule.named.get(name);
-    const value = (json as Readonly<Record<string, unknown>>)[name];
-    if (field === undefined || value === null) continue;
-    if (!field.isRepeated) writeValue(field, value, depth);
-    else if (Array.isArray(value)) for (const element of value) writeValue(field, element, depth);
-    else throw wrongType(field);
-  }
-}
-
-function writeValue(field: FieldRule, value: unknown, depth: number): void {
-  if (++values > MAXIMUM_VALUES) throw new TooLargeError("it has too many values");
-  const { number, message, scalar } = field;
-  if (message !== undefined) {
-    const mark = writer.begin(number);
-    writeMessage(message, value, depth + 1);
-    return writer.end(mark);
-  }
+function writeScalar(writer: ProtobufWriter, field: FieldRule, value: unknown): void {
+  const { number, scalar } = field;
   switch (scalar) {
     case ScalarType.STRING:
       return writer.string(number, textOf(field, value));
@@ -89,7 +108,7 @@ function hexOf(field: FieldRule, text: string): string {
 
 /** Also "NaN" and "Infinity". */
 function doubleOf(field: FieldRule, value: unknown): number {
-  if (typeof value === "number") return value;
+  if (typeof value === "number" || typeof value === "bigint") return Number(value);
   const number = Number(textOf(field, value));
   if (Number.isNaN(number) && value !== "NaN") throw wrongType(field);
   return number;
@@ -97,6 +116,7 @@ function doubleOf(field: FieldRule, value: unknown): number {
 
 /** The specification forbids names of enums, but the Collector accepts them, so programs rely on it. */
 function integerOf(field: FieldRule, value: unknown): bigint {
+  if (typeof value === "bigint") return value;
   if (typeof value === "number" ? Number.isInteger(value) : typeof value === "string" && INTEGER.test(value)) {
     return BigInt(value as number | string);
   }

@@ -13,12 +13,15 @@ const LABEL = /^(job|instance)$/;
 const BEGINNINGS = new Set(["bli", "hos", "ser", "job", "ins"].map((word) => beginningOf(Buffer.from(word), 0)));
 const SER = beginningOf(Buffer.from("ser"), 0);
 const MAP_FIELD = 6;
+/** Comparing longer names would take too long, so they count as reserved. OpenTelemetry allows 255 characters for a metric. */
+export const MAXIMUM_KEY_BYTES = 1_024;
 
 /** @param attribute a reader that has not begun its `KeyValue` */
 export function isReservedAttribute(attribute: WireReader, isOfMetric: boolean): boolean {
   const hasValueFirst = attribute.next() && attribute.field !== 1;
   if (attribute.field !== 1 && !attribute.find(1)) return false;
   if (!mayBeReserved(attribute.bytes, attribute.start)) return false;
+  if (attribute.end - attribute.start > MAXIMUM_KEY_BYTES) return true;
   const text = attribute.text();
   const key = looseName(text);
   if (IDENTITY.test(key) || (isOfMetric && (LABEL.test(key) || /^[^a-z0-9]{2}/i.test(text)))) return true;
@@ -35,7 +38,7 @@ export function mayBeReserved(bytes: Buffer, start: number): boolean {
 
 /** Alerts and dashboards trust these metrics. */
 export function isReservedMetric(name: string): boolean {
-  return /^(blixard(_.*)?|up|target_info|)$/.test(looseName(name));
+  return name.length > MAXIMUM_KEY_BYTES || /^(blixard(_.*)?|up|target_info|)$/.test(looseName(name));
 }
 
 /** `Host.ID` → `host_id` */

@@ -6,7 +6,7 @@ import { ExportMetricsServiceRequestSchema as Metrics } from "#gen/otlp/opentele
 import { ExportTraceServiceRequestSchema as Traces } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import { AnyValueSchema, KeyValueSchema } from "#gen/otlp/opentelemetry/proto/common/v1/common_pb.ts";
 import { Span_EventSchema, Span_LinkSchema, SpanSchema } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
-import { aGuestSpan, keyValues, metricsRequest, tracesRequest } from "#test/support/guest-requests.ts";
+import { aGuestSpan, keyValues, metricsRequest, runSteps, tracesRequest } from "#test/support/guest-requests.ts";
 import { collectPoints, collectSpans } from "#test/support/otlp-collect.ts";
 import { createRandom, type Random, randomMessage } from "#test/support/random-message.ts";
 import { testSeed } from "#test/support/seeded-random.ts";
@@ -35,11 +35,14 @@ const stamp: Stamp = {
 };
 const schemas: Readonly<Record<GuestSignal, DescMessage>> = { traces: Traces, metrics: Metrics, logs: Logs };
 
+const stampAtOnce = (...given: Parameters<typeof stampRequest>) => runSteps(stampRequest(...given)).result;
+const convertAtOnce = (...given: Parameters<typeof jsonToProtobuf>) => runSteps(jsonToProtobuf(...given)).result;
+
 const spansOf = (request: Buffer, own: Partial<Stamp> = {}) =>
-  collectSpans(fromBinary(Traces, stampRequest("traces", request, { ...stamp, ...own }).bytes));
+  collectSpans(fromBinary(Traces, stampAtOnce("traces", request, { ...stamp, ...own }).bytes));
 
 function pointsOf(request: Buffer, own: Partial<Stamp> = {}) {
-  const { bytes, dropped } = stampRequest("metrics", request, { ...stamp, ...own });
+  const { bytes, dropped } = stampAtOnce("metrics", request, { ...stamp, ...own });
   return { points: collectPoints(fromBinary(Metrics, bytes)), dropped: Object.fromEntries(dropped) };
 }
 
@@ -83,9 +86,9 @@ describe("the stamp", () => {
     span.attributes.push(map("host", { id: "forged" }), map("order", forged));
     span.events.push(create(Span_EventSchema, { attributes: keyValues(forged) }));
     span.links.push(create(Span_LinkSchema, { attributes: keyValues(forged) }));
-    const traces = stampRequest("traces", tracesRequest([span], { ...forged, service_name: "forged" }), stamp);
+    const traces = stampAtOnce("traces", tracesRequest([span], { ...forged, service_name: "forged" }), stamp);
     const labels = { ...forged, job: "forged", instance: "forged", __name__: "forged" };
-    const metrics = stampRequest("metrics", metricsRequest("shop.orders", [{ attributes: labels }], labels), stamp);
+    const metrics = stampAtOnce("metrics", metricsRequest("shop.orders", [{ attributes: labels }], labels), stamp);
     for (const { bytes, items } of [traces, metrics]) assert.deepEqual([items, bytes.includes("forged")], [1, false]);
     assert.deepEqual([traces.removedAttributes, metrics.removedAttributes], [32, 18]);
   });
@@ -102,7 +105,7 @@ describe("the stamp", () => {
       nested(1, attribute("host.id"), attribute("blixard.vm.id")),
       nested(1000, attribute("a")),
     );
-    assert.ok(!stampRequest("traces", request, stamp).bytes.includes("forged"));
+    assert.ok(!stampAtOnce("traces", request, stamp).bytes.includes("forged"));
     assert.equal(spansOf(request)[0]?.resource["host.id"], "vm-1");
   });
 
@@ -135,7 +138,7 @@ describe("what would make a backend refuse the data of others is dropped:", () =
 
   test("spans with IDs of the wrong length", () => {
     const spans = [{ traceId: "ab" }, { spanId: "0".repeat(16) }, { parentSpanId: "abcd" }, {}].map(aGuestSpan);
-    const { items, dropped } = stampRequest("traces", tracesRequest(spans), stamp);
+    const { items, dropped } = stampAtOnce("traces", tracesRequest(spans), stamp);
     assert.deepEqual([items, Object.fromEntries(dropped)], [1, { invalid_id: 3 }]);
   });
 
@@ -172,19 +175,64 @@ describe("a request is refused", () => {
     const span = aGuestSpan();
     span.attributes.push(create(KeyValueSchema, { key: "deep", value }));
     const request = tracesRequest([span]);
-    assert.throws(() => stampRequest("traces", request, stamp), MalformedError);
-    assert.throws(() => jsonToProtobuf("traces", encodeJson("traces", request)), MalformedError);
+    assert.throws(() => stampAtOnce("traces", request, stamp), MalformedError);
+    assert.throws(() => convertAtOnce("traces", encodeJson("traces", request)), MalformedError);
   });
 
   test("if it has so many tiny values that it would block the node", () => {
     const attributes = Buffer.concat(Array.from({ length: 1000 }, () => Uint8Array.of(9 * 8 + 2, 0)));
     const request = nested(1, nested(2, nested(2, ...Array.from({ length: 140 }, () => attributes))));
-    assert.throws(() => stampRequest("traces", request, stamp), TooLargeError);
+    assert.throws(() => stampAtOnce("traces", request, stamp), TooLargeError);
   });
 
   test("if its stamps would make it many times as large", () => {
     const request = Buffer.concat(Array.from({ length: 5000 }, () => nested(1)));
-    assert.throws(() => stampRequest("traces", request, stamp), TooLargeError);
+    assert.throws(() => stampAtOnce("traces", request, stamp), TooLargeError);
+  });
+});
+
+describe("a large request lets others work between its steps", () => {
+  const MANY = 100_000;
+
+  test("also if it is one span, or if all its fields are unknown", () => {
+    const attribute = nested(9, toBinary(KeyValueSchema, create(KeyValueSchema, keyValues({ a: "b" })[0])));
+    for (const field of [attribute, nested(31)]) {
+      const span = nested(2, toBinary(SpanSchema, aGuestSpan()), Buffer.alloc(MANY * field.length, field));
+      const { result, steps } = runSteps(stampRequest("traces", nested(1, nested(2, span)), stamp));
+      assert.ok(result.items === 1 && steps > MANY / 4096, `${steps} steps`);
+    }
+  });
+
+  test("also as JSON", () => {
+    const body = Buffer.from(JSON.stringify({ unknown: Array.from({ length: MANY }, () => ({})) }));
+    assert.ok(runSteps(jsonToProtobuf("traces", body)).steps > MANY / 4096);
+  });
+});
+
+describe("JSON", () => {
+  const convert = (text: string): Buffer => convertAtOnce("traces", Buffer.from(text));
+
+  test("keeps all digits of a time that is written as a number, and its escapes are read", () => {
+    const span = String.raw`{ "name": "a\"\u00e9\\", "startTimeUnixNano": 1798000000123456789, "status": null }`;
+    const request = convert(`{ "resourceSpans": [{ "scopeSpans": [{ "spans": [${span}] }] }] }\n`);
+    const [first] = fromBinary(Traces, request).resourceSpans[0]?.scopeSpans[0]?.spans ?? [];
+    assert.deepEqual([first?.name, first?.startTimeUnixNano], ['a"é\\', 1798000000123456789n]);
+  });
+
+  test("is refused exactly if JSON.parse refuses it", () => {
+    const valid = String.raw`{"a":[1,-2.5e3,true,null,{"b":"c\n"},[],{}],"d":12345678901234567890}`;
+    for (let at = 1; at < valid.length; at++) {
+      for (const replacement of ["", ...'{}[],:"\\0n \n'.split("")]) {
+        const text = valid.slice(0, at) + replacement + valid.slice(at + 1);
+        try {
+          JSON.parse(text);
+        } catch {
+          assert.throws(() => convert(text), MalformedError, text);
+          continue;
+        }
+        assert.equal(convert(text).length, 0, text);
+      }
+    }
   });
 });
 
@@ -229,10 +277,10 @@ describe("compared with the real decoder", () => {
       for (let total = 0; total < 500;) {
         const request = randomRequest(signal, random);
         const sent = decode(signal, request);
-        const stamped = stampRequest(signal, request, stamp);
+        const stamped = stampAtOnce(signal, request, stamp);
         assert.deepEqual(itemsOf(decode(signal, stamped.bytes)), itemsOf(sent));
         assert.equal(stamped.items, itemsOf(sent).length);
-        assert.deepEqual(decode(signal, jsonToProtobuf(signal, encodeJson(signal, request))), sent);
+        assert.deepEqual(decode(signal, convertAtOnce(signal, encodeJson(signal, request))), sent);
         const pieces = splitRequest(signal, stamped, 8_000).map(({ bytes, items }) => {
           const own = itemsOf(decode(signal, bytes));
           assert.equal(items, own.length);
@@ -249,7 +297,7 @@ describe("compared with the real decoder", () => {
       const requests: Buffer[] = [];
       while (requests.length < 10) {
         const request = randomRequest(signal, random);
-        if (request.length < 6000 && stampRequest(signal, request, stamp).items > 0) requests.push(request);
+        if (request.length < 6000 && stampAtOnce(signal, request, stamp).items > 0) requests.push(request);
       }
       if (signal === "traces") requests.push(tracesRequest([aGuestSpan({ attributes: forged })], forged));
       if (signal === "metrics") requests.push(metricsRequest("a.b", [{ attributes: forged }], forged));
@@ -261,7 +309,7 @@ describe("compared with the real decoder", () => {
         }
         let stamped;
         try {
-          stamped = stampRequest(signal, damaged, stamp);
+          stamped = stampAtOnce(signal, damaged, stamp);
         } catch (error) {
           assert.ok(error instanceof MalformedError, error as Error);
           continue;

@@ -9,6 +9,7 @@
 import { isUtf8 } from "node:buffer";
 import { hash } from "node:crypto";
 import { ScalarType } from "@bufbuild/protobuf";
+import type { Steps } from "#base/turns.ts";
 import type { SpanAttributes } from "#model/telemetry/recorded-span.ts";
 import { type GuestCause, type GuestSignal, MAXIMUM_GUEST_REQUEST_BYTES } from "../guest-port.ts";
 import { writeAttribute, writeAttributes } from "../otlp/encode/encode-common.ts";
@@ -16,7 +17,13 @@ import { writeLink } from "../otlp/encode/encode-spans.ts";
 import { type FieldRule, type MessageRule, requestRules } from "../otlp/encode/message-rules.ts";
 import { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
 import { MalformedError, varintEnd, WireReader, wireTypes } from "../otlp/encode/wire-reader.ts";
-import { isReservedAttribute, isReservedMetric, looseName, mayBeReserved } from "./reserved-names.ts";
+import {
+  isReservedAttribute,
+  isReservedMetric,
+  looseName,
+  MAXIMUM_KEY_BYTES,
+  mayBeReserved,
+} from "./reserved-names.ts";
 
 export interface Stamp {
   /** Added to every resource. All keys must be reserved. */
@@ -48,8 +55,10 @@ export interface StampedRequest {
 export class TooLargeError extends Error {}
 
 export const MAXIMUM_DEPTH = 32;
+/** A few milliseconds of work at most. */
+export const VALUES_PER_STEP = 2_048;
 const MAXIMUM_ITEMS = 32_768;
-/** Apart from plain attributes. A request with millions of tiny ones would block the node. */
+/** Apart from plain attributes. Each costs far more than its few bytes. */
 const MAXIMUM_MESSAGES = 131_072;
 const MAXIMUM_RESOURCES = 4_096;
 const MAXIMUM_OUTPUT_BYTES = 2 * MAXIMUM_GUEST_REQUEST_BYTES;
@@ -64,19 +73,16 @@ const POINT_PAST_MS = 50 * 60_000;
 /** Spans and log records block nothing, so a guest with a wrong time zone keeps them. */
 const FUTURE_MS = 24 * 3_600_000;
 
-/** One for all requests: its buffer grows only once. */
-const writer = new ProtobufWriter();
-
 /** @throws MalformedError, TooLargeError */
-export function stampRequest(signal: GuestSignal, bytes: Buffer, stamp: Stamp): StampedRequest {
-  writer.truncate(0);
+export function* stampRequest(signal: GuestSignal, bytes: Buffer, stamp: Stamp): Steps<StampedRequest> {
   const copy = new RequestCopy(stamp, signal === "metrics");
-  copy.fields(requestRules[signal], new WireReader(bytes), 0);
+  yield* copy.fields(requestRules[signal], new WireReader(bytes), 0);
   const { items, dropped, removedAttributes, startTimeMs, endTimeMs } = copy;
-  return { bytes: writer.toBytes(), items, dropped, removedAttributes, startTimeMs, endTimeMs };
+  return { bytes: copy.writer.toBytes(), items, dropped, removedAttributes, startTimeMs, endTimeMs };
 }
 
 class RequestCopy {
+  readonly writer = new ProtobufWriter();
   items = 0;
   readonly dropped = new Map<DropReason, number>();
   removedAttributes = 0;
@@ -87,6 +93,7 @@ class RequestCopy {
   #seenItems = 0;
   #resources = 0;
   #messages = 0;
+  #values = 0;
   /** What the series of the current point has in common with others. */
   readonly #series = { resource: "", scope: "", metric: "", isReserved: false };
 
@@ -95,12 +102,14 @@ class RequestCopy {
     this.#isMetrics = isMetrics;
   }
 
-  fields(rule: MessageRule, reader: WireReader, depth: number): void {
+  *fields(rule: MessageRule, reader: WireReader, depth: number): Steps<void> {
+    const { writer } = this;
     if (depth > MAXIMUM_DEPTH) throw new MalformedError("its values are nested too deeply");
     let seen = 0;
     // Fields that stay as they are, one after the other, are copied together.
     let keptStart = reader.end;
     while (reader.next()) {
+      if (++this.#values % VALUES_PER_STEP === 0) yield;
       const field = rule.fields[reader.field];
       const isSkipped = field === undefined || field.message?.role === "resource";
       if (!isSkipped) {
@@ -112,12 +121,13 @@ class RequestCopy {
       }
       writer.copy(reader.bytes, keptStart, reader.tagStart);
       keptStart = reader.end;
-      if (!isSkipped && field.message !== undefined) this.#message(field.message, reader, depth + 1);
+      if (!isSkipped && field.message !== undefined) yield* this.#message(field.message, reader, depth + 1);
     }
     writer.copy(reader.bytes, keptStart, reader.end);
   }
 
-  #message(rule: MessageRule, at: WireReader, depth: number): void {
+  *#message(rule: MessageRule, at: WireReader, depth: number): Steps<void> {
+    const { writer } = this;
     this.#countMessage();
     if (rule.role === "attribute" && isReservedAttribute(at.message(), this.#isMetrics)) {
       this.removedAttributes++;
@@ -125,8 +135,9 @@ class RequestCopy {
     }
     const [lengthBefore, itemsBefore] = [writer.length, this.items];
     const mark = writer.begin(at.field);
-    if (rule.isGroup) this.#beginGroup(rule, at, depth);
-    this.fields(rule, at.message(), depth);
+    if (rule.role === "resourceGroup") yield* this.#resource(rule, at.message(), depth);
+    else if (rule.isGroup && this.#isMetrics && rule.role !== "data") this.#beginSeries(rule, at);
+    yield* this.fields(rule, at.message(), depth);
     if (rule.isItem) this.#endItem(rule, at.message());
     if ((rule.isGroup || rule.isItem) && this.items === itemsBefore) writer.truncate(lengthBefore);
     else writer.end(mark);
@@ -136,9 +147,8 @@ class RequestCopy {
     if (++this.#messages > MAXIMUM_MESSAGES) throw new TooLargeError("it has too many values");
   }
 
-  #beginGroup(rule: MessageRule, at: WireReader, depth: number): void {
-    if (rule.role === "resourceGroup") return this.#resource(rule, at.message(), depth);
-    if (!this.#isMetrics || rule.role === "data") return;
+  /** @param rule of a scope or a metric */
+  #beginSeries(rule: MessageRule, at: WireReader): void {
     const first = at.message();
     const isThere = first.find(1);
     if (rule.role === "scopeGroup") {
@@ -151,7 +161,8 @@ class RequestCopy {
   }
 
   /** Writes one resource, also if the group has none or several. */
-  #resource(rule: MessageRule, group: WireReader, depth: number): void {
+  *#resource(rule: MessageRule, group: WireReader, depth: number): Steps<void> {
+    const { writer } = this;
     if (++this.#resources > MAXIMUM_RESOURCES) throw new TooLargeError(`it has over ${MAXIMUM_RESOURCES} resources`);
     const resourceField = rule.fields[1];
     const attributeField = resourceField?.message?.fields[1];
@@ -163,6 +174,7 @@ class RequestCopy {
       this.#countMessage();
       if (this.#isMetrics) content += group.text("latin1");
       for (const attribute = group.message(); attribute.find(1);) {
+        if (++this.#values % VALUES_PER_STEP === 0) yield;
         checkValue(attributeField, attribute);
         this.#countMessage();
         const [key, value] = textsOf(attribute);
@@ -170,8 +182,8 @@ class RequestCopy {
         else if (key === "service.instance.id") instance ||= value;
         // Many SDKs detect these, so it is not worth counting that they are replaced.
         else if (key === "host.name" || key === "host.id") continue;
-        else if (looseName(key) === "service_name") this.removedAttributes++;
-        else this.#message(attributeField.message, attribute, depth + 2);
+        else if (key.length > MAXIMUM_KEY_BYTES || looseName(key) === "service_name") this.removedAttributes++;
+        else yield* this.#message(attributeField.message, attribute, depth + 2);
       }
     }
     const stamp = this.#stamp;
@@ -190,7 +202,7 @@ class RequestCopy {
   /** The item has been copied, so it is valid. */
   #endItem(rule: MessageRule, item: WireReader): void {
     if (++this.#seenItems > MAXIMUM_ITEMS) throw new TooLargeError(`it has over ${MAXIMUM_ITEMS} items`);
-    if (writer.length > MAXIMUM_OUTPUT_BYTES) throw new TooLargeError("it is too large with the VM's attributes");
+    if (this.writer.length > MAXIMUM_OUTPUT_BYTES) throw new TooLargeError("it is too large with the VM's attributes");
     const reason =
       rule.role === "span"
         ? this.#endSpan(item)
@@ -226,7 +238,7 @@ class RequestCopy {
       ({ startTimeMs, endTimeMs }) => startTimeMs <= timeMs && timeMs <= endTimeMs,
     );
     for (const { relation, context } of causes.slice(-MAXIMUM_LINKS)) {
-      writeLink(writer, 13, { ...context, attributes: { "blixard.link.relation": relation } });
+      writeLink(this.writer, 13, { ...context, attributes: { "blixard.link.relation": relation } });
     }
   }
 

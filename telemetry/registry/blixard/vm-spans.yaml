@@ -245,6 +245,23 @@ groups:
       - ref: blixard.vm.target_node
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
+  - id: span.blixard.vm.await_disk
+    type: span
+    span_kind: internal
+    stability: development
+    brief: A guest is halted until the host can write to its disk again.
+    annotations:
+      blixard: { span_name: vm.await_disk }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: blixard.error.code
+      - ref: blixard.vm.disk_name
+      - { ref: blixard.vm.disk_fault, requirement_level: required }
+      - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+
   - id: span.blixard.vm.receive
     type: span
     span_kind: internal

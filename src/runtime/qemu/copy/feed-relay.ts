@@ -66,6 +66,8 @@ export function feedRelay({ route, openRelay, onWait, clock }: RelayFeedOptions,
     status = await relay.status();
     statusAtMs = clock.monotonicMs();
     for (const wait of status.waits) onWait(wait);
+    // A program may give up, and send its span, before the write completes.
+    if (status.waitingMs >= POLL_MS) onWait({ startTimeMs: clock.now() - status.waitingMs, timeMs: clock.now() });
     if (status.isConnected && status.waitingMs < POLL_MS) attempts = 0;
     // The other host may hang, and the waits must still be measured.
     if (mayAsk && status.needTickets.length > 0) void getTickets(relay, status.needTickets);

@@ -1,0 +1,97 @@
+/**
+ * Reads JSON one value at a time. `JSON.parse` cannot pause, and needs most of a second for 4 MiB of small objects. It
+ * also rounds integers of 64 bits. Source: RFC 8259.
+ */
+import { MalformedError } from "../otlp/encode/wire-reader.ts";
+
+const [QUOTE, BACKSLASH, SPACE] = [0x22, 0x5c, 0x20];
+const WHITESPACE = new Set(Buffer.from(" \t\r\n"));
+const AFTER_VALUE = new Set([...WHITESPACE, ...Buffer.from(",]}")]);
+const LONG_INTEGER = /^-?[1-9]\d{15,19}$/;
+
+/** All methods throw MalformedError. */
+export class JsonReader {
+  readonly #bytes: Buffer;
+  #at = 0;
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  /** Whether these characters come next. If so, they are read. */
+  take(text: string): boolean {
+    this.#skipWhitespace();
+    for (let index = 0; index < text.length; index++) {
+      if (this.#bytes[this.#at + index] !== text.charCodeAt(index)) return false;
+    }
+    this.#at += text.length;
+    return true;
+  }
+
+  /** Whether an open object or array has another member. If not, its end is read. */
+  hasMember(end: "}" | "]", isFirst: boolean): boolean {
+    if (this.take(end)) return false;
+    if (isFirst || this.take(",")) return true;
+    throw notJson();
+  }
+
+  /** The name of a member, with its colon. */
+  name(): string {
+    const name = this.scalar();
+    if (typeof name === "string" && this.take(":")) return name;
+    throw notJson();
+  }
+
+  /** Undefined: an object or an array begins. Integers that a number may not hold are bigints. */
+  scalar(): unknown {
+    if (this.take("{") || this.take("[")) return undefined;
+    return this.#bytes[this.#at] === QUOTE ? this.#string() : this.#literal();
+  }
+
+  requireEnd(): void {
+    this.#skipWhitespace();
+    if (this.#at < this.#bytes.length) throw notJson();
+  }
+
+  #string(): unknown {
+    const [bytes, start] = [this.#bytes, this.#at];
+    let isPlain = true;
+    let end = start + 1;
+    for (let byte = bytes[end]; byte !== QUOTE; byte = bytes[end]) {
+      if (byte === undefined) throw notJson();
+      isPlain &&= byte !== BACKSLASH && byte >= SPACE;
+      end += byte === BACKSLASH ? 2 : 1;
+    }
+    this.#at = end + 1;
+    return isPlain ? bytes.toString("utf8", start + 1, end) : parse(bytes.toString("utf8", start, end + 1));
+  }
+
+  #literal(): unknown {
+    const start = this.#at;
+    while (!AFTER_VALUE.has(this.#bytes[this.#at] ?? SPACE)) this.#at++;
+    const text = this.#bytes.toString("latin1", start, this.#at);
+    return LONG_INTEGER.test(text) ? BigInt(text) : parse(text);
+  }
+
+  #skipWhitespace(): void {
+    for (
+      let byte = this.#bytes[this.#at] ?? 0;
+      byte <= SPACE && WHITESPACE.has(byte);
+      byte = this.#bytes[this.#at] ?? 0
+    ) {
+      this.#at++;
+    }
+  }
+}
+
+function parse(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw notJson(cause);
+  }
+}
+
+function notJson(cause?: unknown): MalformedError {
+  return new MalformedError("it is not JSON", { cause });
+}
