@@ -22,6 +22,7 @@ import {
   type Runtime,
   type RuntimeCapabilities,
 } from "#runtime/runtime.ts";
+import type { GuestProcess } from "#runtime/guest-channel.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { createAssignedVms } from "./assigned-vms.ts";
@@ -36,7 +37,7 @@ import type { NodeServices } from "./node/node-networks.ts";
 import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
 import { readHostTotals } from "./usage/host-totals.ts";
-import { createUsageRecorder, type UsageRecorder } from "./usage/usage-recorder.ts";
+import { createUsageRecorder, type UsageHistories, type UsageRecorder } from "./usage/usage-recorder.ts";
 import { runGuestCommand } from "./vm/guest-command.ts";
 import { keepsCopy } from "./state/plan-vm-step.ts";
 import type { VmEnvironment } from "./vm/vm-environment.ts";
@@ -66,6 +67,7 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   readonly onGrant?: (grant: LeaseGrant) => void;
   /** Called before a guest starts, with the ports that it will listen on, because this node may still forward them. */
   readonly freePorts?: VmEnvironment["freePorts"];
+  readonly earlierUsage?: UsageHistories | undefined;
   readonly peerNodes: PeerNodes;
   /** Absent: the node has no private networks. */
   readonly services?: NodeServices;
@@ -170,8 +172,15 @@ export function createAgent(options: AgentOptions): Agent {
   };
   const vms = createAssignedVms(environment);
   options.services?.onChecks((vmId, checks) => vms.get(vmId)?.setChecks(checks));
-  const usage = createUsageRecorder({ vms: () => vms.list(), readHost: readHostTotals, clock });
+  const usage = createUsageRecorder({
+    vms: () => vms.list(),
+    readHost: readHostTotals,
+    earlier: options.earlierUsage,
+    clock,
+  });
   usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));
+  /** Those that run, by the IDs of their VM and of themselves. */
+  const commands = new Map<string, GuestProcess>();
   const firstSnapshot = Promise.withResolvers<void>();
   let watching: Promise<void> | undefined;
 
@@ -264,8 +273,18 @@ export function createAgent(options: AgentOptions): Agent {
       const { vmName, project, guestSignals } = requireVm(vmId);
       const onBegin = guestSignals.beginCommand;
       const { guest } = requireActiveMachine(vmId);
-      return runGuestCommand(environment.vmTelemetry, { vmId, vmName, project, guest, onBegin }, command, signal);
+      const process = await runGuestCommand(
+        environment.vmTelemetry,
+        { vmId, vmName, project, guest, onBegin },
+        command,
+        signal,
+      );
+      const key = `${vmId}/${process.id}`;
+      commands.set(key, process);
+      void succeeds(process.exit).then(() => commands.delete(key));
+      return process;
     },
+    findCommand: (vmId, id) => commands.get(`${vmId}/${id}`),
     files: (vmId, user) => requireActiveMachine(vmId).guest.files(user),
     usage,
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),

@@ -45,10 +45,12 @@ export interface LogChunk {
   readonly missingNodeId?: string | undefined;
 }
 
-/** Commands and files in the guests of one node. Both throw VM_NOT_ON_NODE, VM_STATE_CONFLICT, and as `GuestChannel`. */
+/** Commands and files in the guests of one node. `runCommand` and `files` throw VM_NOT_ON_NODE, VM_STATE_CONFLICT, and as `GuestChannel`. */
 export interface Guests {
   /** The command gets a span in the active trace, and that span as TRACEPARENT. */
-  runCommand(vmId: string, command: GuestCommand, signal: AbortSignal): Promise<GuestProcess>;
+  runCommand(vmId: string, command: GuestCommand, signal: AbortSignal): Promise<GuestProcess & { readonly id: string }>;
+  /** Undefined: the VM has no command with this ID, or it has ended. */
+  findCommand(vmId: string, id: string): GuestProcess | undefined;
   files(vmId: string, user: string | undefined): GuestFiles;
 }
 

@@ -95,13 +95,22 @@ export async function startCommand(
   }
 
   const closeStdin = (): void => void send({ case: "closeStdin", value: true });
-  await nextEvent();
+  const started = await nextEvent();
+  const commandId = started?.case === "started" ? started.value.commandId : "";
+
+  async function kill(signal = "SIGTERM"): Promise<void> {
+    if (ended.aborted) return;
+    await connection.once(options, (own) =>
+      createClient(GuestService, own.transport).signalCommand({ vm, commandId, signal }, own.options),
+    );
+  }
+
   return {
     output: { [Symbol.asyncIterator]: readOutput },
     write,
     closeStdin,
     send: (stdin) => write(stdin).then(closeStdin),
-    kill: (name = "SIGTERM") => void send({ case: "signal", value: name }),
+    kill,
     resize: (size) => void send({ case: "resize", value: { ...size } }),
     async wait() {
       for (;;) if ((await nextEvent()) === undefined && outcome !== undefined && "exit" in outcome) return outcome.exit;

@@ -131,8 +131,8 @@ export interface RunningCommand extends AsyncDisposable {
   /** Resolves when more can be written. Input that the command no longer reads is dropped. */
   write(data: string | Uint8Array): Promise<void>;
   closeStdin(): void;
-  /** Default: `SIGTERM`. */
-  kill(signal?: string): void;
+  /** Default: `SIGTERM`. It does not wait behind input that the command has not read. */
+  kill(signal?: string): Promise<void>;
   resize(size: TerminalSize): void;
   /** Discards the output that was not read. */
   wait(): Promise<CommandExit>;

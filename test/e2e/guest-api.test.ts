@@ -1,7 +1,8 @@
 /** Commands, files and usage with a real guest. guest-calls.test.ts has the ways between nodes. */
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { mkdir, readFile, readlink, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -12,6 +13,7 @@ import { importDemoImage } from "#test/support/demo-image.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
+const launcher = join(import.meta.dirname, "../../bin/blixard");
 let node: TestNode;
 let blixard: Blixard;
 let vm: Vm;
@@ -44,7 +46,6 @@ const untilEnded = (program: string) =>
   waitFor(`the end of ${program}`, async () => (await vm.run(["pidof", program])).exitCode === 1);
 
 test("vm exec ends like a program of this machine when nobody reads its output, and so does its command", async () => {
-  const launcher = join(import.meta.dirname, "../../bin/blixard");
   const script = '"$0" --data-dir "$1" vm exec box -- yes | head -1; echo "${PIPESTATUS[0]}"';
   const { stdout, stderr } = await promisify(execFile)("bash", ["-c", script, launcher, node.dataDirectory]);
   assert.deepEqual([stdout, stderr], ["y\n141\n", ""]);
@@ -58,6 +59,23 @@ test("a command that is left or too late ends with all that it has started", asy
   }
   await untilEnded("tail");
   await assert.rejects(vm.run("tail -f /dev/null", { timeoutMs: 500 }), { code: "DEADLINE_EXCEEDED" });
+  await untilEnded("tail");
+});
+
+test("a command that reads none of its input gets a signal, and ends with Ctrl-C in vm exec", async () => {
+  await using command = await vm.start(["tail", "-f", "/dev/null"]);
+  const written = command.write(Buffer.alloc(32 * 2 ** 20));
+  await vm.run("true");
+  await command.kill("SIGINT");
+  assert.deepEqual(await command.wait(), { exitCode: 130, signal: "SIGINT" });
+  await written;
+
+  const words = ["--data-dir", node.dataDirectory, "vm", "exec", "box", "--", "tail", "-f", "/dev/null"];
+  const cli = spawn(launcher, words, { stdio: ["pipe", "ignore", "ignore"] });
+  cli.stdin.on("error", () => {}).write(Buffer.alloc(32 * 2 ** 20));
+  await vm.run("until pidof tail; do sleep 0.1; done; sleep 1");
+  cli.kill("SIGINT");
+  assert.deepEqual(await once(cli, "exit"), [130, null]);
   await untilEnded("tail");
 });
 

@@ -1,7 +1,7 @@
 /** Commands, files and usage through real nodes: a server and an agent, each with a simulated guest. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdir, readdir, readFile, readlink, stat, symlink, writeFile } from "node:fs/promises";
+import { mkdir, readdir, readFile, readlink, stat, symlink, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { PassThrough, Readable } from "node:stream";
 import { after, before, describe, test } from "node:test";
@@ -59,8 +59,9 @@ async function start(guests: Client<typeof GuestService>, vm: string, words: str
   requests.write({ message: { case: "start", value: { vm, command: { arguments: words.split(" ") } } } });
   const responses = guests.exec(requests, { signal })[Symbol.asyncIterator]();
   const next = async () => ((await responses.next()).value as ExecResponse).event;
-  assert.equal((await next()).case, "started");
-  return { send: (message: object) => requests.write({ message }), next };
+  const started = await next();
+  assert.ok(started.case === "started");
+  return { ...started.value, send: (message: object) => requests.write({ message }), next };
 }
 
 const codeOf = (call: Promise<unknown>): Promise<string> =>
@@ -92,6 +93,16 @@ describe("a command", () => {
     const command = await start(await clientOf(agent, GuestService), "far", "sleep 600", context.signal);
     command.send({ case: "signal", value: "SIGTERM" });
     assert.partialDeepStrictEqual(await command.next(), { case: "exit", value: { code: 143, signal: "SIGTERM" } });
+  });
+
+  test("gets a signal although it reads none of its input, but not by way of another VM", async (context) => {
+    const guests = await clientOf(agent, GuestService);
+    const { commandId, send, next } = await start(guests, "far", "sleep 600", context.signal);
+    for (let count = 0; count < 16; count++) send({ case: "stdin", value: Buffer.alloc(2 ** 20) });
+    await guests.signalCommand({ vm: "wide", commandId, signal: "SIGKILL" });
+    assert.equal(await codeOf(guests.signalCommand({ vm: "far", commandId, signal: "INT" })), "INVALID_ARGUMENT");
+    await guests.signalCommand({ vm: "far", commandId, signal: "SIGINT" });
+    assert.partialDeepStrictEqual(await next(), { case: "exit", value: { signal: "SIGINT" } });
   });
 
   test("belongs to the caller's trace, and is audited without its arguments", async () => {
@@ -163,12 +174,13 @@ describe("a command", () => {
 });
 
 describe("vm cp", () => {
-  test("copies a folder in and out, with its permissions and links", async () => {
+  test("copies a folder in and out, with its permissions, times and links", async () => {
     const [site, back] = [join(server.directory, "site"), join(server.directory, "back")];
     const content = randomBytes(700_000);
     await mkdir(join(site, "a b", "empty"), { recursive: true });
     await writeFile(join(site, "a b", "run"), content, { mode: 0o700 });
     await writeFile(join(site, "nothing"), "");
+    await utimes(join(site, "nothing"), 1e9, 1e9);
     await symlink("a b/run", join(site, "link"));
     assert.deepEqual(await blixard(agent, `vm cp ${site} far:/tmp`), { exitCode: 0, stdout: "", stderr: "" });
     assert.deepEqual(await blixard(agent, `vm cp far:/tmp/site ${back}`), { exitCode: 0, stdout: "", stderr: "" });
@@ -177,6 +189,7 @@ describe("vm cp", () => {
     assert.ok(content.equals(await readFile(join(back, "link"))));
     assert.equal(await readlink(join(back, "link")), "a b/run");
     assert.equal((await stat(join(back, "a b", "run"))).mode & 0o777, 0o700);
+    assert.equal((await stat(join(back, "nothing"))).mtimeMs, 1e12);
     assert.match((await blixard(agent, `vm cp far:/missing ${back}`)).stderr, /GUEST_FILE_NOT_FOUND/);
   });
 
@@ -221,7 +234,7 @@ describe("usage", () => {
   });
 });
 
-test("a VM is deleted when its lifetime is over, unless it is protected, and a lifetime can be extended", async () => {
+test("a VM is deleted when its lifetime is over, unless it is protected, and a lifetime can be extended or removed", async () => {
   for (const name of ["brief", "extended"])
     await blixard(agent, `vm create ${name} --image demo --stopped --lifetime 1h`);
   assert.match((await blixard(agent, "vm get brief")).stdout, /^Lifetime +1h: it is deleted at 2\S+Z$/m);
@@ -233,6 +246,8 @@ test("a VM is deleted when its lifetime is over, unless it is protected, and a l
   assert.match(server.output, /VM forgotten is deleted, because its lifetime of 1s is over/);
   assert.match((await blixard(agent, "vm update brief --lifetime 1s")).stderr, /counts from the creation/);
   assert.match((await blixard(agent, "vm get extended")).stdout, /^Lifetime +2h: /m);
+  assert.equal((await blixard(agent, "vm update extended --lifetime none")).stderr, "");
+  assert.doesNotMatch((await blixard(agent, "vm get extended")).stdout, /^Lifetime/m);
   assert.match((await blixard(agent, "vm get guarded")).stdout, /^Wanted +running$[^]*kept while it is protected/m);
   await blixard(agent, "vm update guarded --unprotect");
   await waitFor("its deletion", async () => (await blixard(agent, "vm get guarded")).stderr.includes("VM_NOT_FOUND"));
@@ -246,4 +261,16 @@ test("when a node stops, its commands end with an error, and lists name it", asy
   const { stdout, stderr } = await blixard(server, "vm top");
   assert.match(stdout, /\nnear .*\n$/);
   assert.equal(stderr, "warning: there are no figures from node-2\n");
+});
+
+test("a node keeps the history of usage across a restart", async () => {
+  const usage = await clientOf(server, UsageService);
+  async function countPoints(): Promise<number> {
+    const { history } = await usage.getVmUsage({ vm: "near", history: { seconds: 900n } });
+    return history?.points.filter(({ memoryBytes }) => memoryBytes !== undefined).length ?? 0;
+  }
+  await waitFor("three steps", async () => (await countPoints()) >= 3);
+  await server.endDaemon();
+  await server.startDaemon();
+  assert.ok((await countPoints()) >= 3);
 });

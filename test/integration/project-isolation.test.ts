@@ -71,6 +71,7 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["UsageService/GetVmUsage", aboutVm()],
   ["UsageService/ListVmUsage", ({ vm }) => [{}, { vmIds: [vm] }]],
   ["GuestService/RunCommand", aboutVm({ command: { arguments: ["true"] } })],
+  ["GuestService/SignalCommand", aboutVm({ commandId: "1", signal: "SIGINT" })],
   ["GuestService/ReadFiles", aboutVm({ path: "/etc" })],
   ...withNames("GuestService", "Exec WriteFiles", ({ vm }) => [[{ message: { case: "start", value: { vm } } }]]),
   ["NodeBackupService", DENIED],

@@ -67,7 +67,10 @@ test("a span of the guest says that the limit held it back, with a link to the c
   await host.exec("busy", `start=$EPOCHREALTIME; sleep 3; ${send}`);
   const [, cause = ""] = await waitFor("the host's span", async () => {
     const trace = await host.blixard("vm", "trace", "busy", "--id", traceId);
-    return /throttled about \d+ m?s: the VM reached its CPU limit of 0.2\n.*linked to cause trace (\w+)/.exec(trace);
+    return (
+      /throttled about \d+ m?s: the VM reached its CPU limit of 0.2\n.*linked to cause trace (\w+)/.exec(trace) ??
+      undefined
+    );
   });
   assert.match(await host.blixard("vm", "trace", "busy", "--id", cause), /blixard vm update/);
 });

@@ -138,6 +138,7 @@ export const noMachines: Machines & GuestReceiver = {
 
 export const noGuests: Guests = {
   runCommand: () => Promise.reject(new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node")),
+  findCommand: () => undefined,
   files() {
     throw new BlixardError("VM_NOT_ON_NODE", "the VM is not on this node");
   },

@@ -27,7 +27,15 @@ export interface MeasuredVm {
 export interface UsageRecorderOptions {
   readonly vms: () => readonly MeasuredVm[];
   readonly readHost: () => HostTotals;
+  /** What the last daemon has measured. */
+  readonly earlier?: UsageHistories | undefined;
   readonly clock: Clock;
+}
+
+export interface UsageHistories {
+  readonly node: UsageRing;
+  /** By the ID of the VM, with the time of its last reading. The one that was measured longest ago is first. */
+  readonly vms: Map<string, { readonly ring: UsageRing; readonly timeMs: number }>;
 }
 
 export interface VmReading extends VmTotals {
@@ -36,6 +44,7 @@ export interface VmReading extends VmTotals {
 }
 
 export interface UsageRecorder extends UsageReader {
+  readonly histories: UsageHistories;
   /** Call it once in each step of `recentUsage`. */
   measure(signal: AbortSignal): Promise<void>;
   /** Of the guest that runs now. */
@@ -69,13 +78,11 @@ const MAXIMUM_ABSENT_VMS = 256;
 const MAXIMUM_MOUNT_POINTS = 32;
 const MOUNT_POINT = /^\/[^\p{C}]{0,127}$/u;
 
-export function createUsageRecorder({ vms, readHost, clock }: UsageRecorderOptions): UsageRecorder {
+export function createUsageRecorder({ vms, readHost, earlier, clock }: UsageRecorderOptions): UsageRecorder {
   const runs = new WeakMap<Machine, Run>();
-  /** By the ID of the VM. The one that was measured longest ago is first. */
-  const histories = new Map<string, { readonly ring: UsageRing; readonly timeMs: number }>();
+  const { node: nodeRing, vms: histories }: UsageHistories = earlier ?? { node: new UsageRing(), vms: new Map() };
   const listeners = new Set<(reading: VmReading) => void>();
   const questions = createSlots(CONCURRENT_QUESTIONS);
-  const nodeRing = new UsageRing();
   let host: { readonly totals: HostTotals; readonly monotonicMs: number; readonly current: NodeUsage } | undefined;
 
   const assigned = (): readonly MeasuredVm[] => vms().filter((vm) => vm.assignment !== undefined);
@@ -163,6 +170,7 @@ export function createUsageRecorder({ vms, readHost, clock }: UsageRecorderOptio
   }
 
   return {
+    histories: { node: nodeRing, vms: histories },
     async measure(signal) {
       await measureVms(assigned(), signal);
       measureNode();

@@ -13,6 +13,7 @@ import {
 
 /** After a longer time without a reading, the steps in between stay gaps. */
 const MAXIMUM_INTERVAL_MS = 30_000;
+const BYTES_PER_NUMBER = 4;
 
 export class UsageRing {
   readonly #recent = new Steps(recentUsage);
@@ -35,6 +36,20 @@ export class UsageRing {
     return usageStepTimes(historyMs, nowMs).flatMap((timeMs) => steps.get(timeMs) ?? []);
   }
 
+  toBytes(): Buffer {
+    return Buffer.concat([this.#recent.bytes, this.#older.bytes]);
+  }
+
+  /** Undefined: the bytes are not those of a ring. */
+  static fromBytes(bytes: Uint8Array): UsageRing | undefined {
+    const ring = new UsageRing();
+    const [recent, older] = [ring.#recent.bytes, ring.#older.bytes];
+    if (bytes.length !== recent.length + older.length) return undefined;
+    recent.set(bytes.subarray(0, recent.length));
+    older.set(bytes.subarray(recent.length));
+    return ring;
+  }
+
   #summarize(timeMs: number): void {
     const startMs = timeMs - (timeMs % olderUsage.stepMs);
     const times = usageStepTimes(olderUsage.stepMs, startMs + olderUsage.stepMs - 1);
@@ -49,6 +64,8 @@ export class UsageRing {
 
 /** Each slot knows its step, so neither a pause nor a change of the clock lets old figures pass for new ones. */
 class Steps {
+  /** The memory of both arrays. */
+  readonly bytes: Uint8Array;
   readonly #stepMs: number;
   readonly #stepOfSlot: Int32Array;
   /** NaN: unknown. */
@@ -56,8 +73,10 @@ class Steps {
 
   constructor({ stepMs, keptMs }: UsageResolution) {
     this.#stepMs = stepMs;
-    this.#stepOfSlot = new Int32Array(keptMs / stepMs).fill(-1);
-    this.#values = new Float32Array(this.#stepOfSlot.length * usageFigures.length);
+    const slots = keptMs / stepMs;
+    this.bytes = new Uint8Array(slots * (1 + usageFigures.length) * BYTES_PER_NUMBER);
+    this.#stepOfSlot = new Int32Array(this.bytes.buffer, 0, slots).fill(-1);
+    this.#values = new Float32Array(this.bytes.buffer, slots * BYTES_PER_NUMBER);
   }
 
   set(timeMs: number, usage: Usage): void {

@@ -1,4 +1,5 @@
 /** Runs a user's command in a guest, as part of the caller's trace. */
+import { randomUUID } from "node:crypto";
 import { posix } from "node:path";
 import { vmExec } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -20,7 +21,7 @@ export async function runGuestCommand(
   },
   command: GuestCommand,
   signal: AbortSignal,
-): Promise<GuestProcess> {
+): Promise<GuestProcess & { readonly id: string }> {
   // Arguments may contain secrets.
   const program = posix.basename(command.argv[0] ?? "").slice(0, MAXIMUM_NAME_LENGTH);
   const span = telemetry.tracing.startSpan(vmExec, {
@@ -45,7 +46,7 @@ export async function runGuestCommand(
     const environment = { TRACEPARENT: formatTraceparent(span.context), ...command.environment };
     const process = await vm.guest.run({ ...command, environment }, signal);
     process.exit.then(succeed, fail);
-    return process;
+    return Object.assign(process, { id: randomUUID() });
   } catch (error) {
     fail(error);
     throw error;

@@ -23,6 +23,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
 import { observePeers } from "../telemetry/observe-peers.ts";
 import { followDelivered } from "./follow-delivered.ts";
+import { keepUsage, readEarlierUsage } from "./keep-usage.ts";
 import { receiveGuestTelemetry } from "./receive-guest-telemetry.ts";
 import { preparePortForwarding } from "./start-port-forwarding.ts";
 import type { NodeRuntime } from "./start-runtime.ts";
@@ -61,6 +62,7 @@ export async function startAgent(
     onGrant,
     services,
     openGuestEndpoint: receiveGuestTelemetry(environment, objects, lifecycle),
+    earlierUsage: await readEarlierUsage(environment),
     peerNodes: createPeerNodes(link.peers),
     freePorts: async (wanted) => ports?.makeWay(wanted),
     clock,
@@ -75,6 +77,7 @@ export async function startAgent(
     stopTimeoutMs: AGENT_STOP_TIMEOUT_MS + 1_000,
   });
   await agent.start(signal);
+  keepUsage(environment, agent.usage.histories, lifecycle);
   if (ports !== undefined) {
     lifecycle.started({ name: "forwarded ports", stop: () => ports.stop(), stopTimeoutMs: 2_000 });
     telemetry.tracing.run(undefined, () => ports.start());

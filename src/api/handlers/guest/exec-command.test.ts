@@ -29,6 +29,7 @@ async function statusAfter(reason: unknown): Promise<string | undefined> {
   const vm = { vmId: "a", vmName: "a", project: "default", guest, onBegin: () => () => undefined };
   const guests: Guests = {
     runCommand: (_vmId, ...rest) => runGuestCommand(createVmTelemetry(telemetry, "node-1"), vm, ...rest),
+    findCommand: () => undefined,
     files: () => guest.files(),
   };
   const value = { vm: "a", terminal: { columns: 80, rows: 24 } };

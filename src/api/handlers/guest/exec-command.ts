@@ -15,6 +15,7 @@ import {
   type ExecResponse,
   ExecResponseSchema,
   type ExecStart,
+  type SignalCommandRequest,
 } from "#gen/api/blixard/v1/guest_pb.ts";
 import { invalid } from "#model/names.ts";
 import {
@@ -55,7 +56,7 @@ export async function* execCommand(
   try {
     using process = await guests.runCommand(start.vm, command, until);
     forwardInput(rest, process, until).catch(end);
-    yield create(ExecResponseSchema, { event: { case: "started", value: {} } });
+    yield create(ExecResponseSchema, { event: { case: "started", value: { commandId: process.id } } });
     yield* readOutput(process, clock, until);
     const exit = await unlessAborted(process.exit, until);
     const value = { code: exitCodeOf(exit), signal: exit.kind === "killed" ? nameOfSignal(exit.signal) : "" };
@@ -63,6 +64,11 @@ export async function* execCommand(
   } finally {
     ended.abort(CALL_ENDED);
   }
+}
+
+export function signalCommand(guests: Guests, { vm, commandId, signal }: SignalCommandRequest): void {
+  const number = parseSignal(signal);
+  guests.findCommand(vm, commandId)?.kill(number);
 }
 
 function parseCommand({ command = create(CommandSchema), terminal }: ExecStart): GuestCommand {

@@ -18,6 +18,7 @@ import {
   type ReadFilesRequest,
   type ReadFilesResponse,
   type RunCommandRequest,
+  type SignalCommandRequest,
   type WriteFilesRequest,
 } from "#gen/api/blixard/v1/guest_pb.ts";
 import { vmHasNoNode } from "#model/not-found.ts";
@@ -26,7 +27,7 @@ import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
 import type { NodeClients } from "../../ports.ts";
-import { execCommand } from "./exec-command.ts";
+import { execCommand, signalCommand } from "./exec-command.ts";
 import { limitData, readStart } from "./guest-requests.ts";
 import { readFiles, writeFiles } from "./transfer-files.ts";
 
@@ -50,6 +51,7 @@ interface CallContext {
 /** Both the handler of this node and the client of another one fit. */
 interface GuestCalls {
   exec(requests: AsyncIterable<ExecRequest>, context: CallContext): AsyncIterable<ExecResponse>;
+  signalCommand(request: SignalCommandRequest, context: CallContext): Promise<object>;
   readFiles(request: ReadFilesRequest, context: CallContext): AsyncIterable<ReadFilesResponse>;
   writeFiles(requests: AsyncIterable<WriteFilesRequest>, context: CallContext): Promise<object>;
 }
@@ -57,6 +59,10 @@ interface GuestCalls {
 export function createNodeGuestHandler(options: NodeGuestHandlerOptions): GuestCalls {
   return {
     exec: (requests, { signal }) => execCommand(options, requests, signal),
+    async signalCommand(request) {
+      signalCommand(options.guests, request);
+      return {};
+    },
     readFiles: (request, { signal }) => readFiles(options.guests, request, signal),
     writeFiles: (requests, { signal }) => writeFiles(options.guests, requests, signal).then(() => ({})),
   };
@@ -82,6 +88,11 @@ export function createGuestHandler(options: GuestHandlerOptions): ServiceImpl<ty
 
   return {
     exec,
+    async signalCommand(request, { signal }) {
+      const { vmId, calls, context } = locate(request.vm, request.project, signal);
+      await translateRpcErrors(() => calls.signalCommand({ ...request, vm: vmId }, context));
+      return {};
+    },
     runCommand: (request, context) => collectOutput(exec(requestsOf(request), context)),
     async *readFiles(request, { signal }) {
       const { vmId, calls, context } = locate(request.vm, request.project, signal);

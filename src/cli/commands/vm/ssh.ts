@@ -5,7 +5,7 @@ import { vmArgument } from "./vm-operation.ts";
 
 export const vmSsh = defineCommand({
   description:
-    "The command runs the system's `ssh` through the node and the VM's own channel, so it works from every machine that can reach the API. The guest needs an ssh server, cloud-init or systemd 256, and your public key: create the VM with --ssh-key. Container images and the demo image need none of this.",
+    "The command runs the system's `ssh` through the node and the VM's own channel, so it works from every machine that can reach the API. The guest needs an ssh server, cloud-init or systemd 256, and your public key: create the VM with --ssh-key. Container images and the demo image need none of this. The exit code is that of ssh: 255 if the connection fails, or if a signal ends the command, as in a pipe that nobody reads.",
   arguments: {
     vm: vmArgument,
     command: {

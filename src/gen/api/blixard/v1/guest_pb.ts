@@ -13,7 +13,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/guest.proto.
  */
 export const file_blixard_v1_guest: GenFile = /*@__PURE__*/
-  fileDesc("ChZibGl4YXJkL3YxL2d1ZXN0LnByb3RvEgpibGl4YXJkLnYxItgBCgdDb21tYW5kEhEKCWFyZ3VtZW50cxgBIAMoCRI5CgtlbnZpcm9ubWVudBgCIAMoCzIkLmJsaXhhcmQudjEuQ29tbWFuZC5FbnZpcm9ubWVudEVudHJ5EgwKBHVzZXIYAyABKAkSEQoJZGlyZWN0b3J5GAQgASgJEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24aMgoQRW52aXJvbm1lbnRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIi0KDFRlcm1pbmFsU2l6ZRIPCgdjb2x1bW5zGAEgASgNEgwKBHJvd3MYAiABKA0iKwoLQ29tbWFuZEV4aXQSDAoEY29kZRgBIAEoDRIOCgZzaWduYWwYAiABKAkitwEKC0V4ZWNSZXF1ZXN0EiYKBXN0YXJ0GAEgASgLMhUuYmxpeGFyZC52MS5FeGVjU3RhcnRIABIPCgVzdGRpbhgCIAEoDEgAEhUKC2Nsb3NlX3N0ZGluGAMgASgISAASEAoGc2lnbmFsGAQgASgJSAASKgoGcmVzaXplGAUgASgLMhguYmxpeGFyZC52MS5UZXJtaW5hbFNpemVIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiaQoJRXhlY1N0YXJ0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSKgoIdGVybWluYWwYAyABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZSKQAQoMRXhlY1Jlc3BvbnNlEioKB3N0YXJ0ZWQYASABKAsyFy5ibGl4YXJkLnYxLkV4ZWNTdGFydGVkSAASEAoGc3Rkb3V0GAIgASgMSAASEAoGc3RkZXJyGAMgASgMSAASJwoEZXhpdBgEIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXRIAEIHCgVldmVudCINCgtFeGVjU3RhcnRlZCJlChFSdW5Db21tYW5kUmVxdWVzdBIKCgJ2bRgBIAEoCRIkCgdjb21tYW5kGAIgASgLMhMuYmxpeGFyZC52MS5Db21tYW5kEg0KBXN0ZGluGAMgASgMEg8KB3Byb2plY3QYDyABKAkibgoSUnVuQ29tbWFuZFJlc3BvbnNlEiUKBGV4aXQYASABKAsyFy5ibGl4YXJkLnYxLkNvbW1hbmRFeGl0Eg4KBnN0ZG91dBgCIAEoDBIOCgZzdGRlcnIYAyABKAwSEQoJdHJ1bmNhdGVkGAQgASgIIq4BCglGaWxlRW50cnkSDAoEcGF0aBgBIAEoCRIiCgRraW5kGAIgASgOMhQuYmxpeGFyZC52MS5GaWxlS2luZBIRCgRtb2RlGAMgASgNSACIAQESDgoGdGFyZ2V0GAQgASgJEhIKCnNpemVfYnl0ZXMYBSABKAQSLwoLbW9kaWZ5X3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgcKBV9tb2RlIoIBChBSZWFkRmlsZXNSZXF1ZXN0EgoKAnZtGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEdXNlchgDIAEoCRISCgVkZXB0aBgEIAEoDUgAiAEBEhcKD3dpdGhvdXRfY29udGVudBgFIAEoCBIPCgdwcm9qZWN0GA8gASgJQggKBl9kZXB0aCKAAQoRUmVhZEZpbGVzUmVzcG9uc2USJgoFZW50cnkYASABKAsyFS5ibGl4YXJkLnYxLkZpbGVFbnRyeUgAEg4KBGRhdGEYAiABKAxIABIqCgdmYWlsdXJlGAMgASgLMhcuYmxpeGFyZC52MS5GaWxlRmFpbHVyZUgAQgcKBWV2ZW50IiwKC0ZpbGVGYWlsdXJlEgwKBHBhdGgYASABKAkSDwoHbWVzc2FnZRgCIAEoCSKsAQoRV3JpdGVGaWxlc1JlcXVlc3QSLAoFc3RhcnQYASABKAsyGy5ibGl4YXJkLnYxLldyaXRlRmlsZXNTdGFydEgAEiYKBWVudHJ5GAIgASgLMhUuYmxpeGFyZC52MS5GaWxlRW50cnlIABIOCgRkYXRhGAMgASgMSAASFQoLZW5kX29mX2ZpbGUYBCABKAhIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiOQoPV3JpdGVGaWxlc1N0YXJ0EgoKAnZtGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEdXNlchgDIAEoCSIUChJXcml0ZUZpbGVzUmVzcG9uc2UqewoIRmlsZUtpbmQSGQoVRklMRV9LSU5EX1VOU1BFQ0lGSUVEEAASEgoORklMRV9LSU5EX0ZJTEUQARIXChNGSUxFX0tJTkRfRElSRUNUT1JZEAISEgoORklMRV9LSU5EX0xJTksQAxITCg9GSUxFX0tJTkRfT1RIRVIQBDLnAgoMR3Vlc3RTZXJ2aWNlEkkKBEV4ZWMSFy5ibGl4YXJkLnYxLkV4ZWNSZXF1ZXN0GhguYmxpeGFyZC52MS5FeGVjUmVzcG9uc2UiCvrKGAYIAxABIAEoATABElkKClJ1bkNvbW1hbmQSHS5ibGl4YXJkLnYxLlJ1bkNvbW1hbmRSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SdW5Db21tYW5kUmVzcG9uc2UiDPrKGAgIAxABIAEwARJWCglSZWFkRmlsZXMSHC5ibGl4YXJkLnYxLlJlYWRGaWxlc1JlcXVlc3QaHS5ibGl4YXJkLnYxLlJlYWRGaWxlc1Jlc3BvbnNlIgr6yhgGCAMQASABMAESWQoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSIK+soYBggDEAEwASgBYgZwcm90bzM", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZibGl4YXJkL3YxL2d1ZXN0LnByb3RvEgpibGl4YXJkLnYxItgBCgdDb21tYW5kEhEKCWFyZ3VtZW50cxgBIAMoCRI5CgtlbnZpcm9ubWVudBgCIAMoCzIkLmJsaXhhcmQudjEuQ29tbWFuZC5FbnZpcm9ubWVudEVudHJ5EgwKBHVzZXIYAyABKAkSEQoJZGlyZWN0b3J5GAQgASgJEioKB3RpbWVvdXQYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24aMgoQRW52aXJvbm1lbnRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIi0KDFRlcm1pbmFsU2l6ZRIPCgdjb2x1bW5zGAEgASgNEgwKBHJvd3MYAiABKA0iKwoLQ29tbWFuZEV4aXQSDAoEY29kZRgBIAEoDRIOCgZzaWduYWwYAiABKAkitwEKC0V4ZWNSZXF1ZXN0EiYKBXN0YXJ0GAEgASgLMhUuYmxpeGFyZC52MS5FeGVjU3RhcnRIABIPCgVzdGRpbhgCIAEoDEgAEhUKC2Nsb3NlX3N0ZGluGAMgASgISAASEAoGc2lnbmFsGAQgASgJSAASKgoGcmVzaXplGAUgASgLMhguYmxpeGFyZC52MS5UZXJtaW5hbFNpemVIABIPCgdwcm9qZWN0GA8gASgJQgkKB21lc3NhZ2UiaQoJRXhlY1N0YXJ0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSKgoIdGVybWluYWwYAyABKAsyGC5ibGl4YXJkLnYxLlRlcm1pbmFsU2l6ZSKQAQoMRXhlY1Jlc3BvbnNlEioKB3N0YXJ0ZWQYASABKAsyFy5ibGl4YXJkLnYxLkV4ZWNTdGFydGVkSAASEAoGc3Rkb3V0GAIgASgMSAASEAoGc3RkZXJyGAMgASgMSAASJwoEZXhpdBgEIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXRIAEIHCgVldmVudCIhCgtFeGVjU3RhcnRlZBISCgpjb21tYW5kX2lkGAEgASgJIlcKFFNpZ25hbENvbW1hbmRSZXF1ZXN0EgoKAnZtGAEgASgJEhIKCmNvbW1hbmRfaWQYAiABKAkSDgoGc2lnbmFsGAMgASgJEg8KB3Byb2plY3QYDyABKAkiFwoVU2lnbmFsQ29tbWFuZFJlc3BvbnNlImUKEVJ1bkNvbW1hbmRSZXF1ZXN0EgoKAnZtGAEgASgJEiQKB2NvbW1hbmQYAiABKAsyEy5ibGl4YXJkLnYxLkNvbW1hbmQSDQoFc3RkaW4YAyABKAwSDwoHcHJvamVjdBgPIAEoCSJuChJSdW5Db21tYW5kUmVzcG9uc2USJQoEZXhpdBgBIAEoCzIXLmJsaXhhcmQudjEuQ29tbWFuZEV4aXQSDgoGc3Rkb3V0GAIgASgMEg4KBnN0ZGVychgDIAEoDBIRCgl0cnVuY2F0ZWQYBCABKAgirgEKCUZpbGVFbnRyeRIMCgRwYXRoGAEgASgJEiIKBGtpbmQYAiABKA4yFC5ibGl4YXJkLnYxLkZpbGVLaW5kEhEKBG1vZGUYAyABKA1IAIgBARIOCgZ0YXJnZXQYBCABKAkSEgoKc2l6ZV9ieXRlcxgFIAEoBBIvCgttb2RpZnlfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBwoFX21vZGUiggEKEFJlYWRGaWxlc1JlcXVlc3QSCgoCdm0YASABKAkSDAoEcGF0aBgCIAEoCRIMCgR1c2VyGAMgASgJEhIKBWRlcHRoGAQgASgNSACIAQESFwoPd2l0aG91dF9jb250ZW50GAUgASgIEg8KB3Byb2plY3QYDyABKAlCCAoGX2RlcHRoIoABChFSZWFkRmlsZXNSZXNwb25zZRImCgVlbnRyeRgBIAEoCzIVLmJsaXhhcmQudjEuRmlsZUVudHJ5SAASDgoEZGF0YRgCIAEoDEgAEioKB2ZhaWx1cmUYAyABKAsyFy5ibGl4YXJkLnYxLkZpbGVGYWlsdXJlSABCBwoFZXZlbnQiLAoLRmlsZUZhaWx1cmUSDAoEcGF0aBgBIAEoCRIPCgdtZXNzYWdlGAIgASgJIqwBChFXcml0ZUZpbGVzUmVxdWVzdBIsCgVzdGFydBgBIAEoCzIbLmJsaXhhcmQudjEuV3JpdGVGaWxlc1N0YXJ0SAASJgoFZW50cnkYAiABKAsyFS5ibGl4YXJkLnYxLkZpbGVFbnRyeUgAEg4KBGRhdGEYAyABKAxIABIVCgtlbmRfb2ZfZmlsZRgEIAEoCEgAEg8KB3Byb2plY3QYDyABKAlCCQoHbWVzc2FnZSI5Cg9Xcml0ZUZpbGVzU3RhcnQSCgoCdm0YASABKAkSDAoEcGF0aBgCIAEoCRIMCgR1c2VyGAMgASgJIhQKEldyaXRlRmlsZXNSZXNwb25zZSp7CghGaWxlS2luZBIZChVGSUxFX0tJTkRfVU5TUEVDSUZJRUQQABISCg5GSUxFX0tJTkRfRklMRRABEhcKE0ZJTEVfS0lORF9ESVJFQ1RPUlkQAhISCg5GSUxFX0tJTkRfTElOSxADEhMKD0ZJTEVfS0lORF9PVEhFUhAEMscDCgxHdWVzdFNlcnZpY2USSQoERXhlYxIXLmJsaXhhcmQudjEuRXhlY1JlcXVlc3QaGC5ibGl4YXJkLnYxLkV4ZWNSZXNwb25zZSIK+soYBggDEAEgASgBMAESXgoNU2lnbmFsQ29tbWFuZBIgLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlcXVlc3QaIS5ibGl4YXJkLnYxLlNpZ25hbENvbW1hbmRSZXNwb25zZSII+soYBAgDMAESWQoKUnVuQ29tbWFuZBIdLmJsaXhhcmQudjEuUnVuQ29tbWFuZFJlcXVlc3QaHi5ibGl4YXJkLnYxLlJ1bkNvbW1hbmRSZXNwb25zZSIM+soYCAgDEAEgATABElYKCVJlYWRGaWxlcxIcLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVxdWVzdBodLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVzcG9uc2UiCvrKGAYIAxABIAEwARJZCgpXcml0ZUZpbGVzEh0uYmxpeGFyZC52MS5Xcml0ZUZpbGVzUmVxdWVzdBoeLmJsaXhhcmQudjEuV3JpdGVGaWxlc1Jlc3BvbnNlIgr6yhgGCAMQATABKAFiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Command
@@ -143,7 +143,7 @@ export type ExecRequest = Message<"blixard.v1.ExecRequest"> & {
     case: "closeStdin";
   } | {
     /**
-     * Sends a signal to the command, such as "SIGINT". It waits behind input that the command does not read.
+     * Sends a signal to the command, such as "SIGINT". It follows the input before it; see SignalCommand.
      *
      * @generated from field: string signal = 4;
      */
@@ -252,6 +252,12 @@ export const ExecResponseSchema: GenMessage<ExecResponse> = /*@__PURE__*/
  * @generated from message blixard.v1.ExecStarted
  */
 export type ExecStarted = Message<"blixard.v1.ExecStarted"> & {
+  /**
+   * For SignalCommand.
+   *
+   * @generated from field: string command_id = 1;
+   */
+  commandId: string;
 };
 
 /**
@@ -260,6 +266,59 @@ export type ExecStarted = Message<"blixard.v1.ExecStarted"> & {
  */
 export const ExecStartedSchema: GenMessage<ExecStarted> = /*@__PURE__*/
   messageDesc(file_blixard_v1_guest, 6);
+
+/**
+ * @generated from message blixard.v1.SignalCommandRequest
+ */
+export type SignalCommandRequest = Message<"blixard.v1.SignalCommandRequest"> & {
+  /**
+   * Name or ID.
+   *
+   * @generated from field: string vm = 1;
+   */
+  vm: string;
+
+  /**
+   * From ExecStarted.
+   *
+   * @generated from field: string command_id = 2;
+   */
+  commandId: string;
+
+  /**
+   * Such as "SIGINT".
+   *
+   * @generated from field: string signal = 3;
+   */
+  signal: string;
+
+  /**
+   * See MethodScope.
+   *
+   * @generated from field: string project = 15;
+   */
+  project: string;
+};
+
+/**
+ * Describes the message blixard.v1.SignalCommandRequest.
+ * Use `create(SignalCommandRequestSchema)` to create a new message.
+ */
+export const SignalCommandRequestSchema: GenMessage<SignalCommandRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_guest, 7);
+
+/**
+ * @generated from message blixard.v1.SignalCommandResponse
+ */
+export type SignalCommandResponse = Message<"blixard.v1.SignalCommandResponse"> & {
+};
+
+/**
+ * Describes the message blixard.v1.SignalCommandResponse.
+ * Use `create(SignalCommandResponseSchema)` to create a new message.
+ */
+export const SignalCommandResponseSchema: GenMessage<SignalCommandResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_guest, 8);
 
 /**
  * @generated from message blixard.v1.RunCommandRequest
@@ -297,7 +356,7 @@ export type RunCommandRequest = Message<"blixard.v1.RunCommandRequest"> & {
  * Use `create(RunCommandRequestSchema)` to create a new message.
  */
 export const RunCommandRequestSchema: GenMessage<RunCommandRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 7);
+  messageDesc(file_blixard_v1_guest, 9);
 
 /**
  * @generated from message blixard.v1.RunCommandResponse
@@ -333,7 +392,7 @@ export type RunCommandResponse = Message<"blixard.v1.RunCommandResponse"> & {
  * Use `create(RunCommandResponseSchema)` to create a new message.
  */
 export const RunCommandResponseSchema: GenMessage<RunCommandResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 8);
+  messageDesc(file_blixard_v1_guest, 10);
 
 /**
  * @generated from message blixard.v1.FileEntry
@@ -368,13 +427,15 @@ export type FileEntry = Message<"blixard.v1.FileEntry"> & {
   target: string;
 
   /**
-   * These two are only read.
+   * It is only read.
    *
    * @generated from field: uint64 size_bytes = 5;
    */
   sizeBytes: bigint;
 
   /**
+   * Only a file can be written with one. Default: the guest's present time.
+   *
    * @generated from field: google.protobuf.Timestamp modify_time = 6;
    */
   modifyTime?: Timestamp | undefined;
@@ -385,7 +446,7 @@ export type FileEntry = Message<"blixard.v1.FileEntry"> & {
  * Use `create(FileEntrySchema)` to create a new message.
  */
 export const FileEntrySchema: GenMessage<FileEntry> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 9);
+  messageDesc(file_blixard_v1_guest, 11);
 
 /**
  * @generated from message blixard.v1.ReadFilesRequest
@@ -440,7 +501,7 @@ export type ReadFilesRequest = Message<"blixard.v1.ReadFilesRequest"> & {
  * Use `create(ReadFilesRequestSchema)` to create a new message.
  */
 export const ReadFilesRequestSchema: GenMessage<ReadFilesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 10);
+  messageDesc(file_blixard_v1_guest, 12);
 
 /**
  * @generated from message blixard.v1.ReadFilesResponse
@@ -477,7 +538,7 @@ export type ReadFilesResponse = Message<"blixard.v1.ReadFilesResponse"> & {
  * Use `create(ReadFilesResponseSchema)` to create a new message.
  */
 export const ReadFilesResponseSchema: GenMessage<ReadFilesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 11);
+  messageDesc(file_blixard_v1_guest, 13);
 
 /**
  * @generated from message blixard.v1.FileFailure
@@ -501,7 +562,7 @@ export type FileFailure = Message<"blixard.v1.FileFailure"> & {
  * Use `create(FileFailureSchema)` to create a new message.
  */
 export const FileFailureSchema: GenMessage<FileFailure> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 12);
+  messageDesc(file_blixard_v1_guest, 14);
 
 /**
  * @generated from message blixard.v1.WriteFilesRequest
@@ -555,7 +616,7 @@ export type WriteFilesRequest = Message<"blixard.v1.WriteFilesRequest"> & {
  * Use `create(WriteFilesRequestSchema)` to create a new message.
  */
 export const WriteFilesRequestSchema: GenMessage<WriteFilesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 13);
+  messageDesc(file_blixard_v1_guest, 15);
 
 /**
  * @generated from message blixard.v1.WriteFilesStart
@@ -588,7 +649,7 @@ export type WriteFilesStart = Message<"blixard.v1.WriteFilesStart"> & {
  * Use `create(WriteFilesStartSchema)` to create a new message.
  */
 export const WriteFilesStartSchema: GenMessage<WriteFilesStart> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 14);
+  messageDesc(file_blixard_v1_guest, 16);
 
 /**
  * @generated from message blixard.v1.WriteFilesResponse
@@ -601,7 +662,7 @@ export type WriteFilesResponse = Message<"blixard.v1.WriteFilesResponse"> & {
  * Use `create(WriteFilesResponseSchema)` to create a new message.
  */
 export const WriteFilesResponseSchema: GenMessage<WriteFilesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_guest, 15);
+  messageDesc(file_blixard_v1_guest, 17);
 
 /**
  * @generated from enum blixard.v1.FileKind
@@ -668,6 +729,17 @@ export const GuestService: GenService<{
     methodKind: "bidi_streaming";
     input: typeof ExecRequestSchema;
     output: typeof ExecResponseSchema;
+  },
+  /**
+   * Sends a signal to a command of Exec. Unlike a message of that call, it does not wait behind input that the command has
+   * not read. It does nothing if the command has ended.
+   *
+   * @generated from rpc blixard.v1.GuestService.SignalCommand
+   */
+  signalCommand: {
+    methodKind: "unary";
+    input: typeof SignalCommandRequestSchema;
+    output: typeof SignalCommandResponseSchema;
   },
   /**
    * Like Exec, with one request and one response. The call takes at most one hour.

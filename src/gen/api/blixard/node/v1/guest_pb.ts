@@ -4,7 +4,7 @@
 
 import type { GenFile, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
-import type { ExecRequestSchema, ExecResponseSchema, ReadFilesRequestSchema, ReadFilesResponseSchema, WriteFilesRequestSchema, WriteFilesResponseSchema } from "../../v1/guest_pb.ts";
+import type { ExecRequestSchema, ExecResponseSchema, ReadFilesRequestSchema, ReadFilesResponseSchema, SignalCommandRequestSchema, SignalCommandResponseSchema, WriteFilesRequestSchema, WriteFilesResponseSchema } from "../../v1/guest_pb.ts";
 import { file_blixard_v1_guest } from "../../v1/guest_pb.ts";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
 
@@ -12,7 +12,7 @@ import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
  * Describes the file blixard/node/v1/guest.proto.
  */
 export const file_blixard_node_v1_guest: GenFile = /*@__PURE__*/
-  fileDesc("ChtibGl4YXJkL25vZGUvdjEvZ3Vlc3QucHJvdG8SD2JsaXhhcmQubm9kZS52MTKIAgoQTm9kZUd1ZXN0U2VydmljZRJHCgRFeGVjEhcuYmxpeGFyZC52MS5FeGVjUmVxdWVzdBoYLmJsaXhhcmQudjEuRXhlY1Jlc3BvbnNlIgj6yhgECAUgASgBMAESVAoJUmVhZEZpbGVzEhwuYmxpeGFyZC52MS5SZWFkRmlsZXNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5SZWFkRmlsZXNSZXNwb25zZSII+soYBAgFIAEwARJVCgpXcml0ZUZpbGVzEh0uYmxpeGFyZC52MS5Xcml0ZUZpbGVzUmVxdWVzdBoeLmJsaXhhcmQudjEuV3JpdGVGaWxlc1Jlc3BvbnNlIgb6yhgCCAUoAWIGcHJvdG8z", [file_blixard_v1_guest, file_blixard_v1_method_rules]);
+  fileDesc("ChtibGl4YXJkL25vZGUvdjEvZ3Vlc3QucHJvdG8SD2JsaXhhcmQubm9kZS52MTLmAgoQTm9kZUd1ZXN0U2VydmljZRJHCgRFeGVjEhcuYmxpeGFyZC52MS5FeGVjUmVxdWVzdBoYLmJsaXhhcmQudjEuRXhlY1Jlc3BvbnNlIgj6yhgECAUgASgBMAESXAoNU2lnbmFsQ29tbWFuZBIgLmJsaXhhcmQudjEuU2lnbmFsQ29tbWFuZFJlcXVlc3QaIS5ibGl4YXJkLnYxLlNpZ25hbENvbW1hbmRSZXNwb25zZSIG+soYAggFElQKCVJlYWRGaWxlcxIcLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVxdWVzdBodLmJsaXhhcmQudjEuUmVhZEZpbGVzUmVzcG9uc2UiCPrKGAQIBSABMAESVQoKV3JpdGVGaWxlcxIdLmJsaXhhcmQudjEuV3JpdGVGaWxlc1JlcXVlc3QaHi5ibGl4YXJkLnYxLldyaXRlRmlsZXNSZXNwb25zZSIG+soYAggFKAFiBnByb3RvMw", [file_blixard_v1_guest, file_blixard_v1_method_rules]);
 
 /**
  * Like blixard.v1.GuestService, for the guests of the node that is called. Requests name their VM by its ID.
@@ -27,6 +27,14 @@ export const NodeGuestService: GenService<{
     methodKind: "bidi_streaming";
     input: typeof ExecRequestSchema;
     output: typeof ExecResponseSchema;
+  },
+  /**
+   * @generated from rpc blixard.node.v1.NodeGuestService.SignalCommand
+   */
+  signalCommand: {
+    methodKind: "unary";
+    input: typeof SignalCommandRequestSchema;
+    output: typeof SignalCommandResponseSchema;
   },
   /**
    * @generated from rpc blixard.node.v1.NodeGuestService.ReadFiles

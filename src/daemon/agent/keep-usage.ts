@@ -1,0 +1,64 @@
+/** Keeps the histories of usage in a file while the daemon restarts. Losing it costs only them. */
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { z } from "zod";
+import { pause } from "#base/waiting.ts";
+import { usageFigures } from "#model/usage.ts";
+import { replaceVolatileFile } from "#process/durable-file.ts";
+import type { UsageHistories } from "#agent/usage/usage-recorder.ts";
+import { UsageRing } from "#agent/usage/usage-ring.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { StartEnvironment } from "../node-environment.ts";
+
+const FILE = "usage.json";
+const SAVE_INTERVAL_MS = 5 * 60_000;
+/** Another version may have other figures, or another order. */
+const LAYOUT = usageFigures.join();
+
+const ringSchema = z.string().transform((text) => UsageRing.fromBytes(Buffer.from(text, "base64")) ?? new UsageRing());
+const fileSchema = z.object({
+  layout: z.literal(LAYOUT),
+  node: ringSchema,
+  vms: z.array(z.tuple([z.string(), z.object({ ring: ringSchema, timeMs: z.number() })])),
+});
+
+/** Undefined: it is missing, damaged, or of another version. */
+export async function readEarlierUsage({ config }: StartEnvironment): Promise<UsageHistories | undefined> {
+  try {
+    const { node, vms } = fileSchema.parse(JSON.parse(await readFile(join(config.node.dataDir, FILE), "utf8")));
+    return { node, vms: new Map(vms) };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Saves them when the daemon stops, and now and then in case it crashes. */
+export function keepUsage(
+  { config, clock, telemetry }: StartEnvironment,
+  histories: UsageHistories,
+  lifecycle: Lifecycle,
+): void {
+  const stopped = new AbortController();
+
+  async function saveUntilStopped(): Promise<void> {
+    do {
+      await pause(clock, SAVE_INTERVAL_MS, stopped.signal);
+      await replaceVolatileFile(join(config.node.dataDir, FILE), encode(histories)).catch((error: unknown) =>
+        telemetry.logger.warn("could not save the history of usage", {}, error),
+      );
+    } while (!stopped.signal.aborted);
+  }
+
+  const saving = telemetry.tracing.run(undefined, saveUntilStopped);
+  async function stop(): Promise<void> {
+    stopped.abort();
+    await saving;
+  }
+  lifecycle.started({ name: "history of usage", stop, stopTimeoutMs: 2_000 });
+}
+
+function encode({ node, vms }: UsageHistories): string {
+  const textOf = (ring: UsageRing): string => ring.toBytes().toString("base64");
+  const entries = [...vms].map(([vmId, { ring, timeMs }]) => [vmId, { ring: textOf(ring), timeMs }]);
+  return JSON.stringify({ layout: LAYOUT, node: textOf(node), vms: entries });
+}
