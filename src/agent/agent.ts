@@ -22,7 +22,6 @@ import {
   type Runtime,
   type RuntimeCapabilities,
 } from "#runtime/runtime.ts";
-import type { GuestProcess } from "#runtime/guest-channel.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, PeerNodes, Heartbeat } from "./control-plane.ts";
 import { createAssignedVms } from "./assigned-vms.ts";
@@ -38,7 +37,7 @@ import { createSlots } from "#base/slots.ts";
 import { createStatusReporter } from "./node/status-reporter.ts";
 import { readHostTotals } from "./usage/host-totals.ts";
 import { createUsageRecorder, type UsageHistories, type UsageRecorder } from "./usage/usage-recorder.ts";
-import { runGuestCommand } from "./vm/guest-command.ts";
+import { createGuests } from "./vm/guest-command.ts";
 import { keepsCopy } from "./state/plan-vm-step.ts";
 import type { VmEnvironment } from "./vm/vm-environment.ts";
 import { changeVmSnapshots } from "./vm/vm-snapshots.ts";
@@ -179,8 +178,6 @@ export function createAgent(options: AgentOptions): Agent {
     clock,
   });
   usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));
-  /** Those that run, by the IDs of their VM and of themselves. */
-  const commands = new Map<string, GuestProcess>();
   const firstSnapshot = Promise.withResolvers<void>();
   let watching: Promise<void> | undefined;
 
@@ -269,23 +266,10 @@ export function createAgent(options: AgentOptions): Agent {
     readVolume: (file) => runtime.volumes.read(file),
     openConsole: async (vmId, signal) => requireMachine(vmId).console(signal),
     openSsh: async (vmId, signal) => requireActiveMachine(vmId).ssh(signal),
-    async runCommand(vmId, command, signal) {
+    ...createGuests(environment.vmTelemetry, (vmId) => {
       const { vmName, project, guestSignals } = requireVm(vmId);
-      const onBegin = guestSignals.beginCommand;
-      const { guest } = requireActiveMachine(vmId);
-      const process = await runGuestCommand(
-        environment.vmTelemetry,
-        { vmId, vmName, project, guest, onBegin },
-        command,
-        signal,
-      );
-      const key = `${vmId}/${process.id}`;
-      commands.set(key, process);
-      void succeeds(process.exit).then(() => commands.delete(key));
-      return process;
-    },
-    findCommand: (vmId, id) => commands.get(`${vmId}/${id}`),
-    files: (vmId, user) => requireActiveMachine(vmId).guest.files(user),
+      return { vmId, vmName, project, guest: requireActiveMachine(vmId).guest, onBegin: guestSignals.beginCommand };
+    }),
     usage,
     receiveGuest: async (vmId, epoch, state) => requireVm(vmId).receive(epoch, state),
     async openChannel(vmId, fromNodeId, channel) {

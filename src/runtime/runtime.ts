@@ -87,6 +87,8 @@ export const COPY_CHANNEL = 1000;
 
 /** How to reach a copy of a VM's disks. */
 export interface CopyRoute {
+  /** Of the work that begins the copy. Waits for the copy name it. */
+  readonly trace?: TraceContext | undefined;
   readonly epoch: number;
   readonly nodeId: string;
   /** Name or address of that node. The guest's writes go there directly. */
@@ -310,7 +312,12 @@ export type MachineEvent =
   | { readonly kind: "paused"; readonly timeMs: number; readonly fault?: DiskFault }
   | { readonly kind: "resumed"; readonly timeMs: number }
   /** Writes of the guest have waited until now for the copy of its disks on this node. */
-  | { readonly kind: "copy_waited"; readonly startTimeMs: number; readonly timeMs: number; readonly nodeId: string }
+  | {
+      readonly kind: "copy_waited";
+      readonly startTimeMs: number;
+      readonly timeMs: number;
+      readonly copy: Pick<CopyRoute, "nodeId" | "trace">;
+    }
   /** Something does not work as it should, although the guest runs. */
   | { readonly kind: "warned"; readonly message: string; readonly timeMs: number }
   | { readonly kind: "exited"; readonly exit: VmExit };

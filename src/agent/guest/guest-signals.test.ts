@@ -78,12 +78,17 @@ test("waits for a disk copy and throttling that goes on are recorded, with the r
   const bench = prepare(t, { launch: async () => ({ ...aMachine({ vmId: "vm-1" }), events, throttledSeconds }) });
   await bench.start(anAssignment({}, { cpuLimit: 0.5 }));
   fromMs = bench.clock.now();
-  push({ kind: "copy_waited", startTimeMs: fromMs - 1000, timeMs: fromMs, nodeId: "node-3" });
+  push({
+    kind: "copy_waited",
+    startTimeMs: fromMs - 1000,
+    timeMs: fromMs,
+    copy: { nodeId: "node-3", trace: trace("c") },
+  });
   await bench.clock.advance(8000);
   await bench.assign(anAssignment({ generation: 2, operationKind: "update", cause: trace("2") }, { cpuLimit: 0.4 }));
   await bench.clock.advance(5000);
   assert.deepEqual(bench.interruptions(), [
-    { text: "waited: the copy of the disks on node-3 was slow", cause: undefined, lostSeconds: 1 },
+    { text: "waited: the copy of the disks on node-3 was slow", cause: "c", lostSeconds: 1 },
     { text: "throttled: the VM reached its CPU limit of 0.5", cause: "a", lostSeconds: 4 },
     { text: "throttled: the VM reached its CPU limit of 0.4", cause: "2", lostSeconds: 3 },
   ]);

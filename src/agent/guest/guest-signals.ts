@@ -36,8 +36,6 @@ export interface GuestSignals extends Pick<GuestHistory, "begin" | "halted" | "c
   follow(event: MachineEvent, faultTrace: TraceContext | undefined): void;
   /** Call it for each new assignment. */
   assigned(before: VmAssignment | undefined, after: VmAssignment): void;
-  /** The span in which the present copy of the disks was made, or was taken over. */
-  readonly copyBegan: (context: TraceContext) => void;
   /** Records that the guest is halted while `work` is done. */
   whileHalted<T>(reason: string, cause: TraceContext | undefined, work: () => Promise<T>): Promise<T>;
   /** Returns what to call when the command has ended. */
@@ -70,7 +68,6 @@ export function createGuestSignals(
 ): GuestSignals {
   const { clock } = environment;
   let attached: Attached | undefined;
-  let copyTrace: TraceContext | undefined;
   /** The request that has changed the CPU limit, as far as this daemon has seen. */
   let limitTrace: TraceContext | undefined;
   const history = createGuestHistory(() => attached?.machine.guest.clockOffsetMs ?? 0);
@@ -150,9 +147,9 @@ export function createGuestSignals(
     if (event.kind === "resumed" || event.kind === "ready") history.continued(event.timeMs);
     if (event.kind === "ready" && attached?.wantsJournal === true) void startJournal(attached);
     if (event.kind !== "copy_waited") return;
-    const { startTimeMs, timeMs: endTimeMs, nodeId } = event;
-    const reason = `the copy of the disks on ${nodeId} was slow`;
-    history.add({ kind: "waited", startTimeMs, endTimeMs, reason, cause: copyTrace });
+    const { startTimeMs, timeMs: endTimeMs, copy } = event;
+    const reason = `the copy of the disks on ${copy.nodeId} was slow`;
+    history.add({ kind: "waited", startTimeMs, endTimeMs, reason, cause: copy.trace });
   }
 
   return {
@@ -163,7 +160,6 @@ export function createGuestSignals(
     assigned(before, after) {
       if (before !== undefined && before.spec.cpuLimit !== after.spec.cpuLimit) limitTrace = after.cause;
     },
-    copyBegan: (context) => void (copyTrace = context),
     async whileHalted(reason, cause, work) {
       history.halted(reason, cause, clock.now());
       try {

@@ -7,7 +7,6 @@
  * writes wait, or it does not start. If the node cannot reach the store, the guardian ends the guest at its deadline.
  */
 import { vmDiskCopyComplete, vmDiskCopyEnded, vmDiskCopyScrubbed } from "#gen/telemetry/events.ts";
-import type { TraceContext } from "#base/trace-context.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
 import { type DiskCopyChange, diskCopyOfSender, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
 import { BlixardError, causeChain } from "#base/errors.ts";
@@ -54,15 +53,8 @@ export function routeTo(
   return { epoch: copy.epoch, nodeId: copy.toNodeId, host, connect: peerNodes.connect(vmId, copy) };
 }
 
-/**
- * @param stopped aborted when the daemon stops. The copy continues with the next one
- * @param onBegin gets the span of each copy
- */
-export function createDiskCopier(
-  environment: VmEnvironment,
-  stopped: AbortSignal,
-  onBegin: (span: TraceContext) => void,
-): DiskCopier {
+/** @param stopped aborted when the daemon stops. The copy continues with the next one */
+export function createDiskCopier(environment: VmEnvironment, stopped: AbortSignal): DiskCopier {
   const { clock, vmTelemetry } = environment;
   const { telemetry } = vmTelemetry;
   let assignment: VmAssignment | undefined;
@@ -136,13 +128,8 @@ export function createDiskCopier(
     }
     try {
       const known = { isComplete: copy.state === "complete", isRepair: copy.isRepair === true };
-      const sentBytes = await telemetry.tracing.span(
-        vmCopy,
-        { attributes, ...ownTrace(current.assignment) },
-        (span) => {
-          onBegin(span.context);
-          return target.diskCopy.begin(routeTo(environment, target.vmId, copy), known, signal);
-        },
+      const sentBytes = await telemetry.tracing.span(vmCopy, { attributes, ...ownTrace(current.assignment) }, (own) =>
+        target.diskCopy.begin({ ...routeTo(environment, target.vmId, copy), trace: own.context }, known, signal),
       );
       // The limit for waiting writes also holds while the store does not accept the copy.
       const failed = new AbortController();

@@ -1,27 +1,47 @@
-/** Runs a user's command in a guest, as part of the caller's trace. */
+/** The commands and files of users in this node's guests. A command is part of its caller's trace. */
 import { randomUUID } from "node:crypto";
 import { posix } from "node:path";
 import { vmExec } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
+import { succeeds } from "#base/waiting.ts";
 import { exitCodeOf } from "#model/vm/guest-command.ts";
 import type { GuestChannel, GuestCommand, GuestProcess, GuestProcessExit } from "#runtime/guest-channel.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
+import type { Guests } from "../machines.ts";
 import type { VmTelemetry } from "./vm-telemetry.ts";
 
 const MAXIMUM_NAME_LENGTH = 64;
 
+type ActiveVm = Parameters<VmTelemetry["identify"]>[0] & {
+  readonly guest: GuestChannel;
+  /** Called at the start of a command. Returns what to call at its end. */
+  readonly onBegin: (context: TraceContext) => () => void;
+};
+
+/** @param requireVm throws unless the VM's guest can answer */
+export function createGuests(vmTelemetry: VmTelemetry, requireVm: (vmId: string) => ActiveVm): Guests {
+  /** By the IDs of their VM and of themselves. */
+  const running = new Map<string, GuestProcess>();
+  return {
+    async runCommand(vmId, command, signal) {
+      const [process, id] = [await runInSpan(vmTelemetry, requireVm(vmId), command, signal), randomUUID()];
+      running.set(`${vmId}/${id}`, process);
+      void succeeds(process.exit).then(() => running.delete(`${vmId}/${id}`));
+      return Object.assign(process, { id });
+    },
+    findCommand: (vmId, id) => running.get(`${vmId}/${id}`),
+    files: (vmId, user) => requireVm(vmId).guest.files(user),
+  };
+}
+
 /** The span lasts as long as the command, and is the parent of the command's own spans. */
-export async function runGuestCommand(
+async function runInSpan(
   { telemetry, identify }: VmTelemetry,
-  vm: Parameters<VmTelemetry["identify"]>[0] & {
-    readonly guest: GuestChannel;
-    /** Called at the start. Returns what to call at the end. */
-    readonly onBegin: (context: TraceContext) => () => void;
-  },
+  vm: ActiveVm,
   command: GuestCommand,
   signal: AbortSignal,
-): Promise<GuestProcess & { readonly id: string }> {
+): Promise<GuestProcess> {
   // Arguments may contain secrets.
   const program = posix.basename(command.argv[0] ?? "").slice(0, MAXIMUM_NAME_LENGTH);
   const span = telemetry.tracing.startSpan(vmExec, {
@@ -46,7 +66,7 @@ export async function runGuestCommand(
     const environment = { TRACEPARENT: formatTraceparent(span.context), ...command.environment };
     const process = await vm.guest.run({ ...command, environment }, signal);
     process.exit.then(succeed, fail);
-    return Object.assign(process, { id: randomUUID() });
+    return process;
   } catch (error) {
     fail(error);
     throw error;

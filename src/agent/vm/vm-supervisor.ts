@@ -110,7 +110,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   let isRemoving = false;
   const offers = createGuestOffers(() => life, observe, stopped.signal);
   const signals = createVmSignals(environment, life, reported);
-  const copier = createDiskCopier(environment, stopped.signal, signals.guest.copyBegan);
+  const copier = createDiskCopier(environment, stopped.signal);
   const vm: SupervisedVm = {
     stopped: stopped.signal,
     copier,

@@ -4,8 +4,7 @@ import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { create } from "@bufbuild/protobuf";
 import { Code, ConnectError } from "@connectrpc/connect";
-import type { Guests } from "#agent/machines.ts";
-import { runGuestCommand } from "#agent/vm/guest-command.ts";
+import { createGuests } from "#agent/vm/guest-command.ts";
 import { createVmTelemetry } from "#agent/vm/vm-telemetry.ts";
 import { BlixardError } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
@@ -27,11 +26,7 @@ async function statusAfter(reason: unknown): Promise<string | undefined> {
   const telemetry = createMemoryTelemetry();
   const guest = Object.assign(aMachine({ vmId: "a" }).guest, { run });
   const vm = { vmId: "a", vmName: "a", project: "default", guest, onBegin: () => () => undefined };
-  const guests: Guests = {
-    runCommand: (_vmId, ...rest) => runGuestCommand(createVmTelemetry(telemetry, "node-1"), vm, ...rest),
-    findCommand: () => undefined,
-    files: () => guest.files(),
-  };
+  const guests = createGuests(createVmTelemetry(telemetry, "node-1"), () => vm);
   const value = { vm: "a", terminal: { columns: 80, rows: 24 } };
   const requests = Readable.from([create(ExecRequestSchema, { message: { case: "start", value } })]);
   const call = new AbortController();

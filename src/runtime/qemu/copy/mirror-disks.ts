@@ -81,7 +81,7 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     const over = new AbortController();
     const signal = AbortSignal.any([over.signal, lifetime]);
     const onWait = (wait: { startTimeMs: number; timeMs: number }): void =>
-      options.report({ kind: "copy_waited", ...wait, nodeId: route.nodeId });
+      options.report({ kind: "copy_waited", ...wait, copy: route });
     current = { route, over, feed: feedRelay({ route, openRelay: () => relay.open(signal), onWait, clock }, signal) };
     return current.feed;
   }
