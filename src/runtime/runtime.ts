@@ -244,6 +244,15 @@ export interface Machine {
 }
 
 /** Moves the guest of a machine to another host, or from there to this one. */
+/** Does one part of a transfer, so that the caller can measure it. */
+export type InSendPhase = <T>(phase: "disks" | "memory", work: () => Promise<T>) => Promise<T>;
+
+interface SendOptions {
+  /** The other host has a complete copy of the disks, so only the memory is sent. */
+  readonly hasCopy?: boolean;
+  readonly inPhase?: InSendPhase;
+}
+
 export interface MachineMigration {
   /** Undefined: it cannot continue on another host, because another version started it. */
   readonly state: GuestState | undefined;
@@ -251,9 +260,8 @@ export interface MachineMigration {
    * Sends the guest to a machine on another host that waits for it. Then it is complete there, and is halted here
    * until `resume`. If this fails, it runs on. Resolves with the time since when it is halted.
    * @throws BlixardError HYPERVISOR_FAILED, HYPERVISOR_UNRESPONSIVE; the signal's reason
-   * @param hasCopy the other host has a complete copy of the disks, so only the memory is sent
    */
-  send(connect: ConnectChannel, signal: AbortSignal, options?: { readonly hasCopy?: boolean }): Promise<number>;
+  send(connect: ConnectChannel, signal: AbortSignal, options?: SendOptions): Promise<number>;
   /** The other end of these connections. @throws if the machine waits for no guest */
   openArrival(channel: number): Promise<Duplex>;
   /** Runs the guest that has arrived. */

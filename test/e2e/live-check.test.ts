@@ -123,6 +123,8 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "span node.lost": nodeLoss,
   "span vm.migrate": migration,
   "span vm.receive": migration,
+  "span vm.migrate.disks": migration,
+  "span vm.migrate.memory": migration,
   "span vm.migrate.pause": migration,
   "metric blixard.vm.migration.pause": migration,
   "span vm.copy": diskCopy,

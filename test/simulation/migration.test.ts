@@ -87,7 +87,8 @@ describe("a running VM", () => {
     // Both nodes' parts belong to the trace of the move.
     const { traceId } = moved.placement?.move?.trace ?? assert.fail("the move has a trace");
     const names = cluster.telemetry.spans.filter((span) => span.traceId === traceId).map(({ name }) => name);
-    for (const name of ["vm.migrate", "vm.receive", "vm.migrate.pause"]) assert.ok(names.includes(name), name);
+    for (const name of ["vm.migrate", "vm.receive", "vm.migrate.pause", "vm.stop"])
+      assert.ok(names.includes(name), name);
     // One machine received the guest, and nothing booted.
     assert.equal(
       cluster.members.reduce((sum, { host }) => sum + host.launches, 0),

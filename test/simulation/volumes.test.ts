@@ -110,6 +110,10 @@ test("a volume whose only node is lost waits for it, and is never replaced by an
   holder.start();
   await cluster.pass(30_000);
   assert.equal(vmOf(cluster, "second").status.state, "running");
+  const waits = cluster.telemetry
+    .spansNamed("vm.wait")
+    .filter(({ attributes }) => attributes["blixard.vm.name"] === "second");
+  assert.ok(waits.some(({ attributes }) => attributes["blixard.vm.wait_reason"] === "volume"));
 });
 
 test("a drain moves a detached volume, and a node with the only copy of one is not removed without force", async (t) => {

@@ -29,7 +29,12 @@ import {
 import { copyUnusable } from "../state/copy-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks, deleteOlderDisks, keepCopy, readSnapshots, removeVm } from "./disk-steps.ts";
-import { awaitsVolume, reportedVolumesKey, withMachineVolumes } from "../state/volume-observation.ts";
+import {
+  awaitsVolume,
+  reportedVolumesKey,
+  withMachineVolumes,
+  WAITING_FOR_VOLUME,
+} from "../state/volume-observation.ts";
 import { followVolumes } from "./volume-steps.ts";
 
 /** @param superseded aborted when the VM should do something else */
@@ -99,7 +104,9 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   const startTimeMs = clock.now();
   const ended = byItself ? endBeforeLaunch(vm.life.observed, clock.monotonicMs()) : undefined;
   const began = launchBegan(vm.life.observed, assignment, byItself, startTimeMs);
-  const boot = signals.beginBoot({ ...order, ended, restarts: began.restarts, startTimeMs });
+  const { reason, stateTimeMs } = vm.life.observed;
+  const volumeWaitTimeMs = reason === WAITING_FOR_VOLUME ? stateTimeMs : undefined;
+  const boot = signals.beginBoot({ ...order, ended, restarts: began.restarts, startTimeMs, volumeWaitTimeMs });
   vm.observe({ ...began, hasSavedMemory });
   try {
     await markDisksAsRun(runtime.diskSets, assignment);

@@ -5,11 +5,11 @@ import { backoffMs, NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/wai
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
 import { vmOperationDuration } from "#gen/telemetry/metrics.ts";
-import { vmMigrate } from "#gen/telemetry/spans.ts";
+import { vmMigrate, vmMigrateDisks, vmMigrateMemory } from "#gen/telemetry/spans.ts";
 import type { VmMigration } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { type MigrationEnd, movesToCopy } from "#model/vm/vm-migration.ts";
-import type { CopyRoute, GuestState, Machine } from "#runtime/runtime.ts";
+import type { CopyRoute, GuestState, InSendPhase, Machine } from "#runtime/runtime.ts";
 import { reasonOfMove } from "../guest/guest-history.ts";
 import {
   arrivalFailed,
@@ -118,6 +118,7 @@ export async function continueGuest(context: StepContext, order: StepOrder): Pro
 
 /** The other node gets its assignment at the same time as this one. */
 const EXPECTATION_MS = 15_000;
+const phaseSpans = { disks: vmMigrateDisks, memory: vmMigrateMemory };
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
 
 /** Never rejects. @param mayMove the guest runs */
@@ -134,6 +135,8 @@ async function sendGuest(
   const { telemetry } = vmTelemetry;
   const attributes = { ...vmTelemetry.identify(assignment), "blixard.vm.target_node": migration.toNodeId };
   const parent = migration.trace ?? trace.parent;
+  const inPhase: InSendPhase = (phase, work) =>
+    telemetry.tracing.span(phaseSpans[phase], { attributes: vmTelemetry.identify(assignment) }, work);
   try {
     const haltTimeMs = await telemetry.tracing.span(vmMigrate, { attributes, parent, links: trace.links }, async () => {
       const { state } = machine.migration;
@@ -145,10 +148,13 @@ async function sendGuest(
       }
       const send = async (until: AbortSignal): Promise<number> => {
         await prepareReceiver(environment, vmId, migration, state, until);
-        return machine.migration.send(peerNodes.connect(vmId, migration), until, { hasCopy: movesToCopy(migration) });
+        return machine.migration.send(peerNodes.connect(vmId, migration), until, {
+          hasCopy: movesToCopy(migration),
+          inPhase,
+        });
       };
       if (migration.sendsSnapshots === true)
-        return whileCopied(machine, routeTo(environment, vmId, migration), signal, send);
+        return whileCopied(machine, routeTo(environment, vmId, migration), signal, inPhase, send);
       if (migration.swap === undefined && (await environment.runtime.listSnapshots(vmId)).length > 0) {
         throw new BlixardError("VM_STATE_CONFLICT", "it got its first snapshot when the move began. Try again");
       }
@@ -169,13 +175,14 @@ async function whileCopied(
   { diskCopy }: Machine,
   route: CopyRoute,
   signal: AbortSignal,
+  inPhase: InSendPhase,
   send: (signal: AbortSignal) => Promise<number>,
 ): Promise<number> {
   const over = new AbortController();
   const until = AbortSignal.any([signal, over.signal]);
   let sending: Promise<number> | undefined;
   try {
-    await diskCopy.begin(route, {}, until);
+    await inPhase("disks", () => diskCopy.begin(route, {}, until));
     sending = send(until);
     return await Promise.race([sending, diskCopy.keep(until)]);
   } catch (error) {
@@ -227,7 +234,7 @@ async function endMigration(
   for (let failures = 0; ; failures++) {
     stopped.throwIfAborted();
     try {
-      return await end(vmId, migration?.epoch ?? 0, how);
+      return await vmTelemetry.telemetry.tracing.run(migration?.trace, () => end(vmId, migration?.epoch ?? 0, how));
     } catch (error) {
       if (failures === 0) {
         const message = "cannot find out who has the guest of a migration; trying again";

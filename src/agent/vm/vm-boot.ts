@@ -38,6 +38,8 @@ export interface BootAttemptOptions {
   readonly ended: GuestEnd | undefined;
   readonly restarts: number;
   readonly startTimeMs: number;
+  /** Since when it has waited for a volume. */
+  readonly volumeWaitTimeMs?: number | undefined;
 }
 
 export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
@@ -49,8 +51,8 @@ export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
   const { metrics, tracing } = vmTelemetry.telemetry;
   const identity = vmTelemetry.identify(assignment);
   const recovery = recoveryOf === undefined ? undefined : startRecovery(options, recoveryOf.exit);
-  const wait = planWaitBefore(options, recovery?.context);
-  if (wait !== undefined) tracing.recordSpan(vmWait, wait);
+  for (const wait of planWaitsBefore(options, recovery?.context))
+    if (wait !== undefined) tracing.recordSpan(vmWait, wait);
   const start = tracing.startSpan(vmStart, {
     attributes: {
       ...identity,
@@ -105,13 +107,17 @@ export function beginBootAttempt(options: BootAttemptOptions): BootAttempt {
   };
 }
 
-/** From the end of the last guest, or from the placement. */
-function planWaitBefore(options: BootAttemptOptions, recovery: TraceContext | undefined) {
-  const { assignment: vm, ended, trace, startTimeMs: endTimeMs } = options;
+/** From the end of the last guest, from the placement, or from the request to start. */
+function planWaitsBefore(options: BootAttemptOptions, recovery: TraceContext | undefined) {
+  const { assignment: vm, ended, trace, startTimeMs: endTimeMs, volumeWaitTimeMs = endTimeMs } = options;
   if (ended !== undefined)
-    return planWaitSpan({ vm, reason: "restart_delay", parent: recovery, startTimeMs: ended.exit.timeMs, endTimeMs });
+    return [planWaitSpan({ vm, reason: "restart_delay", parent: recovery, startTimeMs: ended.exit.timeMs, endTimeMs })];
   const parent = trace.parent ?? undefined;
-  return planWaitSpan({ vm, reason: "node", parent, startTimeMs: vm.placedTimeMs ?? endTimeMs, endTimeMs });
+  const assignedTimeMs = vm.placedTimeMs ?? (vm.operationKind === "start" ? vm.operationTimeMs : endTimeMs);
+  return [
+    planWaitSpan({ vm, reason: "node", parent, startTimeMs: assignedTimeMs, endTimeMs: volumeWaitTimeMs }),
+    planWaitSpan({ vm, reason: "volume", parent, startTimeMs: volumeWaitTimeMs, endTimeMs }),
+  ];
 }
 
 /** Starts when the guest ended, so that the span includes the delay before the next start. */

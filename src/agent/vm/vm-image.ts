@@ -13,6 +13,7 @@ export interface VmImage {
 
 export function createVmImage(environment: VmEnvironment): VmImage {
   const { clock, images, vmTelemetry } = environment;
+  const { tracing } = vmTelemetry.telemetry;
   let known: ImageManifest | undefined;
 
   /** Manifest with which the VM was created. */
@@ -40,7 +41,9 @@ export function createVmImage(environment: VmEnvironment): VmImage {
       };
       let failure: unknown;
       try {
-        return await vmTelemetry.telemetry.tracing.span(vmImage, { attributes }, async () =>
+        // A node that gets the disks of a moving VM needs its image before any other step of the move.
+        const parent = tracing.active() ?? assignment.migration?.trace ?? null;
+        return await tracing.span(vmImage, { attributes, parent }, async () =>
           images.materialize(await resolve(assignment), signal),
         );
       } catch (error) {

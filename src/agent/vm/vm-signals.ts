@@ -2,6 +2,7 @@
  * Reports the changes of one VM: statuses for the control plane; traces, events and metrics for operators. Everything
  * is derived from the state before and after a change.
  */
+import type { TraceContext } from "#base/trace-context.ts";
 import { BlixardError } from "#base/errors.ts";
 import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
@@ -44,6 +45,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
   const operation = createOperationTracker(vmTelemetry);
   let lastReport = reported;
   let boot: BootAttempt | undefined;
+  let lastMove: TraceContext | undefined;
   let endBoot: ((timeMs: number) => void) | undefined;
   /** Lasts while the host cannot write to the guest's disks. */
   let faultSpan: ManualSpan | undefined;
@@ -142,7 +144,13 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
       lastReport = known;
       report(life);
     },
-    orderOf: (assignment) => ({ assignment, trace: operation.traceOf(assignment) }),
+    orderOf(assignment) {
+      const trace = operation.traceOf(assignment);
+      const isLeaving = assignment.desiredState === "deleted";
+      if (!isLeaving) lastMove = assignment.migration?.trace;
+      // The node that a guest has left ends its machine. In a trace of its own, that would look as if the VM had stopped.
+      return { assignment, trace: isLeaving ? { ...trace, parent: trace.parent ?? lastMove ?? null } : trace };
+    },
     beginBoot(options) {
       boot = beginBootAttempt({ environment, ...options });
       endBoot = guest.begin("boot", boot.context, options.startTimeMs);

@@ -685,6 +685,36 @@ export const vmReceive = {
   },
 } as const;
 
+/** The disks of a moving guest are copied to the other node, while it runs. */
+export const vmMigrateDisks = {
+  name: "vm.migrate.disks",
+  kind: "internal",
+  brief: "The disks of a moving guest are copied to the other node, while it runs.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
+/** The memory of a moving guest is sent. Its last part, or all of it with an old QEMU without KVM, is sent while the guest is halted. */
+export const vmMigrateMemory = {
+  name: "vm.migrate.memory",
+  kind: "internal",
+  brief: "The memory of a moving guest is sent. Its last part, or all of it with an old QEMU without KVM, is sent while the guest is halted.",
+  attributes: {
+    "blixard.vm.id": { type: "string", requirement: "required" },
+    "blixard.vm.name": { type: "string", requirement: "recommended" },
+    "blixard.project.name": { type: "string", requirement: "recommended" },
+    "blixard.node.id": { type: "string", requirement: "recommended" },
+    "blixard.error.code": { type: "string", requirement: "recommended" },
+    "error.type": { type: "string", requirement: "conditionally_required" },
+  },
+} as const;
+
 /** The guest is halted on its old node until it continues on this one. */
 export const vmMigratePause = {
   name: "vm.migrate.pause",

@@ -7,6 +7,7 @@ export const waitReasons = {
   scheduler: "for the scheduler",
   suitable_node: "for a suitable node",
   node: "for its node to begin",
+  volume: "for a volume",
   launch_slot: "for its turn to launch",
   free_cpu: "for a free CPU",
   restart_delay: "before the next start",

@@ -279,6 +279,36 @@ groups:
       - ref: blixard.vm.generation
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
 
+  - id: span.blixard.vm.migrate.disks
+    type: span
+    span_kind: internal
+    stability: development
+    brief: The disks of a moving guest are copied to the other node, while it runs.
+    annotations:
+      blixard: { span_name: vm.migrate.disks }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: blixard.error.code
+      - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+
+  - id: span.blixard.vm.migrate.memory
+    type: span
+    span_kind: internal
+    stability: development
+    brief: The memory of a moving guest is sent. Its last part, or all of it with an old QEMU without KVM, is sent while the guest is halted.
+    annotations:
+      blixard: { span_name: vm.migrate.memory }
+    attributes:
+      - { ref: blixard.vm.id, requirement_level: required }
+      - ref: blixard.vm.name
+      - ref: blixard.project.name
+      - ref: blixard.node.id
+      - ref: blixard.error.code
+      - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+
   - id: span.blixard.vm.migrate.pause
     type: span
     span_kind: internal

@@ -106,6 +106,7 @@ groups:
             - { id: scheduler, value: scheduler, brief: The leader has not looked at the request yet., stability: development }
             - { id: suitable_node, value: suitable_node, brief: No node was suitable., stability: development }
             - { id: node, value: node, brief: Its node has not begun with the assignment yet., stability: development }
+            - { id: volume, value: volume, brief: One of its volumes is not on its node yet., stability: development }
             - { id: launch_slot, value: launch_slot, brief: "The node launches other guests, or must renew its lease first.", stability: development }
             - { id: free_cpu, value: free_cpu, brief: Other guests from templates begin on all CPUs of the host., stability: development }
             - { id: restart_delay, value: restart_delay, brief: The delay between the end of its guest and the next start., stability: development }

@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { pause as wait, succeeds } from "#base/waiting.ts";
-import type { MachineMigration } from "../../runtime.ts";
+import type { InSendPhase, MachineMigration } from "../../runtime.ts";
 import type { GuestPause } from "../guest/guest-pause.ts";
 import type { GuestPlace } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
@@ -35,6 +35,8 @@ const EXIT_REPORT_MS = 2_000;
 /** QEMU's defaults, in ms. */
 const ANNOUNCEMENTS = { initial: 50, max: 550, rounds: 5, step: 100 };
 
+const unmeasured: InSendPhase = (_phase, work) => work();
+
 export function createGuestMigration(options: GuestMigrationOptions): MachineMigration {
   const { note, place, execute, pause, readiness, clock, lifetime, warn, connections } = options;
   const { machine, publishedPorts } = note;
@@ -42,7 +44,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
     get state() {
       return machine === undefined ? undefined : { machine: machine.saved, bootMs: readiness.bootMs };
     },
-    async send(connect, signal, { hasCopy = false } = {}) {
+    async send(connect, signal, { hasCopy = false, inPhase = unmeasured } = {}) {
       if (!readiness.isReady) throw new BlixardError("VM_STATE_CONFLICT", "the guest is still booting");
       using sender = connections?.open(connect);
       try {
@@ -53,6 +55,7 @@ export function createGuestMigration(options: GuestMigrationOptions): MachineMig
           holdPort: options.holdPort,
           haltsFirst: await losesWrites(note, execute),
           diskNodes: hasCopy ? [] : note.diskNodes,
+          inPhase,
           connect,
           clock,
           signal: AbortSignal.any([signal, lifetime]),

@@ -30,6 +30,7 @@ async function send({ enoughPercent = 0, haltsFirst = false, gibibytesPerPass = 
   const clock: Clock = { ...createManualClock(), delay: async () => undefined };
   const outcome = await sendGuest({
     ...{ directory, user: undefined, basePath: "", diskNodes: [], execute, haltsFirst, clock },
+    inPhase: (_phase, work) => work(),
     holdPort: async () => {},
     whileLeaving: (work) => work(execute),
     connect: () => assert.fail("this QEMU connects to nothing"),

@@ -10,7 +10,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, withContext } from "#base/errors.ts";
 import { pause, succeeds } from "#base/waiting.ts";
-import type { ConnectChannel } from "../../runtime.ts";
+import type { ConnectChannel, InSendPhase } from "../../runtime.ts";
 import { type GuestPlace, listenToQemu } from "../monitor/qemu-socket.ts";
 import type { HaltedWork } from "../guest/guest-pause.ts";
 import { cancelBlockJob, syncModeOf, awaitBlockJob } from "./block-jobs.ts";
@@ -27,6 +27,7 @@ export interface SendGuestOptions extends GuestPlace {
   /** The guest must be halted before its memory is sent. */
   readonly haltsFirst: boolean;
   readonly diskNodes: readonly string[];
+  readonly inPhase: InSendPhase;
   readonly connect: ConnectChannel;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -38,20 +39,15 @@ const MAXIMUM_SILENCE_MS = 5_000;
 
 /** Resolves with the time at which the guest was halted. @throws BlixardError HYPERVISOR_FAILED; the signal's reason */
 export async function sendGuest(options: SendGuestOptions): Promise<number> {
-  const { diskNodes: disks, signal, whileLeaving } = options;
+  const { diskNodes: disks, signal, whileLeaving, inPhase } = options;
   // An earlier daemon may have ended while it sent the guest.
   await discardCopies(options, disks);
   await using relay = await openRelay(options);
   try {
-    for (const [index, disk] of disks.entries()) {
-      await mirrorDisk(options, disk, index).catch((error: unknown) => {
-        throw withContext(error, `${disk} could not be copied to the other host`);
-      });
-    }
-    for (const disk of disks) await awaitBlockJob(options, disk, "ready");
+    if (disks.length > 0) await inPhase("disks", () => copyDisks(options));
     let haltTimeMs = 0;
     await whileLeaving(async () => {
-      haltTimeMs = await sendMemory(options, relay, disks);
+      haltTimeMs = await inPhase("memory", () => sendMemory(options, relay, disks));
     });
     return haltTimeMs;
   } catch (error) {
@@ -133,6 +129,15 @@ async function openRelay({ connect, clock, diskNodes, ...place }: SendGuestOptio
 // --- Disks
 
 const targetOf = (disk: string): string => `${disk}-target`;
+
+async function copyDisks(options: SendGuestOptions): Promise<void> {
+  for (const [index, disk] of options.diskNodes.entries()) {
+    await mirrorDisk(options, disk, index).catch((error: unknown) => {
+      throw withContext(error, `${disk} could not be copied to the other host`);
+    });
+  }
+  for (const disk of options.diskNodes) await awaitBlockJob(options, disk, "ready");
+}
 
 async function mirrorDisk({ execute, ...place }: SendGuestOptions, disk: string, index: number): Promise<void> {
   const server = { type: "unix", path: socketName(index + 1) };
