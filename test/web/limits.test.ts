@@ -6,6 +6,8 @@ import type { Browser, Page } from "playwright-core";
 import type { SearchVmsRequest, StopVmRequest, WatchVmsRequest } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { searchVms, summarizeVms } from "#api/handlers/search-vms.ts";
+import { createTurns } from "#base/turns.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { aStoredVm } from "#test/support/stored-vm.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { launchBrowser } from "./browser.ts";
@@ -28,14 +30,14 @@ async function measure(page: Page) {
 }
 
 test("100,000 VMs can be searched, sorted and changed together, and the browser holds only a page of them", async (context) => {
-  const names = Array.from({ length: 100_000 }, (_, index) => `vm-${index}`).sort();
+  const names = Array.from({ length: 100_000 }, (_, index) => `vm-${(index * 7_919) % 100_000}`);
   const vms = names.map((name, index) => aStoredVm(name, { status: { nodeId: `node-${index % 1_000}` } }));
-  const turns = { end: () => undefined };
+  const candidates = { vms: vms.slice(0, 101), matches: () => true, turns: createTurns(createSystemClock()) };
   const stopped = new Set<string>();
   await using console = await openScriptedConsole(browser, {
     ...shopScript,
-    SearchVms: (request: SearchVmsRequest) => searchVms(vms, request, turns),
-    SummarizeVms: () => summarizeVms(vms, turns),
+    SearchVms: (request: SearchVmsRequest) => searchVms(candidates, request),
+    SummarizeVms: () => summarizeVms(candidates),
     WatchVms: (request: WatchVmsRequest) => watchOf([shopVm("vm-99999")], request),
     StopVm({ vm }: StopVmRequest) {
       if (vm === "id-vm-777") throw new BlixardError("VM_STATE_CONFLICT", "it is moving");
@@ -50,6 +52,9 @@ test("100,000 VMs can be searched, sorted and changed together, and the browser 
     await page.getByText(text, { exact: true }).first().waitFor();
     context.diagnostic(`${what}: ${Math.round(performance.now() - startMs)} ms`);
   }
+  await console.open("/");
+  await timed("load of 101 VMs, for comparison", () => console.open("/vms"), "1–100 of 101");
+  candidates.vms = vms;
   await timed("load", () => console.open("/vms"), "1–100 of 100,000");
   await timed("sort", () => page.getByRole("button", { name: "Name" }).click(), "vm-99999");
   await timed("open one", () => page.getByRole("link", { name: "vm-99999" }).click(), "What happened");

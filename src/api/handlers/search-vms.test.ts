@@ -1,13 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import fc from "fast-check";
 import { SearchVmsRequestSchema, VmOrder, VmState, VmTroubleKind } from "#gen/api/blixard/v1/vm_pb.ts";
+import type { Vm } from "#model/vm/vm.ts";
 import { CANCELLED } from "#model/vm/vm-migration.ts";
 import { aSpec } from "#test/support/store-fixtures.ts";
 import { aStoredVm, type VmParts } from "#test/support/stored-vm.ts";
 import { searchVms, summarizeVms } from "./search-vms.ts";
 
-const turns = { end: () => undefined };
+const among = (all: readonly Vm[]) => ({ vms: all.toReversed(), matches: () => true, turns: { end: () => undefined } });
 const spec = aSpec({ image: "postgres", labels: { tier: "Back" }, network: { kind: "private", network: "shop" } });
 const vms = [
   aStoredVm("db", { intent: { spec, createTimeMs: 2 }, status: { state: "stopped", nodeId: "node-2" } }),
@@ -16,7 +18,7 @@ const vms = [
 ];
 
 async function search(request: MessageInitShape<typeof SearchVmsRequestSchema>): Promise<string> {
-  const found = await searchVms(vms, create(SearchVmsRequestSchema, request), turns);
+  const found = await searchVms(among(vms), create(SearchVmsRequestSchema, request));
   return `${found.vms.map(({ name }) => name).join(" ")} of ${found.matchCount}`;
 }
 
@@ -41,6 +43,25 @@ test("a page beyond the end is the last one", async () => {
   assert.equal(await search({ pageSize: 2, page: 7 }), "web-2 of 3");
 });
 
+test("the pages have every VM once and in order, however the cache has them", async () => {
+  const names = fc.uniqueArray(
+    fc.nat(999).map((number) => `vm-${number}`),
+    { minLength: 1, maxLength: 60, size: "max" },
+  );
+  await fc.assert(
+    fc.asyncProperty(names, fc.integer({ min: 1, max: 9 }), async (given, pageSize) => {
+      const all = among(given.map((name) => aStoredVm(name)));
+      const seen: string[] = [];
+      for (let page = 0; page * pageSize < given.length; page++) {
+        const found = await searchVms(all, create(SearchVmsRequestSchema, { page, pageSize }));
+        seen.push(...found.vms.map(({ name }) => name));
+      }
+      assert.deepEqual(seen, given.toSorted());
+    }),
+    { numRuns: 20 },
+  );
+});
+
 test("a search has limits", async () => {
   for (const request of [{ text: "x".repeat(257) }, { pageSize: 1_001 }, { order: 9 as VmOrder }])
     await assert.rejects(search(request), { code: "INVALID_ARGUMENT" });
@@ -48,7 +69,7 @@ test("a search has limits", async () => {
 
 test("a summary counts the states, and has a thousand VMs with the same trouble as one", async () => {
   const lost = Array.from({ length: 1_000 }, (_, index) => aStoredVm(`x-${index}`, { status: { state: "lost" } }));
-  const { states, nodeIds, troubles } = await summarizeVms([...vms, ...lost], turns);
+  const { states, nodeIds, troubles } = await summarizeVms(among([...vms, ...lost]));
   assert.deepEqual(
     states.map(({ state, count }) => [state, count]),
     [
@@ -96,5 +117,5 @@ test("a VM has a trouble only if somebody should look at it", async () => {
     [VmTroubleKind.UNKNOWN_DISKS, { placement: { olderDisks: [{ ...older, isUnknown: true }] } }],
   ];
   for (const [kind, parts] of cases)
-    assert.equal((await summarizeVms([aStoredVm("web", parts)], turns)).troubles[0]?.kind, kind, JSON.stringify(parts));
+    assert.equal((await summarizeVms(among([aStoredVm("web", parts)]))).troubles[0]?.kind, kind, JSON.stringify(parts));
 });

@@ -14,13 +14,15 @@ import { invalid } from "#model/names.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
 import { CANCELLED } from "#model/vm/vm-migration.ts";
-import { compareStrings } from "#store/cache/sorted-set.ts";
+import { compareStrings, createSortedSet } from "#store/cache/sorted-set.ts";
+import { compareNames as compareVmNames } from "#store/cache/vm-index.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
 import { vmStateCodec } from "#wire/enum-codec.ts";
 import { estimateVmBytes, listedVmToMessage } from "#wire/vm-message.ts";
 import { parsePageRequest, readPage } from "./pages.ts";
 
 const MAXIMUM_TEXT_LENGTH = 256;
+const VMS_PER_STEP = 500;
 const VMS_OF_TROUBLE = 3;
 
 /** What needs attention comes first. */
@@ -38,24 +40,53 @@ const stateRanks: Readonly<Record<VmState, number>> = {
   stopped: 10,
 };
 
-/**
- * @param candidates those that match the request's filter, sorted by name
- * @throws BlixardError INVALID_ARGUMENT
- */
-export async function searchVms(
-  candidates: readonly Vm[],
-  request: SearchVmsRequest,
-  turns: Turns,
-): Promise<SearchVmsResponse> {
+export interface Candidates {
+  /** In any order, because the cache gives them much faster than by name. */
+  readonly vms: readonly Vm[];
+  /** Whether the caller may see it, and the request's filter matches. */
+  readonly matches: (vm: Vm) => boolean;
+  readonly turns: Turns;
+}
+
+type Compare = (left: Vm, right: Vm) => number;
+
+/** @throws BlixardError INVALID_ARGUMENT */
+export async function searchVms(candidates: Candidates, request: SearchVmsRequest): Promise<SearchVmsResponse> {
   const page = parsePageRequest({ pageSize: request.pageSize, pageToken: "" });
-  const [matches, sort] = [parseConditions(request), parseOrder(request)];
-  const found = sort(await flatMapInTurns(candidates, turns, (vm) => (matches(vm) ? vm : [])));
-  const lastPage = Math.max(0, Math.ceil(found.length / page.size) - 1);
-  const start = Math.min(request.page, lastPage) * page.size;
-  const rules = { nameOf: ({ intent }: Vm) => intent.name, bytesOf: estimateVmBytes };
-  const { items } = readPage(found.slice(start, start + page.size), page, rules);
-  const vms = await flatMapInTurns(items, turns, listedVmToMessage);
-  return create(SearchVmsResponseSchema, { vms, matchCount: found.length });
+  const isWanted = parseConditions(request);
+  const first = keepFirst((request.page + 1) * page.size, parseOrder(request));
+  let matchCount = 0;
+  await forEachMatch(candidates, (vm) => {
+    if (!isWanted(vm)) return;
+    matchCount++;
+    first.add(vm);
+  });
+  const lastPage = Math.max(0, Math.ceil(matchCount / page.size) - 1);
+  const ofPage = first.sorted().drop(Math.min(request.page, lastPage) * page.size);
+  const { items } = readPage(ofPage, page, { nameOf: ({ intent }) => intent.name, bytesOf: estimateVmBytes });
+  const vms = await flatMapInTurns(items, candidates.turns, listedVmToMessage);
+  return create(SearchVmsResponseSchema, { vms, matchCount });
+}
+
+async function forEachMatch({ vms, matches, turns }: Candidates, visit: (vm: Vm) => void): Promise<void> {
+  for (let start = 0; start < vms.length; start += VMS_PER_STEP) {
+    await turns.end();
+    for (const vm of vms.slice(start, start + VMS_PER_STEP)) if (matches(vm)) visit(vm);
+  }
+}
+
+/** The first `count` of the VMs that are added. Most of the others cost one comparison. */
+function keepFirst(count: number, compare: Compare) {
+  const kept = createSortedSet(compare);
+  let last: Vm | undefined;
+  return {
+    add(vm: Vm): void {
+      if (last !== undefined && compare(vm, last) > 0) return;
+      kept.add(vm);
+      if (kept.size % count === 0) [last] = kept.from().drop(count - 1);
+    },
+    sorted: () => kept.from().take(count),
+  };
 }
 
 function parseConditions({ network, hasSnapshots, hasTrouble, ...request }: SearchVmsRequest): (vm: Vm) => boolean {
@@ -80,29 +111,21 @@ function contains({ intent: { id, name, spec } }: Vm, text: string): boolean {
   );
 }
 
-/** Sorting is stable, so equal VMs stay in the order of their names. */
-function parseOrder({ order, descending }: SearchVmsRequest): (byName: readonly Vm[]) => readonly Vm[] {
-  const by =
-    <K>(keyOf: (vm: Vm) => K, compare: (left: K, right: K) => number) =>
-    (byName: readonly Vm[]): readonly Vm[] =>
-      [...Map.groupBy(byName, keyOf)]
-        .sort(([left], [right]) => (descending ? compare(right, left) : compare(left, right)))
-        .flatMap(([, vms]) => vms);
-  switch (order) {
-    case VmOrder.UNSPECIFIED:
-      return (byName) => (descending ? byName.toReversed() : byName);
-    case VmOrder.STATE:
-      return by(({ status }) => status.state, compareStates);
-    case VmOrder.NODE:
-      return by(({ placement }) => placement?.nodeId ?? "", compareStrings);
-    case VmOrder.AGE:
-      return by(
-        ({ intent }) => intent.createTimeMs,
-        (left, right) => right - left,
-      );
-    default:
-      throw invalid("order", `${String(order)} is not an order`, "Use one that `VmOrder` lists.");
-  }
+function parseOrder({ order, descending }: SearchVmsRequest): Compare {
+  const compare = orders.get(order);
+  if (compare === undefined) throw invalid("order", `${order} is not an order`, "Use one that `VmOrder` lists.");
+  return (left, right) => (descending ? compare(right, left) : compare(left, right)) || compareNames(left, right);
+}
+
+const orders = new Map<VmOrder, Compare>([
+  [VmOrder.UNSPECIFIED, compareNames],
+  [VmOrder.STATE, (left, right) => compareStates(left.status.state, right.status.state)],
+  [VmOrder.NODE, (left, right) => compareStrings(left.placement?.nodeId ?? "", right.placement?.nodeId ?? "")],
+  [VmOrder.AGE, (left, right) => right.intent.createTimeMs - left.intent.createTimeMs],
+]);
+
+function compareNames(left: Vm, right: Vm): number {
+  return compareVmNames(left.intent, right.intent);
 }
 
 function compareStates(left: VmState, right: VmState): number {
@@ -111,40 +134,42 @@ function compareStates(left: VmState, right: VmState): number {
 
 interface Trouble {
   readonly kind: VmTroubleKind;
-  readonly first: Vm[];
+  readonly first: ReturnType<typeof keepFirst>;
   count: number;
   stateTimeMs: number;
 }
 
-/** @param vms sorted by name */
-export async function summarizeVms(vms: readonly Vm[], turns: Turns): Promise<SummarizeVmsResponse> {
+export async function summarizeVms(candidates: Candidates): Promise<SummarizeVmsResponse> {
   const counts = new Map<VmState, number>();
   const nodeIds = new Set<string>();
   const troubles = new Map<string, Trouble>();
-  for (const vm of vms) {
-    const pause = turns.end();
-    if (pause !== undefined) await pause;
+  await forEachMatch(candidates, (vm) => {
     const { state, reason, stateTimeMs } = vm.status;
     counts.set(state, (counts.get(state) ?? 0) + 1);
     if (vm.placement?.nodeId !== undefined) nodeIds.add(vm.placement.nodeId);
     const kind = troubleOf(vm);
-    if (kind === undefined) continue;
-    const trouble = troubles.getOrInsert(`${kind} ${state} ${reason}`, { kind, first: [], count: 0, stateTimeMs });
-    if (trouble.count++ < VMS_OF_TROUBLE) trouble.first.push(vm);
+    if (kind === undefined) return;
+    const trouble = troubles.getOrInsertComputed(`${kind} ${state} ${reason}`, () => {
+      return { kind, first: keepFirst(VMS_OF_TROUBLE, compareNames), count: 0, stateTimeMs };
+    });
+    trouble.count++;
+    trouble.first.add(vm);
     trouble.stateTimeMs = Math.max(trouble.stateTimeMs, stateTimeMs);
-  }
+  });
   return create(SummarizeVmsResponseSchema, {
     states: [...counts]
       .sort(([left], [right]) => compareStates(left, right))
       .map(([state, count]) => ({ state: vmStateCodec.toWire(state), count })),
     nodeIds: [...nodeIds].sort(),
-    troubles: [...troubles.values()].map(({ kind, count, first, stateTimeMs }) => ({
-      kind,
-      count,
-      vms: first.map(listedVmToMessage),
-      // The time of a lost VM is that of its last report, not that of its loss.
-      stateTime: kind === VmTroubleKind.LOST ? undefined : timeToMessage(stateTimeMs),
-    })),
+    troubles: [...troubles]
+      .sort(([left], [right]) => compareStrings(left, right))
+      .map(([, { kind, count, first, stateTimeMs }]) => ({
+        kind,
+        count,
+        vms: first.sorted().map(listedVmToMessage).toArray(),
+        // The time of a lost VM is that of its last report, not that of its loss.
+        stateTime: kind === VmTroubleKind.LOST ? undefined : timeToMessage(stateTimeMs),
+      })),
   });
 }
 

@@ -4,10 +4,8 @@ import { invalid, parseLabels, parseNodeId } from "#model/names.ts";
 import { nodeNotFound } from "#model/not-found.ts";
 import type { Vm, VmState } from "#model/vm/vm.ts";
 import { type Principal, type ProjectSelection, selectProjects } from "#model/access/principal.ts";
-import { compareStrings } from "#store/cache/sorted-set.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { vmStateCodec } from "#wire/enum-codec.ts";
-import { pageNameOf } from "./pages.ts";
 
 export interface VmFilter {
   /** Undefined: on any node or none. */
@@ -51,13 +49,9 @@ export function* vmsInOrder(view: StoreView, isSelected: VmFilter["isSelected"],
     yield* view.vmsByName(project, project === firstProject ? afterName : undefined);
 }
 
-/** All that match, sorted by project and name. */
-export function matchingVms(view: StoreView, { nodeId, isSelected, matches }: VmFilter): Vm[] {
-  if (nodeId === undefined) return [...vmsInOrder(view, isSelected)].filter(matches);
-  const onNode = [...view.vmIdsOnNode(nodeId)].flatMap((id) => view.vm(id) ?? []);
-  return onNode
-    .filter(matches)
-    .sort((left, right) => compareStrings(pageNameOf(left.intent), pageNameOf(right.intent)));
+/** All that may match, in any order. */
+export function candidatesOf(view: StoreView, { nodeId }: VmFilter): Vm[] {
+  return nodeId === undefined ? [...view.vms()] : [...view.vmIdsOnNode(nodeId)].flatMap((id) => view.vm(id) ?? []);
 }
 
 function parseState(wire: number, index: number): VmState {

@@ -24,8 +24,8 @@ import { attachConsole } from "./attach-console.ts";
 import { findVm } from "#store/cache/find.ts";
 import { followVmLog, readStoredLog } from "./follow-vm-log.ts";
 import { type Page, pageNameOf, type PageRequest, parsePageRequest, readPage, selectPage } from "./pages.ts";
-import { searchVms, summarizeVms } from "./search-vms.ts";
-import { matchingVms, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
+import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
+import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
 import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
 import type { RequestScrub } from "#control/disks/scrub-requests.ts";
@@ -66,12 +66,13 @@ export function createVmHandler({
     const view = cache.snapshot();
     const rules = { nameOf: ({ intent }: Vm) => pageNameOf(intent), matches, bytesOf: estimateVmBytes };
     if (nodeId === undefined) return readPage(vmsInOrder(view, isSelected, request.after), request, rules);
-    return selectPage(matchingVms(view, filter), request, rules);
+    return selectPage(candidatesOf(view, filter).filter(matches), request, rules);
   }
 
-  function selectVms(request: Parameters<typeof parseVmFilter>[0], { values }: HandlerContext): readonly Vm[] {
+  function selectVms(request: Parameters<typeof parseVmFilter>[0], { values, signal }: HandlerContext): Candidates {
     const view = cache.snapshot();
-    return matchingVms(view, parseVmFilter(request, principalOf(values), view));
+    const filter = parseVmFilter(request, principalOf(values), view);
+    return { vms: candidatesOf(view, filter), matches: filter.matches, turns: createTurns(clock, signal) };
   }
 
   const change =
@@ -113,10 +114,8 @@ export function createVmHandler({
       const vms = await flatMapInTurns(page.items, createTurns(clock, signal), listedVmToMessage);
       return { vms, nextPageToken: page.nextToken, orphanCount };
     },
-    searchVms: (request, context) =>
-      searchVms(selectVms(request, context), request, createTurns(clock, context.signal)),
-    summarizeVms: ({ project }, context) =>
-      summarizeVms(selectVms({ project, allProjects: false }, context), createTurns(clock, context.signal)),
+    searchVms: (request, context) => searchVms(selectVms(request, context), request),
+    summarizeVms: ({ project }, context) => summarizeVms(selectVms({ project, allProjects: false }, context)),
     async *watchVms(request, context) {
       const { matches, onlyVmId } = planWatch(request, principalOf(context.values));
       for await (const event of watchVms(cache, matches, context.signal)) {

@@ -235,7 +235,7 @@ function neighbourOf(vm: Vm | undefined): Neighbour | undefined {
 type Named = Pick<VmIntent, "project" | "name" | "id">;
 
 /** Two VMs have the same name for a moment, while one replaces the other. */
-function compareNames(left: Named, right: Named): number {
+export function compareNames(left: Named, right: Named): number {
   return (
     compareStrings(left.project, right.project) ||
     compareStrings(left.name, right.name) ||

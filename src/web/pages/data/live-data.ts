@@ -5,6 +5,9 @@ import type { BlixardError } from "#base/errors.ts";
 import { type NodeCalls, toFailure, useCalls } from "./node-calls.ts";
 
 const POLL_INTERVAL_MS = 4_000;
+/** A node that answers slowly is asked less often. */
+const REST_PER_WORK = 10;
+const LONGEST_REST_MS = 15_000;
 const SETTLE_MS = 250;
 const LEAST_RETRY_DELAY_MS = 500;
 const MAXIMUM_RETRY_DELAY_MS = 8_000;
@@ -86,6 +89,7 @@ export function usePolled<T>(
     const end = new AbortController();
     const poll = async (): Promise<void> => {
       while (!end.signal.aborted) {
+        const startMs = performance.now();
         try {
           const value = await latestLoad.current(calls, { signal: end.signal });
           if (!end.signal.aborted) setAnswer({ key, value });
@@ -95,7 +99,8 @@ export function usePolled<T>(
           // Each attempt would be a line in the audit log.
           if (toFailure(error).code === "PERMISSION_DENIED") return;
         }
-        await new Promise((resolve) => setTimeout(resolve, intervalMs));
+        const restMs = Math.min((performance.now() - startMs) * REST_PER_WORK, LONGEST_REST_MS);
+        await new Promise((resolve) => setTimeout(resolve, Math.max(intervalMs, restMs)));
       }
     };
     void poll();
