@@ -10,7 +10,7 @@ import { fromJsonString } from "@bufbuild/protobuf";
 import { foldSpans } from "../src/view/fold-spans.ts";
 import { shortDuration } from "../src/view/time.ts";
 import { orderSpans, type TreeRow } from "../src/view/span-tree.ts";
-import { toWaterfallSpan } from "../src/view/trace-texts.ts";
+import { toWaterfallSpans } from "../src/view/trace-texts.ts";
 import { type GetTraceResponse, GetTraceResponseSchema, type Span } from "../src/gen/api/blixard/v1/telemetry_pb.ts";
 
 interface Part {
@@ -55,7 +55,7 @@ export function drawTrace({ traceId, spans: all }: GetTraceResponse): string {
   const lengthMs = Math.max(Number(end - start) / 1e6, 0.001);
   const scale = AXIS_WIDTH / lengthMs;
   const bySpanId = new Map(spans.map((span) => [span.spanId, span]));
-  const rows = orderSpans(spans.map((span) => toWaterfallSpan(span, false)));
+  const rows = orderSpans(toWaterfallSpans(spans, false));
   const height = HEADER + rows.length * ROW + 40;
   const root = rows[0]?.span.name ?? "";
   const title = `${root}: ${spans.length} spans, ${shortDuration(lengthMs)}`;

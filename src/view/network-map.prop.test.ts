@@ -29,9 +29,9 @@ test("a map leads from the clients through a service and its VMs to the database
 });
 
 test("in a large network, VMs with flows are on the map, and the others are counted", () => {
-  const flows = [flow("zebra", "203.0.113.9")];
+  const flows = [flow("zebra", "203.0.113.9"), flow("gateway", "zebra")];
   const { ends, hiddenCount } = planNetworkMap({ flows, vms: ["ant"], vmCount: 5_000, services: new Map() });
-  assert.deepEqual([ends.map(({ kind }) => kind), hiddenCount], [["vm", "address", "vm"], 4_998]);
+  assert.deepEqual([ends.map(({ kind }) => kind), hiddenCount], [["vm", "address", "address", "vm"], 4_998]);
 });
 
 test("whatever talks to whatever, the map is small, nothing overlaps, and every line connects its ends", () => {

@@ -5,7 +5,7 @@
  * wherever a line crosses a column, and order each column by the rows of its neighbours.
  */
 import type { Flow } from "#gen/api/blixard/v1/connection_pb.ts";
-import { OUTSIDE } from "#model/network/network-texts.ts";
+import { GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
 
 export interface MapSubjects {
   readonly flows: readonly Flow[];
@@ -116,8 +116,9 @@ export function planNetworkMap(subjects: MapSubjects): NetworkMap {
 /** Names have no dots. A VM and a service may have the same one. */
 export function kindOf(name: string, { vms, services }: Pick<MapSubjects, "vms" | "services">): MapEnd["kind"] {
   if (name === OUTSIDE) return "outside";
-  if (services.has(name) && !vms.includes(name)) return "service";
-  return /[.:]/.test(name) ? "address" : "vm";
+  if (vms.includes(name)) return "vm";
+  if (services.has(name)) return "service";
+  return name === GATEWAY || /[.:]/.test(name) ? "address" : "vm";
 }
 
 function edgesOf({ flows, services }: MapSubjects): readonly Edge[] {

@@ -14,12 +14,30 @@ export function traceSentence({ traceId, spans }: GetTraceResponse): string {
   return `trace ${traceId}: ${spans.length} spans${failed}, ${shortDuration(Number(last - first) / 1e6)}, from ${started}`;
 }
 
-export function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallSpan {
+/** If several nodes took part, their spans have the node in place of the service. The origin is named once. */
+export function toWaterfallSpans(spans: readonly Span[], withAttributes: boolean): readonly WaterfallSpan[] {
+  const hasSeveralNodes = new Set(spans.map(({ nodeId }) => nodeId).filter(Boolean)).size > 1;
+  const mentioned = new Set<string>();
+  return spans.map((span) => {
+    const links = span.links.filter(({ relation, traceId }) => relation !== "origin" || !mentioned.has(traceId));
+    for (const { traceId } of links) mentioned.add(traceId);
+    const service = (hasSeveralNodes && span.nodeId) || span.service;
+    return toWaterfallSpan({ ...span, links, service }, withAttributes);
+  });
+}
+
+/** `name = value`, sorted. */
+export function attributeLines({ attributes }: Span): readonly string[] {
+  return Object.entries(attributes)
+    .toSorted(([left], [right]) => (left < right ? -1 : 1))
+    .map(([name, value]) => `${name} = ${attributeText(value)}`);
+}
+
+function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallSpan {
   const interruption = span.attributes["blixard.vm.interruption.summary"];
   const links = span.links.map(
     ({ relation, traceId }) => `linked to ${relation === "" ? "" : `${relation} `}trace ${traceId}`,
   );
-  const attributes = Object.entries(span.attributes).toSorted(([left], [right]) => (left < right ? -1 : 1));
   return {
     spanId: span.spanId,
     parentSpanId: span.parentSpanId,
@@ -33,7 +51,7 @@ export function toWaterfallSpan(span: Span, withAttributes: boolean): WaterfallS
       ...(interruption === undefined ? [] : [attributeText(interruption)]),
       ...links,
       ...replacedBoot(span),
-      ...(withAttributes ? attributes.map(([name, value]) => `${name} = ${attributeText(value)}`) : []),
+      ...(withAttributes ? attributeLines(span) : []),
     ],
   };
 }

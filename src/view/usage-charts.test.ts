@@ -17,6 +17,10 @@ test("a time without figures is a gap, not zero, and what was never measured has
   assert.deepEqual(charts, [{ title: "CPU", unit: "cpus", series: [{ label: "used", values: [0.5, null, 0] }] }]);
 });
 
+test("the newest figures are the last measured ones, although the next step has begun", () => {
+  assert.deepEqual(planCharts([point(0, 0.5), point(1)], [], 15 * MINUTE_MS).charts[0]?.series[0]?.values, [0.5]);
+});
+
 test("the charts of a young VM begin with its creation", () => {
   const points = Array.from({ length: 61 }, (_, minute) => point(minute, minute > 50 ? 1 : undefined));
   const { startMs, endMs } = planCharts(points, [event(50, "created")], 60 * MINUTE_MS);

@@ -47,15 +47,18 @@ const MARKS_PER_AXIS = 12;
 
 /**
  * The axis begins with the first figure or event in the range, so that a young VM fills its charts.
- * @param points oldest first
+ * @param steps oldest first
  */
-export function planCharts(points: readonly Usage[], entries: readonly TimelineEntry[], rangeMs: number): Charts {
+export function planCharts(steps: readonly Usage[], entries: readonly TimelineEntry[], rangeMs: number): Charts {
   const timeOf = ({ time }: Usage | TimelineEntry): number => timestampMs(time) ?? 0;
+  const hasFigures = (point: Usage): boolean => figures.some((figure) => point[figure] !== undefined);
+  // The last step is the present one, which may not have been measured yet.
+  const points = steps.filter((point, index) => index < steps.length - 1 || hasFigures(point));
   // The clock of the browser may be wrong, so only times of the cluster count.
   const endMs = Math.max(0, ...[...points.slice(-1), ...entries].map(timeOf));
   const isInRange = (item: Usage | TimelineEntry): boolean => timeOf(item) >= endMs - rangeMs;
   const events = entries.filter(isInRange).toSorted((left, right) => timeOf(left) - timeOf(right));
-  const first = points.find((point) => isInRange(point) && figures.some((figure) => point[figure] !== undefined));
+  const first = points.find((point) => isInRange(point) && hasFigures(point));
   const beginnings = [first, events[0]].flatMap((item) => (item === undefined ? [] : timeOf(item)));
   const startMs = Math.min(endMs - SHORTEST_AXIS_MS, ...beginnings);
   const shown = points.filter((point) => timeOf(point) >= startMs);

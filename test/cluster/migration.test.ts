@@ -28,7 +28,8 @@ test("a running guest moves to another node with its memory and its disk, and le
     const { id } = to;
     await waitFor("the old hypervisor to end", async () => (await hypervisorsOf(id)).length === 1);
     const trace = await node.cli(["vm", "trace", "web", "--operation", "move"]);
-    for (const span of ["vm.migrate", "vm.receive", "vm.migrate.pause"]) assert.match(trace.stdout, new RegExp(span));
+    for (const span of ["vm.migrate", "vm.receive", "vm.migrate.memory", "vm.migrate.pause"])
+      assert.match(trace.stdout, new RegExp(`${span} +node-\\d`));
 
     const drained = await node.cli(["node", "drain", to.nodeId, "--wait"]);
     assert.equal(drained.exitCode, 0, drained.stderr);

@@ -5,7 +5,8 @@ import { after, afterEach, before, test } from "node:test";
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { freePort } from "#test/support/free-port.ts";
-import { TestNode } from "#test/support/test-node.ts";
+import { runCli, TestNode } from "#test/support/test-node.ts";
+import { waitFor } from "#test/support/wait-for.ts";
 import { objectPath } from "#view/paths.ts";
 import { launchBrowser, openProfile } from "./browser.ts";
 import { collectErrors } from "./page-checks.ts";
@@ -58,6 +59,12 @@ function press(name: string): Promise<void> {
   return page.getByRole("button", { name, exact: true }).click();
 }
 
+/** Presses a button, and answers its question. */
+async function confirm(name: string | RegExp, answer: string): Promise<void> {
+  await page.getByRole("button", { name }).first().click();
+  await page.getByRole("dialog").getByRole("button", { name: answer, exact: true }).click();
+}
+
 test("the overview begins with problems and their reasons", async () => {
   await page.getByRole("heading", { name: "1 problem" }).waitFor();
   await see(/node-1 has .* [MGT]iB are needed/);
@@ -88,7 +95,7 @@ test("a VM is stopped in the browser, and its trace begins there", async () => {
   await see("VmService/StopVm");
 });
 
-test("a VM is deleted only after a confirmation, and stays in the trash until it is purged", async () => {
+test("a VM is deleted only after a confirmation, and comes back from the trash until it is purged", async () => {
   await page.goto(`${origin}/vms/old`);
   const dialog = page.getByRole("dialog");
   await page.getByRole("button", { name: "Delete", exact: true }).click();
@@ -99,6 +106,10 @@ test("a VM is deleted only after a confirmation, and stays in the trash until it
   await dialog.getByRole("button", { name: "Delete", exact: true }).click();
   await see("There is no VM old");
   await page.getByRole("main").getByRole("link", { name: "trash" }).click();
+  await press("Restore old");
+  await see("The trash is empty.");
+  assert.match((await node.cli(["vm", "list"])).stdout, /^old /m);
+  await node.json(["vm", "delete", "old", "--wait"]);
   await press("Purge old");
   await dialog.getByRole("button", { name: "Purge" }).click();
   await see("The trash is empty.");
@@ -172,7 +183,7 @@ test("a running VM and its node have charts", async () => {
   }
 });
 
-test("a snapshot is created, found on the page of snapshots, and deleted", async () => {
+test("a snapshot is created, found on the page of snapshots, restored once the VM is stopped, and deleted", async () => {
   await page.goto(`${origin}/vms/made/storage`);
   await press("Create a snapshot");
   await page.getByLabel("Name of the snapshot").fill("first");
@@ -183,9 +194,23 @@ test("a snapshot is created, found on the page of snapshots, and deleted", async
     .getByRole("row", { name: /made first/ })
     .getByRole("link")
     .click();
+  await confirm("Restore first", "Restore");
+  await page.getByRole("dialog").getByRole("alert").getByText("VM_STATE_CONFLICT").waitFor();
+  await node.json(["vm", "stop", "made", "--wait"]);
+  await page.getByRole("dialog").getByRole("button", { name: "Restore" }).click();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  await node.json(["vm", "start", "made", "--wait"]);
   await press("Delete first");
   await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
   await see("made has no snapshots.");
+});
+
+test("a backup is created and tested", async () => {
+  await node.json(["backup", "target", "create", "here", `${node.directory}/here`, "--no-encryption"]);
+  await page.goto(`${origin}/vms/made/storage`);
+  await press("Back up to here");
+  await confirm(/^Test the backup of made/, "Test");
+  await see(/restore tested/);
 });
 
 test("a VM's page leads to its volumes", async () => {
@@ -199,10 +224,20 @@ test("a VM's page leads to its volumes", async () => {
   await page.getByRole("heading", { name: "Settings of the volume" }).waitFor();
 });
 
+test("an image is deleted, unless a VM uses it", async () => {
+  await node.importDisk("spare");
+  await page.goto(`${origin}/images`);
+  await confirm("Delete spare", "Delete");
+  await page.getByRole("rowheader", { name: "spare" }).waitFor({ state: "detached" });
+  await confirm("Delete demo", "Delete");
+  await page.getByRole("dialog").getByRole("alert").getByText("IMAGE_IN_USE").waitFor();
+});
+
 test("traces are found by the name of a step", async () => {
   await page.goto(`${origin}/traces`);
+  await page.getByRole("link", { name: "blixard vm create" }).first().waitFor();
   await page.getByRole("searchbox").fill("StopVm");
-  await page.getByRole("row").nth(2).waitFor({ state: "detached" });
+  await page.getByRole("link", { name: "blixard vm create" }).first().waitFor({ state: "detached" });
   await page.getByRole("link", { name: "VmService/StopVm" }).click();
   await see("blixard ui");
 });
@@ -244,6 +279,28 @@ test("pages and links stay in the project that the switcher has chosen", async (
   await page.goto(`${origin}/nodes/node-1?project=store`);
   await page.getByRole("link", { name: "default/web" }).click();
   await page.getByRole("heading", { name: "web" }).waitFor();
+});
+
+test("a user of one project has an overview of it, no links to nodes, and reads when the login is revoked", async () => {
+  const environment = { XDG_CONFIG_HOME: `${node.directory}/ada` };
+  const created = await node.cli("cluster token create --role operator --project store".split(" "));
+  const login = await runCli(["login", created.stdout.trim()], { environment });
+  assert.equal(login.exitCode, 0, login.stderr);
+  await using own = new AsyncDisposableStack();
+  const link = await runConsole(node, own, environment);
+  const visitor = await own.use(await openProfile(browser)).newPage();
+  await visitor.goto(link);
+  await visitor.getByRole("heading", { name: "Project store" }).waitFor();
+  await visitor.getByRole("link", { name: "1 VM running" }).click();
+  await visitor.getByRole("row", { name: /cart .*node-1/ }).waitFor();
+  await waitFor("no link to a node", async () => (await visitor.locator("a[href^='/nodes']").count()) === 0);
+  assert.equal(await visitor.getByRole("alert").count(), 0);
+  await node.json(["access", "revoke", / as (\S+)/.exec(login.stdout + login.stderr)?.[1] ?? ""]);
+  await visitor
+    .getByRole("alert")
+    .getByText(/was revoked/)
+    .first()
+    .waitFor();
 });
 
 test("the doctor checks the machine and the telemetry of every node", async () => {

@@ -1,4 +1,4 @@
-// The web console in a real browser, with a node that has no quorum or does not answer.
+// The web console in a real browser, with a node that has no quorum or does not answer, and with a session that ends.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
@@ -30,6 +30,20 @@ test("every page says that its data is old", async () => {
   await page.getByRole("link", { name: "VMs", exact: true }).click();
   await page.getByRole("link", { name: "reports" }).waitFor();
   await notice.waitFor();
+});
+
+test("a tab whose session has ended shows no data, and continues when a new link is opened in another one", async () => {
+  let nowMs = Date.now();
+  await using console = await openScriptedConsole(browser, shopScript, () => nowMs);
+  const { page } = console;
+  await console.open("/vms");
+  const vm = page.getByRole("link", { name: "reports" });
+  await vm.waitFor();
+  nowMs += 7 * 24 * HOUR_MS;
+  await page.getByRole("heading", { name: "Open the link from your terminal" }).waitFor();
+  assert.equal(await vm.count(), 0);
+  await (await page.context().newPage()).goto(console.nextLink());
+  await vm.waitFor();
 });
 
 test("nobody reads that all is well when the node does not answer any more", async () => {

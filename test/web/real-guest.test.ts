@@ -8,7 +8,7 @@ import { launchBrowser, openProfile } from "./browser.ts";
 import { collectErrors } from "./page-checks.ts";
 import { runConsole } from "./run-console.ts";
 
-test("a new user creates the first VM in the browser, and works in its shell and on its serial console", async () => {
+test("a new user creates the first VM in the browser, works in its shell and on its serial console, and saves it as a template", async () => {
   await using node = await TestNode.start();
   await using browser = await launchBrowser();
   // The console ends first, while a terminal is open.
@@ -45,5 +45,11 @@ test("a new user creates the first VM in the browser, and works in its shell and
 
   await press("Open the serial console");
   await type("echo $((7 * 8))", /^56/);
+
+  await page.getByRole("link", { name: "Storage" }).click();
+  await press("Save as a template");
+  await page.getByLabel("Name of the template").fill("warm");
+  await press("Save");
+  await page.getByRole("link", { name: "Create a VM from warm" }).waitFor();
   assert.deepEqual(errors, []);
 });

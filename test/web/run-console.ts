@@ -6,8 +6,13 @@ import { once } from "node:events";
 import type { TestNode } from "#test/support/test-node.ts";
 
 /** Resolves with its link. It must end cleanly at Ctrl-C, when `resources` is disposed of. */
-export async function runConsole(node: TestNode, resources: AsyncDisposableStack): Promise<string> {
-  const console = spawn(node.launcher, ["ui", "--port", "0", "--data-dir", node.dataDirectory], {
+export async function runConsole(
+  node: TestNode,
+  resources: AsyncDisposableStack,
+  environment: Readonly<Record<string, string>> = { BLIXARD_DATA_DIR: node.dataDirectory },
+): Promise<string> {
+  const console = spawn(node.launcher, ["ui", "--port", "0"], {
+    env: { ...process.env, ...environment },
     stdio: ["ignore", "pipe", "inherit"],
   });
   resources.defer(async () => {

@@ -1,11 +1,11 @@
 // The console's real server and pages, with a node whose answers a test writes. It shows what a real one rarely has.
 
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { create, type DescMethod, type Message } from "@bufbuild/protobuf";
 import type { Browser, Page } from "playwright-core";
 import { readPages } from "#cli/console/read-pages.ts";
 import { readVmForm } from "#cli/console/read-vm-form.ts";
-import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { startConsoleServer } from "#web/server/console-server.ts";
 import { openProfile } from "./browser.ts";
 import { collectErrors } from "./page-checks.ts";
@@ -17,17 +17,19 @@ export interface ScriptedConsole extends AsyncDisposable {
   readonly page: Page;
   readonly errors: string[];
   open(path: string): Promise<void>;
+  /** For another session. */
+  nextLink(): string;
 }
 
 let files: ReturnType<typeof readPages> | undefined;
 
-export async function openScriptedConsole(browser: Browser, script: Script): Promise<ScriptedConsole> {
+export async function openScriptedConsole(browser: Browser, script: Script, now = Date.now): Promise<ScriptedConsole> {
   const toMessage = ({ output }: DescMethod, init: object): Message => create(output, init as Record<string, unknown>);
   const server = await startConsoleServer({
     port: 0,
     files: await (files ??= readPages()),
     readVmForm,
-    sources: new FakeCliIo(),
+    sources: { now, randomHex: (bytes) => randomBytes(bytes).toString("hex") },
     onSession: () => undefined,
     node: {
       async unary(method, request, { onHeader }) {
@@ -51,6 +53,7 @@ export async function openScriptedConsole(browser: Browser, script: Script): Pro
   return {
     page,
     errors,
+    nextLink: () => server.link,
     async open(path) {
       await page.goto(`${origin}${path}${key}`);
       await page.getByRole("banner").waitFor();

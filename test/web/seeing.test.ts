@@ -18,6 +18,7 @@ before(async () => {
   browser = await launchBrowser();
   console = await openScriptedConsole(browser, {
     ...shopScript,
+    ReadVmLog: () => [],
     CreateBackup: record,
     RestoreBackup: record,
     GetVmUsage(request: GetVmUsageRequest, header) {
@@ -51,6 +52,11 @@ for (const path of ["/vms/db", "/nodes/node-1"]) {
   });
 }
 
+test("a guest that has written nothing has an empty log, not one that loads for ever", async () => {
+  await console.open("/vms/reports");
+  await console.page.getByRole("log").getByText("The guest has not written anything yet.").waitFor();
+});
+
 test("a longer range asks the node for more history", async () => {
   await console.open("/vms/db");
   await console.page.getByRole("button", { name: "6 h" }).click();
@@ -61,6 +67,7 @@ test("every bar says whether it shows what is reserved or what is used", async (
   await console.open("/nodes");
   const row = console.page.getByRole("row", { name: /node-1/ });
   await row.getByText("13 GiB of 14 GiB reserved").waitFor();
+  await row.getByText(/^0\.\d\d of 8 CPUs used$/).waitFor();
   await row.getByText("700 MiB of 16 GiB used").waitFor();
 });
 

@@ -30,6 +30,7 @@ export function shopVm(name: string, status: MessageInitShape<typeof VmStatusSch
     project: "default",
     createTime: ago(300),
     address: "10.9.0.5",
+    lastMove: { fromNodeId: "node-3", reason: "drained", time: ago(3), trace: { traceId: TRACE_ID } },
     imageDiskBytes: BigInt(10 * GIB),
     spec: {
       vcpus: 2,

@@ -7,6 +7,7 @@ import { projectsFromMessage, spanToMessage, traceSummaryToMessage } from "#wire
 import type { Clock } from "#base/clock.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import type { TraceQuery } from "#model/telemetry/trace-search.ts";
+import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
 import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
@@ -87,9 +88,9 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
       for await (const data of machines.readVolume({ volumeId, version: Number(version) })) yield { data };
     },
     listKeptImages: async () => ({ digests: (await images.keptManifests()).map(({ digest }) => digest) }),
-    readTrace: ({ traceId, guests }) => readTrace(traces, traceId, projectsFromMessage(guests)),
-    async findTraces({ projects, vmId, text, onlyFailed, minimumDurationMs, limit }) {
-      const query = { projects: projectsFromMessage(projects), vmId, text, onlyFailed, minimumDurationMs, limit };
+    readTrace: ({ traceId, guests }) => readTrace(options, traceId, projectsFromMessage(guests)),
+    async findTraces(request) {
+      const query = { ...request, projects: projectsFromMessage(request.projects) };
       return { traces: (await traces.search(query)).map(traceSummaryToMessage) };
     },
   };
@@ -97,14 +98,16 @@ export function createMachineHandler(options: MachineHandlerOptions): ServiceImp
 
 /** This node's part of a trace. */
 export async function readTrace(
-  traces: MachineHandlerOptions["traces"],
+  { traces, nodeId }: Pick<MachineHandlerOptions, "traces" | "nodeId">,
   traceId: string,
   guests: TraceQuery["projects"],
 ) {
   const { spans = [], droppedSpans = 0, exported = false } = traces.trace(traceId) ?? {};
   const ofGuests = await traces.guestTrace(traceId, guests);
   return {
-    spans: spans.map((span) => spanToMessage(span, exported)),
+    spans: spans
+      .map((span) => spanToMessage(span, exported))
+      .map((span) => (span.service === CLIENT_SERVICE_NAME ? span : { ...span, nodeId })),
     guestSpans: ofGuests.spans.map((span) => spanToMessage(span, true)),
     droppedSpans: droppedSpans + ofGuests.droppedSpans,
     exported,

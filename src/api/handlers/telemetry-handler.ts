@@ -39,6 +39,7 @@ export interface NodeTelemetryHandlerOptions
 export interface TelemetryHandlerOptions extends NodeTelemetryHandlerOptions, TraceRulesHandlerOptions {
   readonly cache: Pick<WatchCache, "snapshot">;
   readonly otherTraces: OtherTraces;
+  readonly nodeId: string;
 }
 
 const TRACE_ID = /^(?!0{32})[0-9a-f]{32}$/;
@@ -81,7 +82,7 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
   }
 
   function queryOf(request: SearchTracesRequest, principal: Principal): TraceQuery {
-    const { vm, project, text, onlyFailed, minimumDuration, limit } = request;
+    const { vm, project, text, onlyFailed, withoutGuests, withoutNodes, minimumDuration, limit } = request;
     const { textLength, maximumResults, defaultResults } = traceSearchLimits;
     if (text.length > textLength)
       throw invalid("text", "the text is too long", `Use at most ${textLength} characters.`);
@@ -92,6 +93,8 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
       vmId: vm === "" ? "" : findVm(cache.snapshot(), vm, project).intent.id,
       text,
       onlyFailed,
+      withoutGuests,
+      withoutNodes,
       minimumDurationMs: minimumDuration === undefined ? 0 : durationMs(minimumDuration),
       limit: limit || defaultResults,
     };
@@ -119,7 +122,7 @@ export function createTelemetryHandler(options: TelemetryHandlerOptions): Servic
     async getTrace(request, { signal, values }) {
       const principal = principalOf(values);
       const { traceId, guests } = subjectOf(request, principal);
-      const own = await readTrace(traces, traceId, guests);
+      const own = await readTrace(options, traceId, guests);
       const others = await options.otherTraces.read(traceId, guests, signal);
       const parts = [own, ...others.parts];
       const projectOfVm = (vmId: string) => cache.snapshot().intents.get(vmId)?.value.project;

@@ -6,7 +6,7 @@ import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { addressScope, networkOf, objectsIn, vmsIn } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { gatewayOf } from "#model/network/address-range.ts";
-import { OUTSIDE } from "#model/network/network-texts.ts";
+import { GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import type { NetworkFlow, NetworkReport, NodePlanes } from "#network/network-plane.ts";
@@ -91,7 +91,7 @@ export function nameFlows(
   const { id, range } = networkOf(network);
   const holders = view.claims(addressScope(id));
   const nameOf = (address: string): string =>
-    holders.get(address)?.name ?? (address === gatewayOf(range) ? "gateway" : address);
+    holders.get(address)?.name ?? (address === gatewayOf(range) ? GATEWAY : address);
   const sums = new Map<string, NamedFlow>();
   for (const { sourceAddress, targetAddress, protocol, port, verdict, packets, bytes } of flows) {
     const source = isInRange(range, sourceAddress) ? nameOf(sourceAddress) : OUTSIDE;

@@ -5,6 +5,8 @@ import { addressToNumber } from "./address-range.ts";
 import type { HealthCheck, NetworkRule, NetworkService, PortRange, Selector } from "./network.ts";
 
 export const OUTSIDE = "outside";
+/** In flows, the name of the address from which nodes check and forward. */
+export const GATEWAY = "gateway";
 const HIGHEST_PORT = 65_535;
 
 /** @param terms valid */

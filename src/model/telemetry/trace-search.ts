@@ -9,6 +9,9 @@ export interface TraceQuery {
   readonly text: string;
   readonly onlyFailed: boolean;
   readonly minimumDurationMs: number;
+  /** Leave out the spans of programs in guests, or those of the nodes. */
+  readonly withoutGuests: boolean;
+  readonly withoutNodes: boolean;
   readonly limit: number;
 }
 
@@ -37,8 +40,11 @@ export function isInProjects(projects: TraceQuery["projects"], project: string):
 }
 
 export interface TraceSearch {
-  /** @param span as the summary of a trace that has no others */
-  add(span: TraceSummary): void;
+  /**
+   * @param span as the summary of a trace that has no others
+   * @param otherName the search also finds it by this
+   */
+  add(span: TraceSummary, otherName?: string): void;
   /** Newest first. */
   results(): TraceSummary[];
 }
@@ -48,11 +54,11 @@ export function createTraceSearch(query: TraceQuery): TraceSearch {
   const traces = new Map<string, TraceSummary>();
   const matching = new Set<string>();
   return {
-    add(span) {
+    add(span, otherName = "") {
       const isOfOtherVm = query.vmId !== "" && span.vmId !== "" && span.vmId !== query.vmId;
       if (isOfOtherVm || !isInProjects(query.projects, span.project)) return;
       const key = addTo(traces, span);
-      const texts = [span.name, span.service, span.vmName, span.traceId];
+      const texts = [span.name, otherName, span.service, span.vmName, span.traceId];
       if (text === "" || texts.some((each) => each.toLowerCase().includes(text))) matching.add(key);
     },
     results() {
@@ -83,7 +89,7 @@ function addTo(traces: Map<string, TraceSummary>, part: TraceSummary): string {
 function join(one: TraceSummary, other: TraceSummary): TraceSummary {
   const isFirst = (one.startTimeMs - other.startTimeMs || other.endTimeMs - one.endTimeMs) < 0;
   const [first, second] = isFirst ? [one, other] : [other, one];
-  const { vmId, vmName } = first.vmId === "" ? second : first;
+  const { vmId, vmName } = first.vmName === "" && second.vmId !== "" ? second : first;
   return {
     ...first,
     vmId,

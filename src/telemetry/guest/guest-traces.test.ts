@@ -34,6 +34,8 @@ async function search(traces: GuestTraces, given: Partial<TraceQuery>) {
     text: "",
     onlyFailed: false,
     minimumDurationMs: 0,
+    withoutGuests: false,
+    withoutNodes: false,
     limit: 200,
     ...given,
   };

@@ -6,6 +6,7 @@ import { networkKind } from "#kinds/network.ts";
 import { objectPath } from "#view/paths.ts";
 import { BackupsPage } from "./backup/backups.tsx";
 import { type Address, useAddress } from "./data/address.ts";
+import { usePolled } from "./data/live-data.ts";
 import { Calls, createNodeCalls } from "./data/node-calls.ts";
 import { Navigation, titleOfPath } from "./frame/navigation.tsx";
 import { NodeStanding } from "./frame/node-standing.tsx";
@@ -18,12 +19,16 @@ import { NodesPage } from "./node/node-table.tsx";
 import { ObjectPage, ObjectsPage } from "./object/object-pages.tsx";
 import { TrashPage } from "./object/trash-page.tsx";
 import { OverviewPage } from "./overview/overview-page.tsx";
+import { SeesNodes } from "./parts/node-link.tsx";
 import { Clock, CommandLine, Empty } from "./parts/parts.tsx";
 import { TracePage, TracesPage } from "./trace/trace-pages.tsx";
 import { CreatePage } from "./vm/create-page.tsx";
 import { SnapshotsPage } from "./vm/snapshots.tsx";
 import { isVmTab, VmPage } from "./vm/vm-page.tsx";
 import { VmsPage } from "./vm/vms-page.tsx";
+
+/** Roles seldom change. */
+const ROLE_INTERVAL_MS = 600_000;
 
 export function App() {
   const address = useAddress();
@@ -46,8 +51,11 @@ function Console({ address }: { readonly address: Address }) {
   useEffect(() => {
     document.title = `${name ?? titleOfPath(`/${noun}`)} · Blixard`;
   }, [noun, name]);
+  const { failure } = usePolled(({ cluster }, call) => cluster.getClusterStatus({}, call), {
+    intervalMs: ROLE_INTERVAL_MS,
+  });
   return (
-    <>
+    <SeesNodes.Provider value={failure?.code !== "PERMISSION_DENIED"}>
       <a class="skip" href="#main">
         Skip to the content
       </a>
@@ -57,7 +65,7 @@ function Console({ address }: { readonly address: Address }) {
           <Fragment key={`${project}/${noun}/${name}`}>{pageOf(address) ?? <NotFound />}</Fragment>
         </NodeStanding>
       </main>
-    </>
+    </SeesNodes.Provider>
   );
 }
 
@@ -65,7 +73,7 @@ function Console({ address }: { readonly address: Address }) {
 function pageOf({ parts, search }: Address): ComponentChildren {
   const [noun = "", name, tab = "", ...rest] = parts;
   if (noun === "vms" && name !== undefined && isVmTab(tab) && rest.length === 0)
-    return <VmPage name={name} tab={tab} />;
+    return <VmPage name={name} tab={tab} search={search} />;
   if (tab !== "") return undefined;
   const kind = allKinds.find((each) => objectPath(each) === `/${noun}`);
   if (name !== undefined) {
@@ -114,6 +122,10 @@ function NotFound() {
 }
 
 function SessionOver() {
+  // The new link is opened in another tab, or in this one, where it may differ only after the `#`.
+  useEffect(() => {
+    for (const type of ["storage", "hashchange"]) addEventListener(type, () => location.reload());
+  }, []);
   return (
     <main class="alone">
       <Empty>

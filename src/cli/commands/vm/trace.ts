@@ -17,7 +17,7 @@ import { usageError } from "../../usage-error.ts";
 import { timeAgo } from "#view/relative-time.ts";
 import { shortDuration } from "#view/time.ts";
 import { foldSpans } from "#view/fold-spans.ts";
-import { shortName, toWaterfallSpan, traceSentence } from "#view/trace-texts.ts";
+import { shortName, toWaterfallSpans, traceSentence } from "#view/trace-texts.ts";
 import { renderWaterfall } from "../../waterfall/render-waterfall.ts";
 import { vmArgument } from "./vm-operation.ts";
 
@@ -62,7 +62,10 @@ export const vmTrace = defineCommand({
     const telemetry = await node.client(TelemetryService);
     if (list) {
       const found = await telemetry.searchTraces({ vm }, { signal });
-      return printer.message(SearchTracesResponseSchema, found, (layout) => listLines(found.traces, layout, io.now()));
+      return printer.message(SearchTracesResponseSchema, found, (layout) => [
+        ...listLines(found.traces, layout, io.now()),
+        ...silentLines(found.silentNodes),
+      ]);
     }
     const subject = id === undefined ? ({ case: "vm", value: vm } as const) : ({ case: "traceId", value: id } as const);
     const request = create(GetTraceRequestSchema, { subject, operation: operation ?? "" });
@@ -70,6 +73,10 @@ export const vmTrace = defineCommand({
     await printer.message(GetTraceResponseSchema, response, (layout) => traceLines(response, shown, layout, io));
   },
 });
+
+function silentLines(nodeIds: readonly string[]): readonly string[] {
+  return nodeIds.length === 0 ? [] : [`Spans may be missing: ${nodeIds.join(", ")} did not answer.`];
+}
 
 function listLines(traces: readonly TraceSummary[], layout: TableLayout, nowMs: number): readonly string[] {
   if (traces.length === 0) return ["The nodes have no traces of this VM in their memory."];
@@ -95,7 +102,7 @@ function traceLines(
   io: CliIo,
 ): readonly string[] {
   const { spans: shown, folded } = all ? { spans: trace.spans, folded: "" } : foldSpans(trace.spans);
-  const spans = shown.map((span) => toWaterfallSpan(span, attributes));
+  const spans = toWaterfallSpans(shown, attributes);
   const waterfall = renderWaterfall(spans, {
     width: layout.width ?? WIDTH_WITHOUT_TERMINAL,
     ...(layout.style === undefined ? {} : { style: layout.style }),
@@ -105,5 +112,12 @@ function traceLines(
     trace.droppedSpans === 0n
       ? []
       : [`${trace.droppedSpans} older spans of this trace are no longer in the node's memory.`];
-  return [traceSentence(trace), ...lost, ...waterfall, ...(folded === "" ? [] : [`Not shown: ${folded} (--all).`])];
+  const silent = silentLines(trace.silentNodes);
+  return [
+    traceSentence(trace),
+    ...lost,
+    ...silent,
+    ...waterfall,
+    ...(folded === "" ? [] : [`Not shown: ${folded} (--all).`]),
+  ];
 }

@@ -4,7 +4,7 @@ import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
 import { backupsText, checksText, jobStateText, jobText } from "#view/backup-texts.ts";
-import { objectPath, vmPath } from "#view/paths.ts";
+import { objectPath, tracePath, vmPath } from "#view/paths.ts";
 import { secondText, timestampMs } from "#view/time.ts";
 import { commandInProject } from "../data/address.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
@@ -173,6 +173,12 @@ const jobColumns: readonly Column<BackupJob>[] = [
     ),
   },
   { title: "Requested", shownFrom: "medium", cell: ({ created }) => <Time at={created?.time} /> },
+  {
+    title: "Trace",
+    shownFrom: "medium",
+    kind: "controls",
+    cell: ({ created }) => created?.trace && <a href={tracePath(created.trace.traceId)}>Show trace</a>,
+  },
 ];
 
 function subjectOf({ vm, time }: Backup): string {

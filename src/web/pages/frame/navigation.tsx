@@ -1,11 +1,12 @@
 /** The links to all pages, and the search. On a narrow screen, they are behind a button. */
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import { allKinds } from "#kinds/all-kinds.ts";
 import { projectKind } from "#kinds/project.ts";
 import { kindTitle } from "#view/object-texts.ts";
 import { objectPath, tracePath } from "#view/paths.ts";
 import { allVms, formatSelection } from "#view/vm-selection.ts";
 import { type Address, navigate } from "../data/address.ts";
+import { SeesNodes } from "../parts/node-link.tsx";
 import { ProjectSwitcher } from "./project-switcher.tsx";
 
 type Group = "" | "Compute" | "Storage" | "Networking" | "Cluster";
@@ -46,7 +47,11 @@ export function Navigation({ address }: { readonly address: Address }) {
   useEffect(() => setOpen(false), [address]);
   const [noun = ""] = address.parts;
   const current = noun === "create" ? "/vms" : `/${noun}`;
-  const shown = links.filter(([, path]) => path !== objectPath(projectKind) || address.project !== "");
+  const hidden = [
+    ...(useContext(SeesNodes) ? [] : ["/nodes", "/cluster", "/doctor"]),
+    ...(address.project === "" ? [objectPath(projectKind)] : []),
+  ];
+  const shown = links.filter(([, path]) => !hidden.includes(path));
   return (
     <header class="side" data-open={isOpen}>
       <a class="brand" href="/">
@@ -59,18 +64,20 @@ export function Navigation({ address }: { readonly address: Address }) {
       </button>
       <Finder />
       <nav aria-label="Pages">
-        {groups.map((group) => (
-          <div key={group}>
-            {group === "" ? null : <p>{group}</p>}
-            {shown
-              .filter((link) => link[0] === group)
-              .map(([, path, title]) => (
-                <a key={path} href={path} aria-current={current === path ? "page" : undefined}>
-                  {title}
-                </a>
-              ))}
-          </div>
-        ))}
+        {groups
+          .filter((group) => shown.some((link) => link[0] === group))
+          .map((group) => (
+            <div key={group}>
+              {group === "" ? null : <p>{group}</p>}
+              {shown
+                .filter((link) => link[0] === group)
+                .map(([, path, title]) => (
+                  <a key={path} href={path} aria-current={current === path ? "page" : undefined}>
+                    {title}
+                  </a>
+                ))}
+            </div>
+          ))}
       </nav>
     </header>
   );

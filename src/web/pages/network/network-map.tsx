@@ -5,7 +5,7 @@ import type { MapEnd, MapLink, MapPlace, NetworkMap } from "#view/network-map.ts
 import { objectPath, vmPath } from "#view/paths.ts";
 
 const BOX = { width: 136, height: 42 };
-const STEP = { x: 252, y: 60 };
+const STEP = { x: 290, y: 64 };
 const MARGIN = 12;
 const LONGEST_NAME = 15;
 /** Between lines that connect the same two ends. */
@@ -21,16 +21,30 @@ export function MapPicture({ map }: { readonly map: NetworkMap }) {
   const height = 2 * MARGIN + (map.rowCount - 1) * STEP.y + BOX.height;
   const pairOf = ({ source, target }: MapLink): string => [source, target].toSorted().join(" ");
   const pairs = Map.groupBy(map.links, pairOf);
+  const neighboursOf = (name: string): number =>
+    pairs
+      .keys()
+      .filter((pair) => pair.split(" ").includes(name))
+      .toArray().length;
+  // Labels would cover each other near the end at which more lines meet.
+  const labelPlaceOf = ({ source, target, isBackwards }: MapLink): number =>
+    0.5 + 0.25 * Math.sign(neighboursOf(source) - neighboursOf(target)) * (isBackwards ? -1 : 1);
   return (
     <div class="map scrolls" role="group" aria-label="Map of the network" tabIndex={0}>
       {/* It shrinks a little before it scrolls. */}
-      <svg viewBox={`0 0 ${width} ${height}`} style={{ maxWidth: `${width}px`, minWidth: `${width * 0.75}px` }}>
+      <svg viewBox={`0 0 ${width} ${height}`} style={{ maxWidth: `${width}px`, minWidth: `${width * 0.7}px` }}>
         {map.links.map((link) => {
           const parallel = pairs.get(pairOf(link)) ?? [];
           const offset = (parallel.indexOf(link) - (parallel.length - 1) / 2) * LINE_GAP;
           const isFaint = pointedAt !== undefined && pointedAt !== link.source && pointedAt !== link.target;
           return (
-            <Line key={`${link.source} ${link.target} ${link.kind}`} link={link} offset={offset} isFaint={isFaint} />
+            <Line
+              key={`${link.source} ${link.target} ${link.kind}`}
+              link={link}
+              offset={offset}
+              labelAt={labelPlaceOf(link)}
+              isFaint={isFaint}
+            />
           );
         })}
         {map.ends.map((end) => (
@@ -41,15 +55,15 @@ export function MapPicture({ map }: { readonly map: NetworkMap }) {
   );
 }
 
-function Line({
-  link,
-  offset,
-  isFaint,
-}: {
+interface LineProps {
   readonly link: MapLink;
   readonly offset: number;
+  /** Where its label is, from 0 at the left end of its first curve to 1 at the right one. */
+  readonly labelAt: number;
   readonly isFaint: boolean;
-}) {
+}
+
+function Line({ link, offset, labelAt, isFaint }: LineProps) {
   const { way, kind, ports, bytes, isBackwards } = link;
   // Between two columns it is a curve, and through a column a straight line.
   const curves = way.slice(1).map((to, index) => {
@@ -68,7 +82,10 @@ function Line({
     <g class="line" data-kind={kind} data-faint={isFaint} aria-hidden="true">
       <path d={path.join("")} stroke-width={1.25 + Math.max(0, Math.log10(bytes + 1) - 4) / 2} />
       <path class="arrow" d={arrow} />
-      <text x={(first.x1 + first.x2) / 2} y={(first.y1 + first.y2) / 2}>
+      <text
+        x={first.x1 + (first.x2 - first.x1) * labelAt}
+        y={first.y1 + (first.y2 - first.y1) * labelAt ** 2 * (3 - 2 * labelAt)}
+      >
         {label}
       </text>
     </g>

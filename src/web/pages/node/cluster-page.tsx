@@ -4,8 +4,8 @@ import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { changesText, leaderText, memberHealth, memberName, memberRole, toleranceText } from "#view/cluster-texts.ts";
 import { clockText, hasWrongClock, nodeRole, roundTripText } from "#view/node-texts.ts";
-import { nodePath } from "#view/paths.ts";
 import { shortDuration, timestampMs } from "#view/time.ts";
+import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, PageHeader, Properties, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { type ClusterState, nodeLink, NodeMark, useCluster } from "./node-table.tsx";
@@ -75,8 +75,7 @@ const memberColumns: readonly Column<ClusterMember>[] = [
   {
     title: "Server",
     kind: "name",
-    cell: (member) =>
-      member.nodeId === "" ? memberName(member) : <a href={nodePath(member.nodeId)}>{member.nodeId}</a>,
+    cell: (member) => (member.nodeId === "" ? memberName(member) : <NodeLink id={member.nodeId} />),
   },
   { title: "Role", cell: memberRole },
   {

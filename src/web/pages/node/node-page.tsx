@@ -35,16 +35,19 @@ const EXPLAIN_INTERVAL_MS = 15_000;
 export function NodePage({ id, search }: { readonly id: string; readonly search: string }) {
   const all = usePolled(({ nodes }, call) => nodes.listNodes({}, call));
   return (
-    <Loaded of={all}>
-      {({ nodes }) => {
-        const node = nodes.find((candidate) => candidate.id === id);
-        return node === undefined ? (
-          <Unknown id={id} />
-        ) : (
-          <NodeDetails node={node} search={search} onChange={all.reload} />
-        );
-      }}
-    </Loaded>
+    <>
+      {all.value === undefined && all.failure !== undefined ? <PageHeader title={id} /> : null}
+      <Loaded of={all}>
+        {({ nodes }) => {
+          const node = nodes.find((candidate) => candidate.id === id);
+          return node === undefined ? (
+            <Unknown id={id} />
+          ) : (
+            <NodeDetails node={node} search={search} onChange={all.reload} />
+          );
+        }}
+      </Loaded>
+    </>
   );
 }
 
@@ -71,11 +74,12 @@ function NodeDetails({
         <UsageSection
           load={({ usage }, history, call) => usage.getNodeUsage({ node: id, history }, call)}
           entries={explained.value?.entries}
+          note="Waiting, network and disk are the sums of its VMs."
         >
           {({ current }) =>
             current?.usage && (
               <>
-                <Titled title={current.cpus === 1 ? "1 CPU" : `${current.cpus} CPUs`}>
+                <Titled title="CPU">
                   <CpuUsed amount={current.usage.cpu} total={current.cpus} />
                 </Titled>
                 <Titled title="Memory">
@@ -156,7 +160,7 @@ function NodeHeader({
         ) : null}
       </p>
       <p class="answer">
-        {summary === "" ? null : <span class="muted">Why</span>} <Sentence text={summary} />
+        {summary === "" ? null : <span class="muted">Why:</span>} <Sentence text={summary} />
       </p>
       {changes.dialog}
     </PageHeader>

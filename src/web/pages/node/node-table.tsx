@@ -3,8 +3,8 @@ import type { GetClusterStatusResponse } from "#gen/api/blixard/v1/cluster_pb.ts
 import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { healthOf, nodeRole, nodeState } from "#view/node-texts.ts";
-import { nodePath } from "#view/paths.ts";
 import { type Polled, usePolled } from "../data/live-data.ts";
+import { NodeLink } from "../parts/node-link.tsx";
 import { Bar, Loaded, PageHeader, StateMark } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
@@ -86,7 +86,7 @@ export function NodeTable({ nodes, cluster }: ClusterState) {
 }
 
 export function nodeLink({ id }: Node) {
-  return <a href={nodePath(id)}>{id}</a>;
+  return <NodeLink id={id} />;
 }
 
 export function NodeMark({ node }: { readonly node: Node }) {

@@ -106,9 +106,16 @@ export function ObjectPage({ kind, name, details }: ObjectPageProps) {
       <Loaded of={{ value: object, failure }}>
         {(known) => (
           <>
+            {kind.warnings?.(known).map((text) => (
+              <div key={text} class="notice">
+                <p>
+                  <Sentence text={text} />
+                </p>
+              </div>
+            ))}
             {details}
             <Section title={`Settings of the ${noun}`}>
-              <Properties of={objectProperties(kind, known)} />
+              <Properties of={objectProperties(kind, known).filter(([title]) => title !== "Warning")} />
             </Section>
           </>
         )}

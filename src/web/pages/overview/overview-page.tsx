@@ -11,6 +11,7 @@ import { projectOfAddress } from "../data/address.ts";
 import { usePolled } from "../data/live-data.ts";
 import { useVmSummary } from "../data/vm-search.ts";
 import { type ClusterState, NodeTable, useCluster } from "../node/node-table.tsx";
+import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, PageHeader, Section, Sentence, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
@@ -91,7 +92,7 @@ function StateCounts({ states }: Pick<SummarizeVmsResponse, "states">) {
 
 const busyColumns: readonly Column<VmUsage>[] = [
   { title: "VM", kind: "name", cell: (vm) => <VmLink vm={vm} /> },
-  { title: "Node", shownFrom: "medium", cell: ({ nodeId }) => nodeId },
+  { title: "Node", shownFrom: "medium", cell: ({ nodeId }) => <NodeLink id={nodeId} /> },
   { title: "CPU", cell: ({ usage, vcpus }) => <CpuUsed amount={usage?.cpu} total={vcpus} /> },
   {
     title: "Memory",

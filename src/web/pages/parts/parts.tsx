@@ -3,6 +3,7 @@ import { type ComponentChildren, createContext, Fragment } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { type BlixardError, causeChain } from "#base/errors.ts";
+import { tracePath } from "#view/paths.ts";
 import { timeAgo, timeFor } from "#view/relative-time.ts";
 import { timestampMs, timestampText } from "#view/time.ts";
 import type { Loading } from "../data/live-data.ts";
@@ -10,6 +11,10 @@ import type { Loading } from "../data/live-data.ts";
 const CLOCK_INTERVAL_MS = 10_000;
 const COPIED_MS = 1_500;
 const LONGEST_WHOLE_WORD = 28;
+
+/** Trace IDs begin with a time, so their ends differ most. */
+const SHORT_ID_LENGTH = 8;
+const SPECIAL_PART = /(`[^`]+`|\btrace [0-9a-f]{32}\b|\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z)/;
 
 const Now = createContext(0);
 
@@ -89,11 +94,22 @@ export function CommandLine({ children: command }: { readonly children: string }
   );
 }
 
-/** Text of the node, in which backticks enclose commands. */
+/** Text of the node, in which backticks enclose commands. Its times become local ones, and its traces links. */
 export function Sentence({ text }: { readonly text: string }) {
-  return text
-    .split(/`([^`]+)`/)
-    .map((part, index) => (index % 2 === 1 ? <code key={index}>{keepWords(part)}</code> : keepWords(part)));
+  return text.split(SPECIAL_PART).map((part, index) => {
+    if (index % 2 === 0) return keepWords(part);
+    if (part.startsWith("`")) return <code key={index}>{keepWords(part.slice(1, -1))}</code>;
+    const traceId = part.slice("trace ".length);
+    return part.startsWith("trace ") ? (
+      <a key={index} class="word" href={tracePath(traceId)}>
+        trace {traceId.slice(-SHORT_ID_LENGTH)}
+      </a>
+    ) : (
+      <time key={index} class="word" dateTime={part} title={part}>
+        {new Date(part).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" })}
+      </time>
+    );
+  });
 }
 
 /** Browsers would break `node-1` and dates after a hyphen. Only words that may not fit on a line are left to them. */

@@ -1,40 +1,60 @@
 /** Search in the traces that the nodes keep, and one trace. */
-import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import type { ComponentChildren } from "preact";
-import type { TraceSummary } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { durationFromMs, timestampFromMs } from "@bufbuild/protobuf/wkt";
+import type { SearchTracesResponse, Span, TraceSummary } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { tracePath, vmPath } from "#view/paths.ts";
 import { shortDuration } from "#view/time.ts";
 import { shortName } from "#view/trace-texts.ts";
-import { setSearch } from "../data/address.ts";
+import { keepProject, setSearch } from "../data/address.ts";
 import { usePolled, useSettled } from "../data/live-data.ts";
 import { Empty, Loaded, PageHeader, Section, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, Table } from "../parts/table.tsx";
-import { Trace } from "./waterfall.tsx";
+import { useTrace, Waterfall } from "./waterfall.tsx";
 
 const LIMIT = 100;
 const INTERVAL_MS = 10_000;
 const durationsMs = [100, 1_000, 10_000];
 
 export function TracePage({ traceId }: { readonly traceId: string }) {
+  const trace = useTrace(traceId);
+  const spans = trace.value?.spans ?? [];
   return (
     <>
-      <PageHeader title="Trace" />
+      <PageHeader title={shortName(spans[0]?.name ?? "") || "Trace"}>
+        <TraceSubject spans={spans} />
+      </PageHeader>
       <Section title="Steps">
-        <Trace traceId={traceId} />
+        <Loaded of={trace}>{(value) => <Waterfall trace={value} />}</Loaded>
       </Section>
     </>
   );
 }
 
+/** @param spans oldest first */
+function TraceSubject({ spans }: { readonly spans: readonly Span[] }) {
+  const [first] = spans;
+  if (first === undefined) return null;
+  const { attributes = {} } = spans.find((span) => "blixard.vm.name" in span.attributes) ?? {};
+  const [name = "", project] = ["blixard.vm.name", "blixard.project.name"].map((key) =>
+    attributes[key]?.value.value?.toString(),
+  );
+  return (
+    <p class="muted">
+      A trace{" "}
+      {name === "" ? null : (
+        <>
+          of <a href={keepProject(vmPath(name), project)}>{name}</a>{" "}
+        </>
+      )}
+      that began <Began at={first} />
+    </p>
+  );
+}
+
+function Began({ at }: { readonly at: Pick<Span, "startTimeUnixNano"> }) {
+  return <Time at={timestampFromMs(Number(at.startTimeUnixNano / 1_000_000n))} />;
+}
+
 export function TracesPage({ search }: { readonly search: string }) {
-  const given = new URLSearchParams(search);
-  const change = (name: string, value: string): void => {
-    if (value === "") given.delete(name);
-    else given.set(name, value);
-    setSearch(given.size === 0 ? "" : `?${given.toString()}`);
-  };
-  const [text, onlyFailed] = [given.get("q") ?? "", given.has("failed")];
-  const minimumMs = durationsMs.find((known) => String(known) === given.get("longer")) ?? 0;
   return (
     <>
       <PageHeader title="Traces">
@@ -42,14 +62,50 @@ export function TracesPage({ search }: { readonly search: string }) {
           Commands, the cluster's own work, and the programs in guests. The nodes keep the newest ones.
         </p>
       </PageHeader>
+      <TraceSearch search={search} />
+    </>
+  );
+}
+
+/** @param vm its ID. Default: all of the project */
+export function TraceSearch({ search, vm = "" }: { readonly search: string; readonly vm?: string }) {
+  const given = new URLSearchParams(search);
+  const change = (name: string, value: string): void => {
+    if (value === "") given.delete(name);
+    else given.set(name, value);
+    setSearch(given.size === 0 ? "" : `?${given.toString()}`);
+  };
+  const [text, source, onlyFailed] = [given.get("q") ?? "", given.get("from") ?? "", given.has("failed")];
+  const minimumMs = durationsMs.find((known) => String(known) === given.get("longer")) ?? 0;
+  const request = {
+    ...{ text: useSettled(text.trim()), vm, onlyFailed, limit: LIMIT },
+    ...{ withoutGuests: source === "cluster", withoutNodes: source === "programs" },
+    minimumDuration: durationFromMs(minimumMs),
+  };
+  const found = usePolled(({ telemetry }, call) => telemetry.searchTraces(request, call), {
+    revision: JSON.stringify([request.text, vm, source, onlyFailed, minimumMs]),
+    intervalMs: INTERVAL_MS,
+  });
+  return (
+    <>
       <form class="filters" role="search" onSubmit={(event) => event.preventDefault()}>
         <input
           type="search"
           aria-label="Search traces"
+          maxLength={200}
           placeholder="Step, service, VM or trace ID"
           value={text}
           onInput={({ currentTarget }) => change("q", currentTarget.value)}
         />
+        <select
+          aria-label="Source"
+          value={source}
+          onChange={({ currentTarget }) => change("from", currentTarget.value)}
+        >
+          <option value="">All sources</option>
+          <option value="cluster">Commands and the cluster</option>
+          <option value="programs">Programs in guests</option>
+        </select>
         <select
           aria-label="Duration"
           value={minimumMs || ""}
@@ -67,47 +123,25 @@ export function TracesPage({ search }: { readonly search: string }) {
           failed
         </label>
       </form>
-      <FoundTraces text={useSettled(text.trim())} onlyFailed={onlyFailed} minimumMs={minimumMs} />
+      <Loaded of={found}>{(value) => <FoundTraces {...value} hidesVm={vm !== ""} />}</Loaded>
     </>
   );
 }
 
-interface FoundTracesProps {
-  readonly text?: string;
-  /** Its ID. */
-  readonly vm?: string;
-  readonly onlyFailed?: boolean;
-  readonly minimumMs?: number;
-}
-
-export function FoundTraces({
-  text = "",
-  vm = "",
-  onlyFailed = false,
-  minimumMs = 0,
-}: FoundTracesProps): ComponentChildren {
-  const minimumDuration = { seconds: BigInt(Math.floor(minimumMs / 1000)), nanos: (minimumMs % 1000) * 1e6 };
-  const request = { text, vm, onlyFailed, minimumDuration, limit: LIMIT };
-  const found = usePolled(({ telemetry }, call) => telemetry.searchTraces(request, call), {
-    revision: JSON.stringify([text, vm, onlyFailed, minimumMs]),
-    intervalMs: INTERVAL_MS,
-  });
+function FoundTraces({ traces, silentNodes, hidesVm }: SearchTracesResponse & { readonly hidesVm: boolean }) {
+  const shown = columns.filter(({ title }) => !hidesVm || title !== "VM");
   return (
-    <Loaded of={found}>
-      {({ traces, silentNodes }) => (
-        <>
-          {silentNodes.length === 0 ? null : (
-            <p class="muted">Traces of {silentNodes.join(", ")} may be missing, because it does not respond.</p>
-          )}
-          {traces.length === 0 ? (
-            <Empty>No trace matches.</Empty>
-          ) : (
-            <Table label="Traces" columns={columns} rows={traces} keyOf={({ traceId }) => traceId} />
-          )}
-          {traces.length < LIMIT ? null : <p class="muted">These are the newest {LIMIT}.</p>}
-        </>
+    <>
+      {silentNodes.length === 0 ? null : (
+        <p class="muted">Traces of {silentNodes.join(", ")} may be missing, because it does not respond.</p>
       )}
-    </Loaded>
+      {traces.length === 0 ? (
+        <Empty>No trace matches.</Empty>
+      ) : (
+        <Table label="Traces" columns={shown} rows={traces} keyOf={({ traceId }) => traceId} />
+      )}
+      {traces.length < LIMIT ? null : <p class="muted">These are the newest {LIMIT}.</p>}
+    </>
   );
 }
 
@@ -129,9 +163,5 @@ const columns: readonly Column<TraceSummary>[] = [
     kind: "number",
     cell: ({ startTimeUnixNano, endTimeUnixNano }) => shortDuration(Number(endTimeUnixNano - startTimeUnixNano) / 1e6),
   },
-  {
-    title: "Began",
-    shownFrom: "medium",
-    cell: ({ startTimeUnixNano }) => <Time at={timestampFromMs(Number(startTimeUnixNano / 1_000_000n))} />,
-  },
+  { title: "Began", shownFrom: "medium", cell: (trace) => <Began at={trace} /> },
 ];

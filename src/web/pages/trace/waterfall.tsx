@@ -6,9 +6,9 @@ import { foldSpans } from "#view/fold-spans.ts";
 import { tracePath } from "#view/paths.ts";
 import { orderSpans, type TreeRow } from "#view/span-tree.ts";
 import { shortDuration } from "#view/time.ts";
-import { type Axis, shortName, timeAxis, toWaterfallSpan } from "#view/trace-texts.ts";
-import { usePolled } from "../data/live-data.ts";
-import { Loaded } from "../parts/parts.tsx";
+import { attributeLines, type Axis, shortName, timeAxis, toWaterfallSpans } from "#view/trace-texts.ts";
+import { type Loading, usePolled } from "../data/live-data.ts";
+import { Loaded, Sentence } from "../parts/parts.tsx";
 
 const MAXIMUM_INDENT = 10;
 const SPANS_AT_ONCE = 300;
@@ -16,29 +16,33 @@ const INTERVAL_MS = 10_000;
 const COLOURS = 4;
 
 /** @param revision another one reads the trace again at once */
-export function Trace({ traceId, revision = "" }: { readonly traceId: string; readonly revision?: string }) {
+export function useTrace(traceId: string, revision = ""): Loading<GetTraceResponse> {
   const request = { subject: { case: "traceId", value: traceId } } as const;
-  const trace = usePolled(({ telemetry }, call) => telemetry.getTrace(request, call), {
+  return usePolled(({ telemetry }, call) => telemetry.getTrace(request, call), {
     key: traceId,
     revision,
     intervalMs: INTERVAL_MS,
   });
-  return <Loaded of={trace}>{(value) => <Waterfall key={traceId} trace={value} />}</Loaded>;
 }
 
-function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
+export function Trace({ traceId, revision }: { readonly traceId: string; readonly revision: string }) {
+  return <Loaded of={useTrace(traceId, revision)}>{(value) => <Waterfall key={traceId} trace={value} />}</Loaded>;
+}
+
+export function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
   const [openId, setOpenId] = useState("");
   const [showsAll, setShowsAll] = useState(false);
   const [shownCount, setShownCount] = useState(SPANS_AT_ONCE);
   const { rows, axis, folded, services, sources } = useMemo(() => {
     const short = foldSpans(trace.spans);
     const shown = showsAll ? trace.spans : short.spans;
-    const spans = shown.map((span) => toWaterfallSpan(span, false));
+    const spans = toWaterfallSpans(shown, false);
     return {
       rows: orderSpans(spans),
       axis: timeAxis(spans),
       folded: short.folded,
-      services: [...new Set(spans.map(({ service }) => service))],
+      // Nodes have one colour together, so that the guest stands out.
+      services: [...new Set(shown.map(({ service }) => service))],
       sources: new Map(shown.map((span) => [span.spanId, span])),
     };
   }, [trace, showsAll]);
@@ -66,20 +70,20 @@ function Waterfall({ trace }: { readonly trace: GetTraceResponse }) {
       <div class="waterfall">
         <div class="scale" aria-hidden="true">
           <span class="track">
-            {[0, 0.25, 0.5, 0.75, 1].map((share) => (
+            {[0, 0.25, 0.5, 0.75].map((share) => (
               <span key={share}>{share === 0 ? "0" : shortDuration((axis.lengthNano / 1e6) * share)}</span>
             ))}
           </span>
         </div>
         <ol>
           {rows.slice(0, shownCount).map((row, index) => {
-            const { spanId, service } = row.span;
+            const { spanId } = row.span;
             const isOpen = open !== undefined && openId === spanId;
             return (
               <li
                 key={`${index} ${spanId}`}
                 data-failed={row.span.error}
-                data-colour={services.indexOf(service) % COLOURS}
+                data-colour={services.indexOf(sources.get(spanId)?.service ?? "") % COLOURS}
               >
                 <SpanRow row={row} axis={axis} isOpen={isOpen} onToggle={() => setOpenId(isOpen ? "" : spanId)} />
                 {isOpen ? <SpanDetails span={open} /> : null}
@@ -108,8 +112,6 @@ function SpanRow({ row: { span, continues }, axis, isOpen, onToggle }: SpanRowPr
   const start = Number(span.startUnixNano - axis.startUnixNano) / axis.lengthNano;
   const length = Number(span.endUnixNano - span.startUnixNano) / axis.lengthNano;
   const indent = { paddingInlineStart: `${Math.min(continues.length, MAXIMUM_INDENT) * 0.75}rem` };
-  // The links have their own lines in the details.
-  const notes = span.notes.filter((note) => !note.startsWith("linked to "));
   return (
     <>
       <button type="button" aria-expanded={isOpen} onClick={onToggle}>
@@ -123,9 +125,9 @@ function SpanRow({ row: { span, continues }, axis, isOpen, onToggle }: SpanRowPr
           <span style={{ insetInlineStart: `${start * 100}%`, width: `${length * 100}%` }} />
         </span>
       </button>
-      {[...(span.error && span.statusMessage !== "" ? [span.statusMessage] : []), ...notes].map((text, index) => (
+      {[...(span.error && span.statusMessage !== "" ? [span.statusMessage] : []), ...span.notes].map((text, index) => (
         <p key={index} class="message" style={indent}>
-          {text}
+          <Sentence text={text} />
         </p>
       ))}
     </>
@@ -133,18 +135,18 @@ function SpanRow({ row: { span, continues }, axis, isOpen, onToggle }: SpanRowPr
 }
 
 function SpanDetails({ span }: { readonly span: GetTraceResponse["spans"][number] }) {
-  const { notes } = toWaterfallSpan(span, true);
   return (
     <ul class="notes">
       <li>
         {span.name}, recorded by {span.service}
+        {span.nodeId === "" ? "" : ` on ${span.nodeId}`}
       </li>
       {span.links.map(({ relation, traceId }, index) => (
         <li key={index}>
           <a href={tracePath(traceId)}>Show the linked trace{relation === "" ? "" : ` (${relation})`}</a>
         </li>
       ))}
-      {notes.slice(notes.length - Object.keys(span.attributes).length).map((note) => (
+      {attributeLines(span).map((note) => (
         <li key={note}>{note}</li>
       ))}
     </ul>

@@ -9,10 +9,11 @@ interface UsedProps {
   readonly total: number | undefined;
 }
 
-/** As in `top`, 100% is one CPU. The bar is full when all are busy. */
+/** "190%" beside a bar that is not full would puzzle, so several CPUs are counted. */
 export function CpuUsed({ amount, total = 0 }: UsedProps) {
   if (amount === undefined) return null;
-  return <Bar amount={amount} total={total} text={cpuText(amount)} meaning="used" />;
+  const text = total > 1 ? `${amount.toFixed(amount < 10 ? 2 : 0)} of ${total} CPUs` : cpuText(amount);
+  return <Bar amount={amount} total={total} text={text} meaning="used" />;
 }
 
 export function BytesUsed({ amount, total = 0, isShort = false }: UsedProps & { readonly isShort?: boolean }) {

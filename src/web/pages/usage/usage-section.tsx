@@ -20,6 +20,8 @@ const ranges = [
 interface UsageSectionProps<T> {
   readonly load: (calls: NodeCalls, history: { seconds: bigint }, call: { readonly signal: AbortSignal }) => Promise<T>;
   readonly entries: readonly TimelineEntry[] | undefined;
+  /** Below the charts. */
+  readonly note?: string;
   /** The present figures, above the charts. */
   readonly children: (usage: T) => ComponentChildren;
 }
@@ -39,7 +41,12 @@ export function UsageSection<T extends { readonly history?: UsageHistory | undef
         {(value) => (
           <>
             <div class="bars">{props.children(value)}</div>
-            <ChartGrid history={value.history} entries={props.entries} rangeMs={seconds * 1000} />
+            <ChartGrid
+              history={value.history}
+              entries={props.entries}
+              rangeMs={seconds * 1000}
+              note={props.note ?? ""}
+            />
           </>
         )}
       </Loaded>
@@ -51,9 +58,10 @@ interface ChartGridProps {
   readonly history: UsageHistory | undefined;
   readonly entries: readonly TimelineEntry[] | undefined;
   readonly rangeMs: number;
+  readonly note: string;
 }
 
-function ChartGrid({ history, entries, rangeMs }: ChartGridProps) {
+function ChartGrid({ history, entries, rangeMs, note }: ChartGridProps) {
   const all = useMemo(() => planCharts(history?.points ?? [], entries ?? [], rangeMs), [history, entries, rangeMs]);
   const [cursor, setCursor] = useState<number>();
   if (all.charts.length === 0)
@@ -65,7 +73,9 @@ function ChartGrid({ history, entries, rangeMs }: ChartGridProps) {
           <UsageChart key={chart.title} chart={chart} all={all} cursor={cursor} onCursor={setCursor} />
         ))}
       </div>
-      <p class="muted small">Figures of {clockTime(all.timesMs.at(cursor ?? -1) ?? all.endMs)}. 100% is one CPU.</p>
+      <p class="muted small">
+        Figures of {clockTime(all.timesMs.at(cursor ?? -1) ?? all.endMs)}. 100% is one CPU. {note}
+      </p>
       {all.marks.length === 0 ? null : (
         <ol class="marks" aria-label="Events on the charts">
           {all.marks.map(({ number, timeMs, entries: marked }) => (

@@ -8,6 +8,8 @@ import { useCalls } from "../data/node-calls.ts";
 import { LoadFailure, Section } from "../parts/parts.tsx";
 
 const FIRST_LINES = 300;
+/** An empty log sends no message. */
+const EMPTY_AFTER_MS = 1_500;
 const MAXIMUM_CHARACTERS = 200_000;
 
 /** @param startedAt another start of the guest begins the log again */
@@ -41,8 +43,12 @@ export function VmLog({ vm, startedAt }: { readonly vm: string; readonly started
       }
       show();
     };
+    const timer = setTimeout(() => setText((last) => last ?? ""), EMPTY_AFTER_MS);
     void followStream(end.signal, follow, setFailure);
-    return () => end.abort();
+    return () => {
+      clearTimeout(timer);
+      end.abort();
+    };
   }, [calls, vm, startedAt, isVisible]);
 
   useLayoutEffect(() => {
@@ -60,13 +66,8 @@ export function VmLog({ vm, startedAt }: { readonly vm: string; readonly started
     <Section title="Serial log">
       <LoadFailure of={{ value: undefined, failure }} />
       <pre ref={box} class="log" role="log" aria-live="off" aria-label="Serial log" tabIndex={0} onScroll={onScroll}>
-        {text === undefined
-          ? failure === undefined
-            ? "Loading…"
-            : ""
-          : text === ""
-            ? "The guest has not written anything yet."
-            : text}
+        {text ||
+          (failure === undefined && (text === undefined ? "Loading…" : "The guest has not written anything yet."))}
       </pre>
     </Section>
   );

@@ -1,8 +1,9 @@
 /** The first tab of a VM: what it uses, what happened to it, and its log. */
 import type { GetVmUsageResponse } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { Vm } from "#gen/api/blixard/v1/vm_pb.ts";
+import { approximateSize } from "#base/quantity.ts";
 import { groupRefusals } from "#model/vm/refusal-groups.ts";
-import { nodePath } from "#view/paths.ts";
+import { countText } from "#view/counts.ts";
 import { timestampText } from "#view/time.ts";
 import {
   checksText,
@@ -17,6 +18,7 @@ import {
   waitsForRoom,
 } from "#view/vm-texts.ts";
 import { usePolled } from "../data/live-data.ts";
+import { NodeLink } from "../parts/node-link.tsx";
 import { Properties, type Property, Section, Sentence } from "../parts/parts.tsx";
 import { Timeline } from "../parts/timeline.tsx";
 import { BytesUsed, CpuUsed, Titled } from "../usage/usage-bars.tsx";
@@ -46,8 +48,8 @@ export function VmOverview({ vm, revision }: { readonly vm: Vm; readonly revisio
       <div class="columns">
         <Timeline explained={explained} />
         <div>
-          {isPlaced ? <VmLog vm={id} startedAt={timestampText(status?.startTime)} /> : null}
           <Status vm={vm} />
+          {isPlaced ? <VmLog vm={id} startedAt={timestampText(status?.startTime)} /> : null}
         </div>
       </div>
     </>
@@ -59,7 +61,7 @@ function presentUsage({ current, fileSystems }: GetVmUsageResponse) {
   return (
     current?.usage && (
       <>
-        <Titled title={current.vcpus === 1 ? "1 vCPU" : `${current.vcpus} vCPUs`}>
+        <Titled title="CPU">
           <CpuUsed amount={cpu} total={current.vcpus} />
         </Titled>
         <Titled title={guestMemoryBytes === undefined ? "Memory on the host" : "Memory in the guest"}>
@@ -85,12 +87,7 @@ function Refusals({ vm }: { readonly vm: Vm }) {
         {refusals.map(({ nodeIds, reason, text }) => (
           <li key={text}>
             <span>
-              {nodeIds.map((nodeId, index) => [
-                index === 0 ? "" : ", ",
-                <a key={nodeId} class="word" href={nodePath(nodeId)}>
-                  {nodeId}
-                </a>,
-              ])}
+              {nodeIds.map((nodeId, index) => [index === 0 ? "" : ", ", <NodeLink key={nodeId} id={nodeId} />])}
             </span>
             <span>
               <Sentence text={text || reason} />
@@ -113,6 +110,7 @@ function Status({ vm }: { readonly vm: Vm }) {
   const properties: readonly Property[] = [
     ["Warnings", status?.warnings.join(" ") ?? ""],
     ["Image", spec?.image ?? ""],
+    ["Size", `${countText(spec?.vcpus ?? 0, "vCPU")}, ${approximateSize(Number(spec?.memoryBytes ?? 0n))} of memory`],
     ["Address", vm.address],
     ["Checks", checksText(vm)],
     ["Ports", portsText(portsOf(vm))],

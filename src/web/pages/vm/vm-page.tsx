@@ -1,13 +1,14 @@
 /** One VM: its state and why, and tabs for what it uses, its terminal, its traces, its data and its settings. */
 import { useState } from "preact/hooks";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { nodePath, vmPath } from "#view/paths.ts";
+import { vmPath } from "#view/paths.ts";
 import { changeText, timestampText } from "#view/time.ts";
 import { type VmAction, vmActions } from "#view/vm-actions.ts";
 import { joined, readinessText, specProperties, stateName } from "#view/vm-texts.ts";
 import { listTraces } from "#view/vm-traces.ts";
 import { commandInProject } from "../data/address.ts";
 import { useVm } from "../data/live-data.ts";
+import { NodeLink } from "../parts/node-link.tsx";
 import { type Change, ChangeButton, useChanges } from "../parts/changes.tsx";
 import {
   Empty,
@@ -20,7 +21,7 @@ import {
   StateMark,
   Time,
 } from "../parts/parts.tsx";
-import { FoundTraces } from "../trace/trace-pages.tsx";
+import { TraceSearch } from "../trace/trace-pages.tsx";
 import { Trace } from "../trace/waterfall.tsx";
 import { changeVm } from "./several-vms.tsx";
 import { VmTerminal } from "./terminal.tsx";
@@ -34,13 +35,18 @@ export function isVmTab(text: string): text is Tab {
   return Object.hasOwn(tabs, text);
 }
 
-export function VmPage({ name, tab }: { readonly name: string; readonly tab: Tab }) {
-  const { value, failure } = useVm(name);
-  if (value === null || failure?.code === "VM_NOT_FOUND") return <Gone name={name} />;
-  return <Loaded of={{ value, failure }}>{(vm) => <VmDetails key={vm.id} vm={vm} tab={tab} />}</Loaded>;
+interface VmAddress {
+  readonly tab: Tab;
+  readonly search: string;
 }
 
-function VmDetails({ vm, tab }: { readonly vm: Vm; readonly tab: Tab }) {
+export function VmPage({ name, ...address }: VmAddress & { readonly name: string }) {
+  const { value, failure } = useVm(name);
+  if (value === null || failure?.code === "VM_NOT_FOUND") return <Gone name={name} />;
+  return <Loaded of={{ value, failure }}>{(vm) => <VmDetails key={vm.id} vm={vm} {...address} />}</Loaded>;
+}
+
+function VmDetails({ vm, tab, search }: VmAddress & { readonly vm: Vm }) {
   const { status } = vm;
   // A change of the VM has a new entry in its timeline.
   const revision = `${vm.generation}/${status?.state}/${status?.nodeId}/${timestampText(status?.stateTime)}`;
@@ -63,7 +69,7 @@ function VmDetails({ vm, tab }: { readonly vm: Vm; readonly tab: Tab }) {
       <div hidden={tab !== "terminal"}>
         <VmTerminal vm={vm} />
       </div>
-      {tab === "traces" ? <VmTraces vm={vm} revision={revision} /> : null}
+      {tab === "traces" ? <VmTraces search={search} vm={vm} revision={revision} /> : null}
       {tab === "storage" ? <VmStorage vm={vm} /> : null}
       {tab === "settings" ? <Settings vm={vm} /> : null}
     </>
@@ -94,7 +100,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
         <StateMark state={stateName(status?.state)} />
         {nodeId === "" ? null : (
           <span>
-            on <a href={nodePath(nodeId)}>{nodeId}</a>
+            on <NodeLink id={nodeId} />
           </span>
         )}
         <span class="muted">
@@ -103,7 +109,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
       </p>
       {why === "" ? null : (
         <p class="answer">
-          <span class="muted">Why</span> <Sentence text={why} />
+          <span class="muted">Why:</span> <Sentence text={why} />
         </p>
       )}
       {changes.dialog}
@@ -111,7 +117,7 @@ function VmHeader({ vm }: { readonly vm: Vm }) {
   );
 }
 
-function VmTraces({ vm, revision }: { readonly vm: Vm; readonly revision: string }) {
+function VmTraces({ vm, revision, search }: { readonly vm: Vm; readonly search: string; readonly revision: string }) {
   const traces = listTraces(vm);
   const [chosen, setChosen] = useState<string>();
   const { traceId } = traces.find((trace) => trace.traceId === chosen) ?? traces[0] ?? {};
@@ -138,7 +144,7 @@ function VmTraces({ vm, revision }: { readonly vm: Vm; readonly revision: string
         </Section>
       )}
       <Section title={`All traces of ${vm.name} and its programs`}>
-        <FoundTraces vm={vm.id} />
+        <TraceSearch search={search} vm={vm.id} />
       </Section>
     </>
   );

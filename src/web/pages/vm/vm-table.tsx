@@ -5,12 +5,13 @@ import type { VmUsage } from "#gen/api/blixard/v1/usage_pb.ts";
 import type { SearchVmsResponse, Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { projectOrDefault } from "#model/project.ts";
-import { nodePath, vmPath } from "#view/paths.ts";
+import { vmPath } from "#view/paths.ts";
 import { formatSelection, type SortKey, toSearchRequest, type VmSearch, type VmSelection } from "#view/vm-selection.ts";
 import { boundPorts, portsText, stateName, whyNotRunning } from "#view/vm-texts.ts";
 import { keepProject, projectOfAddress, setSearch } from "../data/address.ts";
 import { type Polled, usePolled, useSettled } from "../data/live-data.ts";
 import { useVmSearch } from "../data/vm-search.ts";
+import { NodeLink } from "../parts/node-link.tsx";
 import { Loaded, Sentence, StateMark, Time } from "../parts/parts.tsx";
 import { type Column, PAGE_LENGTH, Table } from "../parts/table.tsx";
 import { BytesUsed, CpuUsed } from "../usage/usage-bars.tsx";
@@ -166,5 +167,5 @@ function Standing({ vm }: { readonly vm: Vm }) {
 }
 
 function nodeLink({ status }: Vm): ComponentChildren {
-  return status?.nodeId ? <a href={nodePath(status.nodeId)}>{status.nodeId}</a> : null;
+  return <NodeLink id={status?.nodeId ?? ""} />;
 }
