@@ -123,6 +123,8 @@ void close_all_streams(void);
 // False: the frame breaks the protocol.
 bool handle_frame(const struct header *header, char *payload);
 void listen_for_telemetry(void);
+// A program has connected to a telemetry port. Unlike the node, the agent still knows that after a move.
+extern bool has_relayed_telemetry;
 // Waits until a stream or one of the other descriptors can continue, and continues the streams.
 void poll_streams(struct pollfd *others, size_t count);
 void note_exit(int process, int status);

@@ -32,7 +32,7 @@ async function sendAndGreet(bytes: Buffer): Promise<void> {
   const fail = (): void => died.reject(new Error("the agent has ended"));
   agent.stream.on("data", pass).once("close", fail);
   const answer = greetAgent(view).then(({ session }) => session.open({ kind: "request", words: ["status"] }).result);
-  assert.equal((await Promise.race([answer, died.promise])).length, 2);
+  assert.equal((await Promise.race([answer, died.promise])).length, 3);
   agent.stream.off("data", pass).off("close", fail);
   view.destroy();
 }
@@ -75,7 +75,7 @@ const request = fc.oneof(
   ),
   fc.tuple(
     fc.constantFrom("read", "write", "stat", "list", "mkdir", "link").map((operation) => ["file", operation, ""]),
-    fc.array(word, { minLength: 2, maxLength: 2 }),
+    fc.array(word, { minLength: 2, maxLength: 3 }),
   ),
 );
 const [stream, lane] = [fc.integer({ min: 0, max: 6 }), fc.constantFrom(0, 0, 0, 1, 2, 3, 0xffff)];

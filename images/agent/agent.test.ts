@@ -1,18 +1,18 @@
 /** The agent as a process on this machine, with the node's end of the channel. test/e2e has real guests. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { readdir, readFile, writeFile } from "node:fs/promises";
-import { type AddressInfo, connect, createServer } from "node:net";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { helloLine, POWER_OFF_LINE } from "#runtime/qemu/channel/frames.ts";
 import type { AgentLink } from "#runtime/qemu/guest/agent-link.ts";
 import { parseInstanceNote } from "#runtime/qemu/plan/instance-note.ts";
+import { freePort } from "#test/support/free-port.ts";
 import { contentOf, firstLineOf, outputOf, piecesOf, resultOf, startScript } from "#test/support/guest-commands.ts";
-import { linkTo, type NativeAgent, startNativeAgent } from "#test/support/native-agent.ts";
+import { greetAgent, linkTo, type NativeAgent, startNativeAgent } from "#test/support/native-agent.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const never = new AbortController().signal;
@@ -28,10 +28,7 @@ let guest: AgentLink;
 let port: number;
 
 before(async () => {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  ({ port } = server.address() as AddressInfo);
-  await once(server.close(), "close");
+  port = await freePort();
   agent = await startNativeAgent({ hooks: HOOKS, settings: [`telemetry=${port}`] });
   guest = linkTo(agent.stream).link;
 });
@@ -226,6 +223,18 @@ test("connections to a telemetry port wait for the node, and then carry bytes in
   assert.equal(open, 64);
   const answers = await Promise.all(clients.map((client, index) => text(client.end(String(index)))));
   assert.deepEqual(answers.map(Number), [...clients.keys()]);
+});
+
+test("the agent remembers for later sessions that a program has sent telemetry", async () => {
+  const ownPort = await freePort();
+  await using own = await startNativeAgent({ settings: [`telemetry=${ownPort}`] });
+  const { session } = await greetAgent(own.stream);
+  const readMark = async () => (await session.open({ kind: "request", words: ["status"] }).result)[2];
+  assert.equal(await readMark(), "");
+  const program = connect(ownPort, "127.0.0.1").on("error", () => {});
+  await session.open({ kind: "connection", words: ["accept"] }).started;
+  program.destroy();
+  assert.equal(await readMark(), "telemetry");
 });
 
 test("ssh begins with the guest's user and keys, and its server gets a socket", async () => {

@@ -7,11 +7,12 @@
 
 #define FIRMWARE(name) "/sys/firmware/qemu_fw_cfg/by_name/opt/org.blixard/" name "/raw"
 
-// status → BOOT_ID UNIX_MS
+// status → BOOT_ID UNIX_MS TELEMETRY. The last word is "telemetry" or empty.
 static void report_status(uint32_t stream, char **) {
   char boot_id[64];
   read_line(BOOT_ID, boot_id, sizeof boot_id);
-  send_result(stream, WORDS("done", boot_id, decimal(now_ms(CLOCK_REALTIME)).text));
+  send_result(stream, WORDS("done", boot_id, decimal(now_ms(CLOCK_REALTIME)).text,
+                            has_relayed_telemetry ? "telemetry" : ""));
 }
 
 // step-clock [-]MILLISECONDS. Unlike a time, a difference is still right if it arrives late.

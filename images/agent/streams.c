@@ -23,6 +23,7 @@ static struct stream streams[MAXIMUM_STREAMS];
 static size_t stream_limit;
 static int listeners[MAXIMUM_LISTENERS];
 static size_t listener_count;
+bool has_relayed_telemetry;
 
 #define FOR_EACH_STREAM(stream) \
   for (struct stream *stream = streams; stream < streams + stream_limit; stream++) \
@@ -228,6 +229,7 @@ void listen_for_telemetry(void) {
 static void accept_connection(struct stream *stream, int listener) {
   int yes = 1, connection = sys(accept4, listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
   if (connection == -EAGAIN || connection == -ECONNABORTED) return;
+  has_relayed_telemetry = true;
   stream->kind = CONNECTION;
   stream->outputs[0].file = connection;
   stream->input.file = connection < 0 ? connection : sys(fcntl, connection, F_DUPFD_CLOEXEC, 0);

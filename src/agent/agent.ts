@@ -298,11 +298,10 @@ export function createAgent(options: AgentOptions): Agent {
       }
     },
     async saveGuest(vmId, signal) {
-      requireMachine(vmId);
+      const { hasSentTelemetry } = requireMachine(vmId).guest;
       const { copier, guestSignals } = requireVm(vmId);
       const reason = "a template was made from the VM";
       const save = () => guestSignals.whileHalted(reason, telemetry.tracing.active(), () => runtime.save(vmId, signal));
-      const { hasSentTelemetry } = guestSignals;
       return Object.assign(await copier.without(reason, save), { hasSentTelemetry });
     },
   };

@@ -24,6 +24,8 @@ export interface GuestChannel {
   readonly bootId: string | undefined;
   /** The guest's wall clock minus the host's, as `figures` has last measured it. 0 after the node has corrected it. */
   readonly clockOffsetMs: number;
+  /** A program has connected to an OTLP port since the boot, also on another node. */
+  readonly hasSentTelemetry: boolean;
   /**
    * Resolves when the command has started. As in a shell, a program that is missing or cannot be executed ends with 127
    * or 126 and a line on stderr. An unknown user or directory is an error. The signal works like disposing.

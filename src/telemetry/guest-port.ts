@@ -55,8 +55,6 @@ export interface GuestInlet extends Disposable {
   receive(request: GuestRequest): Promise<GuestAnswer>;
   /** Counts a request or a connection that did not get as far as `receive`. */
   countRefusal(reason: GuestRefusal): void;
-  /** A program in the guest has sent telemetry. */
-  readonly hasReceived: boolean;
   reportSystem(figures: SystemFigures): void;
   /**
    * Forwards the output of `journalctl -o export`, and reads it no faster than the VM's limit allows.

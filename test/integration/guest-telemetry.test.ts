@@ -217,7 +217,6 @@ describe("the guest's system", () => {
       [body, resource["service.name"], resource["blixard.vm.name"], cursors],
       ["late", "cron", "web", ["s=1"]],
     );
-    assert.equal(inlet.hasReceived, false);
   });
 });
 

@@ -88,7 +88,8 @@ const table = new Map<string, Requests | typeof DENIED>([
   ["ExplainService/ExplainNode", DENIED],
   ["MembershipService/Join", () => [{ token: "none" }]],
   ["AccessService/Login", () => [{ token: "none" }]],
-  ["AccessService/RenewLogin", nothing],
+  // Without a request, each call would get another certificate.
+  ["AccessService/RenewLogin", () => [{ certificateRequest: "not valid" }]],
   ["TelemetryService/RecordSpans", nothing],
   ["ImageService/ListCatalogImages", nothing],
   ["VmService/ListVms", () => [{}, { pageSize: 1 }, { filter: { labels: { tier: "secret" } } }]],

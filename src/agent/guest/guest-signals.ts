@@ -41,8 +41,6 @@ export interface GuestSignals extends Pick<GuestHistory, "begin" | "halted" | "c
   /** Returns what to call when the command has ended. */
   readonly beginCommand: (context: TraceContext) => () => void;
   reportSystem(figures: GuestFigures): void;
-  /** A program in the current guest has sent telemetry to this daemon. */
-  readonly hasSentTelemetry: boolean;
 }
 
 interface Attached {
@@ -176,9 +174,6 @@ export function createGuestSignals(
       if (attached === undefined || clock.monotonicMs() - attached.reportedAtMs < SYSTEM_INTERVAL_MS) return;
       attached.reportedAtMs = clock.monotonicMs();
       attached.endpoint.inlet.reportSystem(figures);
-    },
-    get hasSentTelemetry() {
-      return attached?.endpoint.inlet.hasReceived === true;
     },
   };
 }

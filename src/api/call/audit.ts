@@ -117,6 +117,8 @@ function detailOf(request: MessageShape<DescMessage>): string | undefined {
     case "blixard.v1.RunCommandRequest":
       // Only the program, because its arguments may contain secrets.
       return textOf((fieldsOf(request)["command"] as Command | undefined)?.arguments[0]);
+    case "blixard.v1.SignalCommandRequest":
+      return textOf(fieldsOf(request)["signal"]);
     case "blixard.v1.ReadFilesRequest":
     case "blixard.v1.WriteFilesRequest":
       return textOf(fieldsOf(request)["path"]);

@@ -29,9 +29,13 @@ export function createSimulatedChannel(clock: Clock, memoryBytes: number, lifeti
   const files = createFiles(clock);
   let accept: ((connection: Duplex) => void) | undefined;
   let commands = 0;
+  let hasSentTelemetry = false;
   return {
     bootId: "simulated",
     clockOffsetMs: 0,
+    get hasSentTelemetry() {
+      return hasSentTelemetry;
+    },
     async run(command, signal) {
       signal.throwIfAborted();
       if (lifetime.aborted) throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the simulated guest has ended");
@@ -48,6 +52,7 @@ export function createSimulatedChannel(clock: Clock, memoryBytes: number, lifeti
       const [program, node] = duplexPair();
       program.once("close", () => node.destroy());
       node.once("close", () => program.push(null));
+      hasSentTelemetry = true;
       accept(node);
       return program;
     },

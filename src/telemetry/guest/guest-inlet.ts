@@ -86,7 +86,6 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   const admitSeries = createSeriesLimit(environment.maximumSeries, () => clock.monotonicMs());
   const startTimeMs = clock.now();
   const closed = new AbortController();
-  let hasReceived = false;
   /** One request after the other: many that unpack at once would pass the limit together. */
   let last: Promise<unknown> = Promise.resolve();
 
@@ -102,7 +101,6 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       const stamped = await inTurns(pass(signal, bytes), spent);
       const droppedItems = stamped.dropped.values().reduce((sum, count) => sum + count, 0);
       costBytes = Math.max(costBytes, stamped.bytes.length, (stamped.items + droppedItems) * LEAST_ITEM_BYTES);
-      hasReceived = true;
       const reasons = [...stamped.dropped].map(([reason, count]) => `${count} were dropped: ${dropTexts[reason]}`);
       return { kind: "accepted", droppedItems, message: reasons.join("; ") };
     } catch (error) {
@@ -192,9 +190,6 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       return answer;
     },
     countRefusal: counters.refused,
-    get hasReceived() {
-      return hasReceived;
-    },
     reportSystem(figures) {
       // The guest names its file systems, so it could invent new ones each time.
       const fileSystems = figures.fileSystems.filter(({ device, type, mountPoint }) => {

@@ -16,8 +16,8 @@ const WORDS_OF_FILE_SYSTEM = 6;
 const MAXIMUM_NAME_LENGTH = 256;
 
 /** @throws BlixardError GUEST_CHANNEL_UNAVAILABLE, as all functions here */
-export function parseStatus([bootId, timeMs]: readonly string[]): { readonly bootId: string; readonly timeMs: number } {
-  return { bootId: parseBootId(bootId), timeMs: parseCount(timeMs) };
+export function parseStatus([bootId, timeMs, telemetry]: readonly string[]) {
+  return { bootId: parseBootId(bootId), timeMs: parseCount(timeMs), hasSentTelemetry: telemetry === "telemetry" };
 }
 
 /** A guest with malformed marks or trace context is still ready. @param ageSeconds the highest possible uptime */

@@ -233,6 +233,12 @@ it("nothing is written to a guest whose state is being saved, until it runs agai
   assert.match(agent.received, /typed/);
 });
 
+it("a node learns that the guest has sent telemetry to an earlier daemon, so that a template can warn of it", async () => {
+  const [quiet, talking] = [start(), start({}, { status: ["done", "b007", "0", "telemetry"] })];
+  await settle();
+  assert.deepEqual([quiet.link.hasSentTelemetry, talking.link.hasSentTelemetry], [false, true]);
+});
+
 it("the clock of a guest is stepped by what it is behind", async () => {
   const { agent } = start({}, { status: ["done", "b007", String(createManualClock().now() - 15_000)] });
   assert.deepEqual(agent.requests.get(await agent.awaitRequest("step-clock")), ["step-clock", "15000"]);

@@ -71,6 +71,7 @@ export class AgentLink implements GuestChannel {
   /** The session in which the guest's identity is known. */
   #identified: AgentSession | undefined;
   #isGreeted = false;
+  #hasSentTelemetry = false;
   /** Its programs are frozen, and the agent may be blocked. */
   #isFrozen = false;
 
@@ -180,6 +181,10 @@ export class AgentLink implements GuestChannel {
     return this.#clock.offsetMs;
   }
 
+  get hasSentTelemetry(): boolean {
+    return this.#hasSentTelemetry;
+  }
+
   readonly run: GuestChannel["run"] = (command, signal) => runCommand(this.#open, command, signal);
 
   readonly files: GuestChannel["files"] = (user) => createGuestFiles(this.#open, user);
@@ -258,7 +263,9 @@ export class AgentLink implements GuestChannel {
     // An earlier daemon may have ended while it saved the guest.
     if (!this.#isFrozen) void succeeds(ask(session, "thaw"));
     this.correctClock();
-    this.#setIdentity(session, parseStatus(await ask(session, "status")).bootId);
+    const { bootId, hasSentTelemetry } = parseStatus(await ask(session, "status"));
+    this.#hasSentTelemetry ||= hasSentTelemetry;
+    this.#setIdentity(session, bootId);
   }
 
   async #awaitReadiness(session: AgentSession): Promise<void> {
@@ -308,7 +315,11 @@ export class AgentLink implements GuestChannel {
 
   #accept(): void {
     if (this.#identified === undefined || this.#listener === undefined) return;
-    void acceptConnections(this.#identified, (connection) => this.#listener?.(connection), this.#options.clock);
+    const accept = (connection: Duplex): void => {
+      this.#hasSentTelemetry = true;
+      this.#listener?.(connection);
+    };
+    void acceptConnections(this.#identified, accept, this.#options.clock);
   }
 }
 
