@@ -9,7 +9,7 @@ import { withCluster } from "./support/test-cluster.ts";
 
 const RAW = "/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_raw";
 
-test("volumes keep their data through growth, a suspension, a move, another VM and the loss of a node", (context) =>
+test("volumes keep their data through growth, a suspension, a move, a snapshot, a new image, another VM and the loss of a node", (context) =>
   withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
     let caller = cluster.machine(1);
     const cli = (line: string, ...more: readonly string[]) => caller.node.cli([...line.split(" "), ...more]);
@@ -23,14 +23,16 @@ test("volumes keep their data through growth, a suspension, a move, another VM a
     const create = (more: string) =>
       run(`vm create app --image app --memory 128MiB --ready-command true --wait ${more}`);
     const statusOf = async (name: string) => (await caller.client(VolumeService).getVolume({ name })).status;
-    await writeContainerImage(caller.node.directory, ["-c", "trap exit QUIT; while :; do sleep 1; done"]);
-    await run("image import app", join(caller.node.directory, "layers"));
+    for (const image of ["app", "patched"]) {
+      await writeContainerImage(caller.node.directory, ["-c", `echo ${image}; trap exit QUIT; tail -f /dev/null & wait`]);
+      await run(`image import ${image}`, join(caller.node.directory, "layers"));
+    }
     await run("volume create data --size 32MiB --copies 2");
     for (const name of ["logs", "raw"]) await run(`volume create ${name} --size 32MiB`);
+    const untilProtected = () => waitFor("both copies", async () => (await statusOf("data"))?.hasAllCopies);
 
-    await create("--volume data:/srv/data");
+    await create("--volume data:/srv/data --volume raw");
     await run("volume attach logs:/srv/data/logs app --wait");
-    await run("volume attach raw app --wait");
     await inGuest(`echo precious >/srv/data/file; echo noted >/srv/data/logs/file; echo foreign >${RAW}; sync`);
     const first = cluster.machineOf((await statusOf("data"))?.nodeIds[0] ?? "");
     await first.killDaemon();
@@ -40,9 +42,11 @@ test("volumes keep their data through growth, a suspension, a move, another VM a
       "its file system to grow",
       async () => Number(await inGuest("stat -f -c %b /srv/data/logs")) > 50_000,
     );
+    await run("vm snapshot create app before");
     await run("volume detach raw --wait");
     await run("vm suspend app --wait");
     await run("vm resume app --wait");
+    await untilProtected();
     await run("vm migrate app --wait");
     assert.equal(await inGuest("cat /srv/data/file /srv/data/logs/file"), "precious\nnoted\n");
     assert.match((await cli("volume detach data --wait")).stderr, /a program in the guest uses \/srv\/data/);
@@ -55,7 +59,13 @@ test("volumes keep their data through growth, a suspension, a move, another VM a
     await run("volume attach raw app --wait");
     assert.equal(await inGuest(`head -n 1 ${RAW}`), "foreign\n");
 
-    await waitFor("both copies", async () => (await statusOf("data"))?.hasAllCopies);
+    await inGuest("echo spoiled >/srv/data/file; sync");
+    await run("vm update app --image patched");
+    await run("vm restart app --wait");
+    assert.equal(await inGuest("cat /srv/data/file"), "spoiled\n");
+    await untilProtected();
+    await run("vm stop app --wait");
+    assert.match(await run("vm snapshot restore app before"), /as in before: data, logs, raw\n.*--image app\n/);
     const lost = cluster.machineOf((await statusOf("data"))?.nodeIds[0] ?? "");
     await run("vm delete app --wait");
     await lost.crash();

@@ -17,7 +17,7 @@ test("a container gets its volumes empty and as its own, also while it runs", as
     assert.equal(exitCode, 0, `${line}: ${stderr}\n${(await cli("vm logs app")).stdout}`);
     return stdout;
   }
-  await writeContainerImage(node.directory, ["-c", "trap exit QUIT; while :; do sleep 1; done"]);
+  await writeContainerImage(node.directory, ["-c", "trap exit QUIT; tail -f /dev/null & wait"]);
   await run("image import app", join(node.directory, "layers"));
   for (const name of ["data", "logs"]) await run(`volume create ${name} --size 32MiB`);
 
