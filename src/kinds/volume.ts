@@ -22,6 +22,7 @@ import type { Vm } from "#model/vm/vm.ts";
 import { diskSizeLimits, isDiskName } from "#model/vm/vm-disk.ts";
 import { flagField, integerField, sizeField } from "#model/vm/vm-field-kinds.ts";
 import {
+  diskProblemOf,
   diskWarningPrefix,
   hasArrived,
   hasFollowedVolumes,
@@ -263,7 +264,9 @@ function stateOfUse({ vm, disk }: VolumeUser): string {
 /** As the VM's node reports it. */
 function problemOf({ vm, disk }: VolumeUser): string | undefined {
   const prefix = diskWarningPrefix(disk);
-  return vm.status.warnings?.find((warning) => warning.startsWith(prefix))?.slice(prefix.length);
+  // The node may not have heard yet that the user has given up.
+  const present = `${prefix}${diskProblemOf(disk)}`;
+  return vm.status.warnings?.find((warning) => warning.startsWith(present))?.slice(prefix.length);
 }
 
 function whyWaiting({ vm, disk }: VolumeUser, data: VolumeAssigned): string | undefined {

@@ -40,6 +40,7 @@ export function assignmentFromMessage(
     ...(message.restoredEpoch === undefined ? {} : { restoredEpoch: Number(message.restoredEpoch) }),
     ...(message.obsoleteDisks.length === 0 ? {} : { obsoleteDisks: message.obsoleteDisks.map(Number) }),
     ...(message.purgeTime && { purgeTimeMs: timeFromMessage(message.purgeTime) }),
+    ...(message.formerVolumes.length > 0 && { formerVolumes: message.formerVolumes }),
     ...(message.commonCpu === "" ? {} : { commonCpu: message.commonCpu }),
   };
 }
@@ -70,6 +71,7 @@ export function assignmentToMessage(assignment: VmAssignment): AssignmentRecord 
     restoredEpoch: assignment.restoredEpoch === undefined ? undefined : BigInt(assignment.restoredEpoch),
     obsoleteDisks: assignment.obsoleteDisks?.map(BigInt) ?? [],
     purgeTime: assignment.purgeTimeMs === undefined ? undefined : timeToMessage(assignment.purgeTimeMs),
+    formerVolumes: [...(assignment.formerVolumes ?? [])],
     commonCpu: assignment.commonCpu ?? "",
   });
 }

@@ -24,7 +24,10 @@ test("volumes keep their data through growth, a suspension, a move, a snapshot, 
       run(`vm create app --image app --memory 128MiB --ready-command true --wait ${more}`);
     const statusOf = async (name: string) => (await caller.client(VolumeService).getVolume({ name })).status;
     for (const image of ["app", "patched"]) {
-      await writeContainerImage(caller.node.directory, ["-c", `echo ${image}; trap exit QUIT; tail -f /dev/null & wait`]);
+      await writeContainerImage(caller.node.directory, [
+        "-c",
+        `echo ${image}; trap exit QUIT; tail -f /dev/null & wait`,
+      ]);
       await run(`image import ${image}`, join(caller.node.directory, "layers"));
     }
     await run("volume create data --size 32MiB --copies 2");

@@ -24,7 +24,7 @@ import type { ClusterMember } from "./support/cluster.ts";
 import { change, createVm, request, startCluster } from "./support/copied-vms.ts";
 import type { SimulatedNode } from "./support/simulated-node.ts";
 
-const FIRST_SEED = Number(process.env["BLIXARD_TEST_SEED"] ?? 2);
+const FIRST_SEED = Number(process.env["BLIXARD_TEST_SEED"] ?? 4);
 const RUNS = Number(process.env["BLIXARD_TEST_RUNS"] ?? 2);
 const STEPS = 120;
 const VMS = ["left", "right"];

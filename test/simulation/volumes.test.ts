@@ -166,12 +166,19 @@ test("a deleted VM and a deleted volume come back with their data for a day, and
     request(cluster, ({ trash }) => trash.restore({ item: "db" }), 1000),
     /already exists/,
   );
-  await request(cluster, ({ trash }) => trash.restore({ item: "db", newName: "old" }), 1000);
+  const restored = await request(cluster, ({ trash }) => trash.restore({ item: "db", newName: "old" }), 1000);
+  assert.deepEqual(restored.missingVolumes, ["data"]);
   await request(cluster, ({ trash }) => trash.restore({ item: "data" }), 1000);
   await request(cluster, attach("old"), 1000);
   await change(cluster, "start", "old");
   assert.equal(vmOf(cluster, "old").status.state, "running");
   assert.equal(host.disksOf(intent.id)[0], disks);
+
+  await request(cluster, ({ admission }) => admission.changeVm("delete", { vm: "old" }));
+  await request(cluster, ({ trash }) => trash.restore({ item: "old" }), 1000);
+  await change(cluster, "start", "old");
+  assert.equal(vmOf(cluster, "old").status.state, "running");
+  assert.partialDeepStrictEqual(volumeOf(cluster), { state: "attached", vm: "old" }, "it has its volume again");
 
   await deleteBoth("old");
   assert.equal(cluster.serving()?.trash.list("default").length, 2);

@@ -3,7 +3,7 @@ import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { hasLastingData } from "#model/vm/older-disks.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
-import { diskWarningPrefix, isLeaving, type VolumeDisk, volumesKeyOf } from "#model/vm/vm-volumes.ts";
+import { diskProblemOf, diskWarningPrefix, isLeaving, type VolumeDisk, volumesKeyOf } from "#model/vm/vm-volumes.ts";
 import { volumesFollowed } from "../state/volume-observation.ts";
 import { markDisksAsRun } from "./claim-disks.ts";
 import { chooseDisks } from "./disk-steps.ts";
@@ -35,7 +35,7 @@ export async function followVolumes(context: StepContext, { assignment }: StepOr
       isComplete &&= isFollowed;
       const failure = toBlixardError(error);
       const why = [causeChain(failure).join(": "), failure.hint].filter(Boolean).join(". ");
-      const problem = `${diskWarningPrefix(disk)}it cannot be ${isLeaving(disk) ? "detached" : "attached"}: ${why}`;
+      const problem = `${diskWarningPrefix(disk)}${diskProblemOf(disk)}: ${why}`;
       problems.push(problem.slice(0, MAXIMUM_PROBLEM_LENGTH));
       if (vm.life.observed.volumes?.problems.includes(problems.at(-1) ?? "") !== true)
         environment.vmTelemetry.telemetry.logger.warn(problem, { "blixard.vm.id": vmId });

@@ -9,6 +9,7 @@ import {
   TrashService,
 } from "#gen/api/blixard/v1/trash_pb.ts";
 import { approximateSize } from "#base/quantity.ts";
+import { splitVolume } from "#model/vm/vm-disk.ts";
 import { ageText } from "#view/time.ts";
 import { pagesOf } from "../client/node-connection.ts";
 import { anyText, defineCommand, option } from "../command.ts";
@@ -52,7 +53,8 @@ export const trashList = defineCommand({
 });
 
 export const trashRestore = defineCommand({
-  description: "A VM comes back with its settings and its disks. It is stopped, and has no volumes.",
+  description:
+    "A VM comes back with its settings and its disks. It is stopped, and gets its volumes again if they exist and no other VM has them.",
   arguments: { item: itemArgument },
   options: {
     as: option("NAME", "Another name for it (default: the one that it had).", anyText),
@@ -64,10 +66,14 @@ export const trashRestore = defineCommand({
     const response = await (
       await node.client(TrashService)
     ).restoreFromTrash({ item, newName, operationId }, { signal });
-    const { kind, name = item } = response.item ?? {};
+    const { kind, name = item, missingVolumes = [] } = response.item ?? {};
     const line =
       kind === "vm" ? `VM ${name} is restored. To start it: blixard vm start ${name}` : `volume ${name} is restored`;
-    await printer.message(RestoreFromTrashResponseSchema, response, () => [printable(line)]);
+    const warnings = missingVolumes.map(
+      (volume) =>
+        `It lacks volume ${splitVolume(volume).name}, which is deleted, lost or in use. To attach it later: blixard volume attach ${volume} ${name}`,
+    );
+    await printer.message(RestoreFromTrashResponseSchema, response, () => [line, ...warnings].map(printable));
   },
 });
 

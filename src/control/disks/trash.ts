@@ -10,14 +10,14 @@ import type { TrashItem } from "#gen/api/blixard/v1/trash_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import { objectNameTaken } from "#kinds/object-errors.ts";
-import { dataOf, volumeKind, withData } from "#kinds/volume.ts";
+import { dataOf, statusOfVolume, userOf, volumeKind, withData } from "#kinds/volume.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
 import { imageOfVm } from "#model/image/image.ts";
 import { parseObjectName, parseVmName, parseVmReference } from "#model/names.ts";
 import { projectOrDefault } from "#model/project.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmIntent } from "#model/vm/vm.ts";
-import { parseDiskName } from "#model/vm/vm-disk.ts";
+import { parseDiskName, splitVolume } from "#model/vm/vm-disk.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { type DeletedVm, type TrashEntry, trashOf } from "#store/cache/trash-content.ts";
 import type { TrashRepository, TrashWrite } from "#store/repositories/trash-repository.ts";
@@ -116,7 +116,12 @@ function planRestore(
   const answer = { ...found.item, name: given };
   if ("vm" in found) {
     if (request.principal !== undefined) requireHostAccess(request.principal, found.vm.assignment.value.spec.network);
-    return { answer, ...planVmRestore(view, found.vm, parseVmName(given, "newName"), operation) };
+    const { formerVolumes = [] } = found.vm.assignment.value;
+    const { free = [], missing = [] } = Object.groupBy(formerVolumes, (text) =>
+      isFree(view, project, splitVolume(text).name) ? "free" : "missing",
+    );
+    const restored = planVmRestore(view, found.vm, { name: parseVmName(given, "newName"), volumes: free }, operation);
+    return { answer: { ...answer, missingVolumes: missing }, ...restored };
   }
   const name = parseDiskName(parseObjectName(volumeKind.name, given, "newName"), "newName");
   if (view.object(volumeKind, project, name) !== undefined) {
@@ -130,12 +135,23 @@ function planRestore(
 
 const OTHER_NAME = "Restore it under another name, with --as NAME.";
 
-function planVmRestore(view: StoreView, deleted: DeletedVm, name: string, operation: AdmittedOperation) {
+function isFree(view: StoreView, project: string, name: string): boolean {
+  const volume = view.object(volumeKind, project, name);
+  return volume !== undefined && userOf(view, volume) === undefined && statusOfVolume(view, volume).state !== "lost";
+}
+
+function planVmRestore(
+  view: StoreView,
+  deleted: DeletedVm,
+  { name, volumes }: { readonly name: string; readonly volumes: readonly string[] },
+  operation: AdmittedOperation,
+) {
   const { nodeId, assignment: before, epochs } = deleted;
   const { operationId, trace, timeMs, caller } = operation;
   const { vmId, project, spec, imageDigest, imageDiskBytes, rootResetTimeMs, origin } = before.value;
   const intent: VmIntent = {
-    ...{ id: vmId, project, name, spec, imageDigest, imageDiskBytes, rootResetTimeMs, origin },
+    spec: { ...spec, volumes },
+    ...{ id: vmId, project, name, imageDigest, imageDiskBytes, rootResetTimeMs, origin },
     isImageShared: before.value.isImageShared === true,
     isNodeLossDefault: !spec.acceptDiskLoss && spec.onNodeLoss === "hold",
     desiredState: "stopped",

@@ -25,6 +25,7 @@ export function planAssignment(intent: VmIntent, cause: TraceContext | undefined
     imageDiskBytes: intent.imageDiskBytes,
     ...(intent.rootResetTimeMs !== undefined && { rootResetTimeMs: intent.rootResetTimeMs }),
     ...(intent.desiredState === "deleted" && intent.purgeTimeMs !== undefined && { purgeTimeMs: intent.purgeTimeMs }),
+    ...(intent.formerVolumes && { formerVolumes: intent.formerVolumes }),
     epoch,
   };
 }

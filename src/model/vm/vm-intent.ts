@@ -87,6 +87,7 @@ function planDeletion(current: VmIntent, purge: boolean, timeMs: number): Partia
   const purgeTimeMs = purge ? undefined : goesToTrash ? timeMs + TRASH_MS : current.purgeTimeMs;
   return {
     ...(purgeTimeMs !== current.purgeTimeMs && { purgeTimeMs }),
+    ...(current.spec.volumes.length > 0 && { formerVolumes: current.spec.volumes }),
     ...(volumeDisksOf(current.spec).length > 0 && { desiredState: "stopped", isReleasingVolumes: true }),
   };
 }

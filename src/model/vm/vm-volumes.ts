@@ -123,6 +123,11 @@ export function diskWarningPrefix({ name, volume }: VmDisk): string {
   return `${volume === undefined ? "disk" : "volume"} ${name}: `;
 }
 
+/** Follows that prefix, before the reason. */
+export function diskProblemOf(disk: VmDisk): string {
+  return `it cannot be ${isLeaving(disk) ? "detached" : "attached"}`;
+}
+
 export function isLeaving({ volume }: VmDisk): boolean {
   return volume?.state === "leaving" || volume?.state === "released";
 }

@@ -103,6 +103,8 @@ export interface VmIntent extends VmSettings {
   readonly isReleasingVolumes?: boolean | undefined;
   /** A user has deleted it, and its disks stay in the trash until then. Absent: they are deleted at once. */
   readonly purgeTimeMs?: number | undefined;
+  /** What `spec.volumes` was when a user deleted it. A restore from the trash attaches them again. */
+  readonly formerVolumes?: readonly string[] | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
   /** Where the last apply had its secrets from, as in `VmDeclaration`. */
@@ -153,6 +155,7 @@ export interface VmAssignment {
   readonly placedTimeMs?: number | undefined;
   /** As in `VmIntent`. The node sets the disks aside, and this assignment outlives the VM. */
   readonly purgeTimeMs?: number | undefined;
+  readonly formerVolumes?: readonly string[] | undefined;
 }
 
 /**

@@ -35,7 +35,9 @@ export const apply = defineCommand({
     ),
     timeout: option("DURATION", "Maximum time for --wait, and for each VM of --restart (default: 15m).", durationMs),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
-    deleteDisks: flag("Accept that --prune deletes VMs with persistent disks, and their data."),
+    deleteDisks: flag(
+      "Accept that --prune deletes volumes and VMs with persistent disks. Their data goes to the trash.",
+    ),
     ...fileOptions,
   },
   examples: [

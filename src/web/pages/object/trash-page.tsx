@@ -35,7 +35,8 @@ export function TrashPage() {
     <>
       <PageHeader title="Trash">
         <p class="muted">
-          The deletion of these VMs and volumes can still be undone. A VM comes back stopped, and without volumes.
+          The deletion of these VMs and volumes can still be undone. A VM comes back stopped, with those of its volumes
+          that are free.
         </p>
       </PageHeader>
       <Loaded of={list}>

@@ -40,6 +40,20 @@ test("vm snapshot creates, restores and deletes with an operation id, so that a 
   assert.deepEqual(requests, ["create web before-upgrade", "restore web before-upgrade", "delete web before-upgrade"]);
 });
 
+test("vm snapshot restore asks on a terminal, and says which disks it could not restore", async () => {
+  const partial = { ...snapshot, disks: ["data"], missingDisks: ["root", "logs"], image: "v1" };
+  await using node = await FakeNode.start({ vms: { restoreVmSnapshot: () => ({ snapshot: partial }) } });
+  const restore = (answer: string) =>
+    runOn(node, ["vm", "snapshot", "restore", "web", "before"], { terminal: true, input: [answer] });
+  const refused = await restore("n\n");
+  assert.match(refused.io.errors, /after before is lost.*Continue\?.*nothing was changed/s);
+  assert.equal(refused.io.output, "");
+  assert.match(
+    (await restore("y\n")).io.output,
+    /as in before: data\n.*vm update web --image v1\nVolume logs was detached/,
+  );
+});
+
 test("vm snapshot list shows what a snapshot contains, or how to create the first one", async () => {
   let snapshots = [snapshot];
   await using node = await FakeNode.start({ vms: { listVmSnapshots: () => ({ snapshots }) } });
