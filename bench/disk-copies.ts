@@ -1,198 +1,146 @@
 /**
- * Copies of disks, with the real QEMU, relay and qemu-nbd over loopback. `BLIXARD_BENCH_DISK_MIB` is the amount of data
- * (default 1024), of which a hundredth changes, in single blocks of 4 KiB. Except for the move, an NBD client plays the guest.
+ * Copies of disks as a user sees them: three real nodes in network namespaces, a real guest, and the command line. Bytes are
+ * all that the nodes' interfaces have sent, including the consensus. `BLIXARD_BENCH_DISK_MIB` is the amount of data (default
+ * 1024), of which a hundredth changes before each step. Needs root.
  */
 import assert from "node:assert/strict";
-import { randomBytes, randomInt, randomUUID } from "node:crypto";
-import { mkdir, writeFile } from "node:fs/promises";
-import { Socket } from "node:net";
-import { join } from "node:path";
-import type { Duplex } from "node:stream";
-import type { NbdClient } from "#nbd/nbd-client.ts";
-import { readProcessStat } from "#process/identity.ts";
-import { openCopySession } from "#runtime/qemu/copy/copy-session.ts";
-import { createSystemClock } from "#telemetry/system-clock.ts";
-import { type CopyHost, createCopyScene, DISK } from "#test/support/copy-scene.ts";
-import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
+import { randomInt } from "node:crypto";
+import { setTimeout as delay } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
+import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { importDemoImage } from "#test/support/demo-image.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { type ClusterMachine, TestCluster } from "../test/cluster/support/test-cluster.ts";
 import { type BenchmarkRow, once } from "./report.ts";
-import { bootstrap, median } from "./statistics.ts";
 
 const MEBIBYTE = 2 ** 20;
 const DATA_MIB = Number(process.env["BLIXARD_BENCH_DISK_MIB"] ?? 1024);
-const BLOCK_BYTES = 4096;
-const BLOCK_COUNT = (DATA_MIB * MEBIBYTE) / BLOCK_BYTES;
-const RESTARTS = 6;
-const CPU_ROUNDS = 7;
-const WRITES_PER_ROUND = 3_000;
-const clock = createSystemClock({ keepsAlive: true });
+const MEMORY_MIB = 128;
+/** Each change has 64 KiB. */
+const CHANGES_PER_MIB = 16;
+const LOOK_INTERVAL_MS = 200;
+const TIMEOUT_MS = 600_000;
+const DOWNTIME_MS = 1_000;
+
+/** Writes to the second disk, which syncs when it is closed. The file has the longest time between two writes, in 10 ms. */
+const WRITE_LOOP = `now() { read up _ </proc/uptime; now=\${up%.*}\${up#*.}; }
+now; last=$now; longest=0
+while [ ! -e /tmp/stop ]; do
+  echo $last >/dev/vdb; now
+  [ $((now - last)) -le $longest ] || longest=$((now - last))
+  usleep 50000; now; last=$now
+done; echo $longest >/tmp/longest`;
 
 export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
-  return [...(await measureCatchUp()), await measureCpu(), ...(await measureMove())];
-}
-
-async function writeBlocks(guest: NbdClient, count: number, blockCount = BLOCK_COUNT): Promise<void> {
-  for (let done = 0; done < count; done++)
-    await guest.write(randomInt(blockCount) * BLOCK_BYTES, randomBytes(BLOCK_BYTES));
-  await guest.flush();
-}
-
-async function measureCatchUp(): Promise<BenchmarkRow[]> {
-  await using scene = await createCopyScene(DATA_MIB * MEBIBYTE);
-  const [first, second] = scene.hosts;
+  await using cluster = await TestCluster.form({ nodes: 3, driver: "qemu" });
+  // The third node only keeps the majority, and gets the commands.
+  const [first, second, witness] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
+  const { node } = witness;
   const rows: BenchmarkRow[] = [];
-  let epoch = 1;
-  async function catchUp(what: string, owner: CopyHost, keeper: CopyHost, atMost?: number): Promise<void> {
-    await writeBlocks(owner.qemu.guest, BLOCK_COUNT / 100);
-    const startMs = performance.now();
-    await keeper.keep(++epoch);
-    const sentMib = (await owner.mirror.begin(keeper.route, {}, never)) / MEBIBYTE;
-    rows.push(once(`sent ${what}`, "MiB", sentMib, atMost === undefined ? undefined : { atMost }));
-    rows.push(once("  until it is complete", "s", (performance.now() - startMs) / 1000));
-  }
-  const guest = await first.startGuest();
-  for (let mib = 0; mib < DATA_MIB; mib++) await guest.write(mib * MEBIBYTE, randomBytes(MEBIBYTE));
-  await catchUp(`for the first copy of ${DATA_MIB} MiB`, first, second);
-  await first.killGuest();
-  await first.startGuest();
-  await catchUp("after a reboot", first, second, DATA_MIB / 20);
-  await second.crash();
-  await first.mirror.end();
-  await catchUp("when the copy's node returns", first, second, DATA_MIB / 20);
-  await first.crash();
-  await second.startGuest();
-  await catchUp("when the old node returns after a failover", second, first, DATA_MIB / 20);
-  return [...rows, await measureStall(second, first)];
-}
+  const readVm = async (): Promise<Vm | undefined> => (await witness.vms().catch(() => []))[0];
 
-async function measureStall(owner: CopyHost, keeper: CopyHost): Promise<BenchmarkRow> {
-  const over = new AbortController();
-  let longestMs = 0;
-  const writing = (async () => {
-    while (!over.signal.aborted) {
-      const startMs = performance.now();
-      await writeBlocks(owner.qemu.guest, 1);
-      longestMs = Math.max(longestMs, performance.now() - startMs);
-      await clock.delay(5);
+  /** Counts from the beginning of `step` until the VM runs with a complete copy. */
+  async function measure(what: string, budget: { sentMib?: number; isProtected?: true }, step: () => Promise<unknown>) {
+    const before = await cluster.network.sentBytes();
+    let [isDone, unprotectedMs] = [false, 0];
+    async function watch(): Promise<void> {
+      const untilMs = performance.now() + TIMEOUT_MS;
+      while (performance.now() < untilMs) {
+        const [wasDone, startMs] = [isDone, performance.now()];
+        await delay(LOOK_INTERVAL_MS);
+        const vm = await readVm();
+        if (vm?.diskCopy?.state !== "complete") unprotectedMs += performance.now() - startMs;
+        else if (wasDone && vm.status?.state === VmState.RUNNING) return;
+      }
+      assert.fail(`there is no complete copy ${what}`);
     }
-  })();
-  for (let round = 0; round < RESTARTS; round++) {
-    const host = round % 2 === 0 ? owner : keeper;
-    host.stopDaemon();
-    await clock.delay(2_000);
-    await host.startDaemon();
-    await owner.mirror.begin(keeper.route, { isComplete: true }, never);
+    await Promise.all([step().finally(() => (isDone = true)), watch()]);
+    const sentMib = ((await cluster.network.sentBytes()) - before) / MEBIBYTE;
+    process.stderr.write(`${what}: ${sentMib.toFixed(1)} MiB, ${(unprotectedMs / 1000).toFixed(1)} s\n`);
+    rows.push(
+      once(`sent ${what}`, "MiB", sentMib, budget.sentMib === undefined ? undefined : { atMost: budget.sentMib }),
+      once("  without a complete copy", "s", unprotectedMs / 1000, budget.isProtected && { atMost: 0 }),
+    );
   }
-  over.abort();
-  await writing;
-  return once("longest write while either daemon restarts", "ms", longestMs, { atMost: 1000 });
-}
 
-/** The peer is the same mirror to the same server, to which QEMU itself connects with TLS. */
-async function measureCpu(): Promise<BenchmarkRow> {
-  const blockCount = 4096;
-  await using ours = await createCopyScene(blockCount * BLOCK_BYTES);
-  await using direct = await createCopyScene(blockCount * BLOCK_BYTES);
-  for (const { hosts } of [ours, direct]) {
-    await (await hosts[0].startGuest()).write(0, randomBytes(blockCount * BLOCK_BYTES));
-    await hosts[1].keep(2);
-  }
-  await ours.hosts[0].mirror.begin(ours.hosts[1].route, {}, never);
-  await mirrorDirectly(...direct.hosts);
-
-  async function cpuOfRound([owner, keeper]: readonly [CopyHost, CopyHost]): Promise<number> {
-    const helpers = await Promise.all([owner.helperProcess(), keeper.helperProcess()]);
-    const pids = [owner.qemu.process.pid, ...helpers.flatMap((identity) => identity?.pid ?? [])];
-    // It includes threads that have ended.
-    const readTicks = (): number => pids.reduce((sum, pid) => sum + cpuTicksOf(pid), 0);
-    const before = readTicks();
-    await writeBlocks(owner.qemu.guest, WRITES_PER_ROUND, blockCount);
-    return readTicks() - before;
-  }
-  const ratios: number[] = [];
-  for (let round = 0; round <= CPU_ROUNDS; round++)
-    ratios.push((await cpuOfRound(ours.hosts)) / (await cpuOfRound(direct.hosts)));
-  const what = "CPU per 4 KiB write over a direct mirror with TLS";
-  return {
-    what,
-    unit: "×",
-    interval: bootstrap(ratios.slice(1), median),
-    budget: { atMost: 1.2 },
-    observations: CPU_ROUNDS,
-  };
-}
-
-function cpuTicksOf(pid: number): number {
-  const { userTicks, systemTicks } = readProcessStat(pid) ?? assert.fail(`process ${pid} has ended`);
-  return userTicks + systemTicks;
-}
-
-async function mirrorDirectly({ qemu: { execute }, files }: CopyHost, keeper: CopyHost): Promise<void> {
-  using session = openCopySession(keeper.route, clock, never);
-  const { ticket = assert.fail("there is no ticket") } = await session.ask({ kind: "ticket", disk: DISK.name });
-  const dir = join(files.directory.root, "direct");
-  await mkdir(dir);
-  await writeFile(join(dir, "keys.psk"), `blixard:${ticket.key}\n`);
-  await execute("object-add", { "qom-type": "tls-creds-psk", id: "tls", endpoint: "client", username: "blixard", dir });
-  const server = { type: "inet", host: keeper.route.host, port: String(ticket.port) };
-  await execute("blockdev-add", { driver: "nbd", "node-name": "direct", server, "tls-creds": "tls" });
-  await execute("blockdev-mirror", {
-    "job-id": "direct",
-    device: DISK.node,
-    target: "direct",
-    sync: "none",
-    "copy-mode": "write-blocking",
-  });
-}
-
-/** That the store calls a copy complete all the time is tested in `test/simulation/disk-copy.test.ts`. */
-async function measureMove(): Promise<BenchmarkRow[]> {
-  const scenes = [await createQemuScene(), await createQemuScene()] as const;
-  try {
-    const [{ runtime: here }, { runtime: there }] = [await scenes[0].startRuntime(), await scenes[1].startRuntime()];
-    const disks = [{ name: "data", sizeBytes: DATA_MIB * MEBIBYTE, kind: "persistent" }] as const;
-    const request = launchRequest(await testImage(), { diskCopies: 2, onNodeLoss: "hold", disks });
-    const { vmId, spec } = request;
-    const routeTo = (host: typeof here, epoch: number) => ({
-      epoch,
-      nodeId: "",
-      host: "127.0.0.1",
-      connect: () => host.openCopy(vmId),
+  async function afterNextBoot(step: () => Promise<unknown>): Promise<void> {
+    const before = (await readVm())?.status?.startTime;
+    await step();
+    await waitFor("the next boot", async () => {
+      const status = (await readVm())?.status;
+      return status?.state === VmState.RUNNING && !isDeepStrictEqual(status.startTime, before);
     });
-    const machine = await here.launch(request, never);
-    await nextEvent(machine.events[Symbol.asyncIterator]());
-    const fill = `for i in $(seq 0 ${DATA_MIB - 1}); do dd if=/tmp/some of=/dev/vda bs=1M seek=$i oflag=direct; done 2>/dev/null`;
-    await runInGuest(here, machine, `head -c ${MEBIBYTE} /dev/urandom >/tmp/some; ${fill}`);
-    await there.keepCopy({ ...request, epoch: 2 }, never);
-    await machine.diskCopy.begin(routeTo(there, 2), {}, never);
-
-    const arriving = { ...request, instanceId: randomUUID(), hasDisks: true, arriving: machine.migration.state };
-    const moved = await there.launch(arriving, never);
-    await moved.diskCopy.prepare();
-    const opened: Duplex[] = [];
-    async function connect(channel: number) {
-      const socket = await moved.migration.openArrival(channel);
-      opened.push(socket);
-      return socket;
-    }
-    await machine.migration.send(connect, never, { hasCopy: true });
-    await there.closeCopy(vmId);
-    await moved.diskCopy.takeOver(3);
-    await moved.migration.arrive();
-    await machine.shutdown({ timeoutMs: 0, force: true });
-    await here.keepCopy({ ...request, hasDisks: true, epoch: 3 }, never);
-    const caughtUpBytes = await moved.diskCopy.begin(routeTo(here, 3), { isComplete: true }, never);
-    assert.deepEqual(await moved.diskCopy.scrub({ isUrgent: true }, never), []);
-    await moved.shutdown({ timeoutMs: 0, force: true });
-    await here.remove(vmId);
-    const sentMib =
-      opened.reduce((sum, socket) => sum + (socket instanceof Socket ? socket.bytesWritten : NaN), caughtUpBytes) /
-      MEBIBYTE;
-    return [
-      once("sent for a move to the copy's node (budget: the memory)", "MiB", sentMib, {
-        atMost: spec.memoryBytes / MEBIBYTE,
-      }),
-    ];
-  } finally {
-    await Promise.all(scenes.map((scene) => scene.end()));
   }
+
+  await importDemoImage(node);
+  for (const { id } of [second, witness]) await node.json(["node", "cordon", id]);
+  const disks = [`name=data,size=${DATA_MIB}MiB,persistent`, "name=log,size=1MiB,persistent"];
+  const settings = ["--memory", `${MEMORY_MIB}MiB`, "--disk-copies", "2", ...disks.flatMap((disk) => ["--disk", disk])];
+  await node.json(["vm", "create", "db", "--image", "demo", "--restart", "always", ...settings, "--wait"]);
+  const fill = `for i in $(seq 0 ${Math.ceil(DATA_MIB / 16) - 1}); do dd if=/tmp/some of=/dev/vda bs=16M seek=$i oflag=direct; done`;
+  await run(witness, `head -c ${16 * MEBIBYTE} /dev/urandom >/tmp/some; ${fill}; rm /tmp/some; sync`);
+  await measure(`for the first copy of ${DATA_MIB} MiB`, {}, () => node.json(["node", "uncordon", second.id]));
+
+  const catchesUp = { sentMib: DATA_MIB / 20 };
+  await changeData(witness);
+  await measure("after a reboot", { ...catchesUp, isProtected: true }, () =>
+    afterNextBoot(() => run(witness, "setsid sh -c 'sleep 1; reboot -f' >/dev/null 2>&1 &")),
+  );
+  await changeData(witness);
+  await measure("after a crash of the hypervisor", catchesUp, () =>
+    afterNextBoot(async () => process.kill((await first.hypervisorPids())[0] ?? assert.fail(), "SIGKILL")),
+  );
+  await second.crash();
+  await changeData(witness);
+  await measure("when the copy's node returns", catchesUp, () => second.start());
+  await cluster.waitForVoters(3);
+  await afterNextBoot(() => first.crash());
+  await changeData(witness);
+  await measure("when the old node returns after a failover", catchesUp, () => first.start());
+  await cluster.waitForVoters(3);
+  await measure("for a move to the copy's node (budget: the memory)", { sentMib: MEMORY_MIB, isProtected: true }, () =>
+    node.json(["vm", "migrate", "db", "--wait"]),
+  );
+
+  const before = await readVm();
+  rows.push(once("longest write without a restart", "ms", await longestWriteMs(witness, () => delay(5_000))));
+  for (const [whose, machine] of [["VM's", first] as const, ["copy's", second] as const]) {
+    for (const signal of ["SIGTERM", "SIGKILL"] as const) {
+      const longestMs = await longestWriteMs(witness, () => restart(cluster, machine, signal));
+      process.stderr.write(`${signal} to the ${whose} daemon: ${longestMs} ms\n`);
+      rows.push(
+        once(`longest write while the ${whose} daemon restarts (${signal})`, "ms", longestMs, { atMost: 1000 }),
+      );
+    }
+  }
+  await node.json(["vm", "scrub", "db", "--wait"]);
+  assert.deepEqual((await readVm())?.diskCopy?.time, before?.diskCopy?.time, "it is still the same copy");
+  return rows;
+}
+
+async function run({ node }: ClusterMachine, script: string): Promise<string> {
+  const { exitCode, stdout, stderr } = await node.cli(["vm", "exec", "db", "--", "sh", "-c", script]);
+  assert.equal(exitCode, 0, stderr);
+  return stdout;
+}
+
+function changeData(caller: ClusterMachine): Promise<string> {
+  const count = DATA_MIB * CHANGES_PER_MIB;
+  const places = Array.from({ length: Math.ceil(count / 100) }, () => randomInt(count)).join(" ");
+  const write = "dd if=/dev/urandom of=/dev/vda bs=64k count=1 seek=$i iflag=fullblock oflag=direct";
+  return run(caller, `set -e; for i in ${places}; do ${write}; done; sync`);
+}
+
+async function restart(cluster: TestCluster, machine: ClusterMachine, signal: NodeJS.Signals): Promise<void> {
+  await machine.node.endDaemon(signal);
+  await delay(DOWNTIME_MS);
+  await machine.start();
+  await cluster.waitForVoters(3);
+}
+
+async function longestWriteMs(caller: ClusterMachine, meanwhile: () => Promise<void>): Promise<number> {
+  await run(caller, `rm -f /tmp/stop /tmp/longest; setsid sh -c '${WRITE_LOOP}' >/dev/null 2>&1 &`);
+  await meanwhile();
+  const read = "touch /tmp/stop; until [ -s /tmp/longest ]; do sleep 1; done; cat /tmp/longest";
+  return 10 * Number(await run(caller, read));
 }

@@ -10,6 +10,7 @@ import { benchConsoleFlood } from "./console-flood.ts";
 import { benchCreateVms } from "./create-vms.ts";
 import { benchDaemonMemory } from "./daemon-memory.ts";
 import { benchDiskCopies } from "./disk-copies.ts";
+import { benchDiskCopyCpu } from "./disk-copy-cpu.ts";
 import { benchFailover } from "./failover.ts";
 import { benchForwardSpans } from "./forward-spans.ts";
 import { benchFreedMemory } from "./freed-memory.ts";
@@ -42,6 +43,7 @@ const benchmarks: Readonly<Record<string, () => Promise<BenchmarkRow[]> | Benchm
   backups: benchBackups,
   failover: benchFailover,
   "disk-copies": benchDiskCopies,
+  "disk-copy-cpu": benchDiskCopyCpu,
   "create-vms": benchCreateVms,
   "large-cluster": benchLargeCluster,
   "private-networks": benchPrivateNetworks,

@@ -5,6 +5,7 @@
  */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { findCacheDir } from "#config/paths.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
@@ -30,6 +31,8 @@ export interface MachineNetwork extends AsyncDisposable {
   readdress(machine: number): Promise<void>;
   /** Ends all losses and delays. */
   heal(): Promise<void>;
+  /** What all machines have sent to each other so far, with headers. */
+  sentBytes(): Promise<number>;
   /** Runs a command on the machine. */
   run(machine: number, ...command: readonly string[]): Promise<void>;
 }
@@ -137,6 +140,11 @@ export async function createMachineNetwork(machines: number): Promise<MachineNet
     unplug: (machine) => configure(0, `link set port${machine} down`),
     readdress,
     heal,
+    async sentBytes() {
+      const counters = await readFile(`/proc/${holders[0]?.pid}/net/dev`, "utf8");
+      // The first number of a port is what the bridge has received there.
+      return counters.matchAll(/port\d+: *(\d+)/g).reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+    },
     run: runOn,
     [Symbol.asyncDispose]: end,
   };

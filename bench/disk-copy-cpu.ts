@@ -1,0 +1,88 @@
+/** CPU of the real QEMU, relay and qemu-nbd for small writes over loopback. An NBD client plays the guest, and does not count. */
+import assert from "node:assert/strict";
+import { randomBytes, randomInt } from "node:crypto";
+import { mkdir, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { readProcessStat } from "#process/identity.ts";
+import { openCopySession } from "#runtime/qemu/copy/copy-session.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
+import { type CopyHost, createCopyScene, DISK } from "#test/support/copy-scene.ts";
+import { never } from "#test/support/qemu-scene.ts";
+import type { BenchmarkRow } from "./report.ts";
+import { bootstrap, median } from "./statistics.ts";
+
+const BLOCK_BYTES = 4096;
+const BLOCK_COUNT = 4096;
+const ROUNDS = 7;
+const WRITES_PER_ROUND = 1_600;
+const TICK_US = 10_000;
+const clock = createSystemClock({ keepsAlive: true });
+
+/** The peer is the same mirror to the same server, to which QEMU itself connects with TLS. */
+export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
+  await using ours = await createCopyScene(BLOCK_COUNT * BLOCK_BYTES);
+  await using direct = await createCopyScene(BLOCK_COUNT * BLOCK_BYTES);
+  for (const { hosts } of [ours, direct]) {
+    await (await hosts[0].startGuest()).write(0, randomBytes(BLOCK_COUNT * BLOCK_BYTES));
+    await hosts[1].keep(2);
+  }
+  await ours.hosts[0].mirror.begin(ours.hosts[1].route, {}, never);
+  await mirrorDirectly(...direct.hosts);
+
+  const rows: BenchmarkRow[] = [];
+  for (const depth of [1, 16]) {
+    const rounds: { readonly relayed: number; readonly plain: number }[] = [];
+    for (let round = 0; round <= ROUNDS; round++) {
+      rounds.push({ relayed: await cpuPerWriteUs(ours.hosts, depth), plain: await cpuPerWriteUs(direct.hosts, depth) });
+    }
+    // The relay compiles its code in the first round.
+    const summarize = (measure: (round: (typeof rounds)[number]) => number) => ({
+      interval: bootstrap(rounds.slice(1).map(measure), median),
+      observations: ROUNDS,
+    });
+    const what = `CPU per 4 KiB write over a direct mirror with TLS, ${depth} at a time`;
+    rows.push(
+      { what, unit: "×", budget: { atMost: 1.2 }, ...summarize(({ relayed, plain }) => relayed / plain) },
+      { what: "  the direct mirror", unit: "µs", budget: undefined, ...summarize(({ plain }) => plain) },
+    );
+  }
+  return rows;
+}
+
+async function cpuPerWriteUs([owner, keeper]: readonly [CopyHost, CopyHost], depth: number): Promise<number> {
+  const helpers = await Promise.all([owner.helperProcess(), keeper.helperProcess()]);
+  const pids = [owner.qemu.process.pid, ...helpers.flatMap((identity) => identity?.pid ?? [])];
+  const readTicks = (): number => pids.reduce((sum, pid) => sum + cpuTicksOf(pid), 0);
+  async function write(): Promise<void> {
+    for (let done = 0; done < WRITES_PER_ROUND / depth; done++) {
+      await owner.qemu.guest.write(randomInt(BLOCK_COUNT) * BLOCK_BYTES, randomBytes(BLOCK_BYTES));
+    }
+  }
+  const before = readTicks();
+  await Promise.all(Array.from({ length: depth }, write));
+  return ((readTicks() - before) * TICK_US) / WRITES_PER_ROUND;
+}
+
+/** It includes threads that have ended. */
+function cpuTicksOf(pid: number): number {
+  const { userTicks, systemTicks } = readProcessStat(pid) ?? assert.fail(`process ${pid} has ended`);
+  return userTicks + systemTicks;
+}
+
+async function mirrorDirectly({ qemu: { execute }, files }: CopyHost, keeper: CopyHost): Promise<void> {
+  using session = openCopySession(keeper.route, clock, never);
+  const { ticket = assert.fail("there is no ticket") } = await session.ask({ kind: "ticket", disk: DISK.name });
+  const dir = join(files.directory.root, "direct");
+  await mkdir(dir);
+  await writeFile(join(dir, "keys.psk"), `blixard:${ticket.key}\n`);
+  await execute("object-add", { "qom-type": "tls-creds-psk", id: "tls", endpoint: "client", username: "blixard", dir });
+  const server = { type: "inet", host: keeper.route.host, port: String(ticket.port) };
+  await execute("blockdev-add", { driver: "nbd", "node-name": "direct", server, "tls-creds": "tls" });
+  await execute("blockdev-mirror", {
+    "job-id": "direct",
+    device: DISK.node,
+    target: "direct",
+    sync: "none",
+    "copy-mode": "write-blocking",
+  });
+}
