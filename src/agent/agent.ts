@@ -9,7 +9,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
-import { diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
+import { DEFAULT_SCRUB_INTERVAL_MS, diskCopyOfKeeper } from "#model/vm/disk-copy.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
@@ -68,6 +68,8 @@ export interface AgentOptions extends Pick<VmEnvironment, "openGuestEndpoint"> {
   readonly freePorts?: VmEnvironment["freePorts"];
   readonly earlierUsage?: UsageHistories | undefined;
   readonly peerNodes: PeerNodes;
+  /** Default: a week. */
+  readonly scrubIntervalMs?: number;
   /** Absent: the node has no private networks. */
   readonly services?: NodeServices;
 }
@@ -165,6 +167,7 @@ export function createAgent(options: AgentOptions): Agent {
     reporter,
     clock,
     newInstanceId: options.newInstanceId,
+    scrubIntervalMs: options.scrubIntervalMs ?? DEFAULT_SCRUB_INTERVAL_MS,
     launches,
     freePorts: options.freePorts ?? (() => Promise.resolve()),
     vmTelemetry: createVmTelemetry(telemetry, registration.id),

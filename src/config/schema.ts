@@ -5,6 +5,7 @@
  * docs/reference/configuration.md and the type `Config` follow. Rules between keys belong in `rules.ts`, `OTEL_*`
  * variables in `otel-variables.ts`.
  */
+import { DEFAULT_SCRUB_INTERVAL_MS } from "#model/vm/disk-copy.ts";
 import type { Destinations } from "./destinations.ts";
 import { list } from "./collection-kinds.ts";
 import { labels } from "./label-kind.ts";
@@ -149,6 +150,11 @@ export const configSchema = {
       integer({ minimum: 1_024, maximum: 65_536 - COPY_PORT_COUNT }),
       17_000,
       `First of ${COPY_PORT_COUNT} TCP ports on the address of \`node.bind\`. Each disk of which this node keeps a copy uses one, and other nodes must be able to reach it.`,
+    ),
+    scrub_interval: withDefault(
+      duration({ minimumMs: 1_000, maximumMs: 365 * 24 * 3_600_000 }),
+      DEFAULT_SCRUB_INTERVAL_MS,
+      "Time between two scrubs of a VM with two disk copies that runs on this node. A scrub reads and compares both copies.",
     ),
     warm_start: withDefault(
       boolean,

@@ -65,6 +65,15 @@ export interface LaunchRequest {
   readonly isForTemplate?: boolean | undefined;
   /** The machine waits for this guest, which another host sends. It runs only after `arrive`. With `hasDisks`, it uses the copy here. */
   readonly arriving?: GuestState | undefined;
+  /** This copy still counts as complete. The guest's writes wait until `MachineDiskCopy.begin` or `end`. */
+  readonly copy?: CopyAtRest | undefined;
+}
+
+/** A guest has ended, and left its disks equal to their copy. */
+export interface CopyAtRest {
+  readonly epoch: number;
+  /** Shows the runtime whether the disks have changed since. */
+  readonly fingerprint: string;
 }
 
 /** The copy of a VM's disks. `hasDisks`: it was kept here before. */
@@ -112,7 +121,8 @@ export interface Runtime {
   launch(request: LaunchRequest, signal: AbortSignal): Promise<Machine>;
   /**
    * Keeps a copy of the disks of a VM whose guest runs on another host. Creates them if no copy was kept before,
-   * from disks that were set aside if there are any.   * Repeating it has no further effect. The copy ends with `launch`, which uses its disks, or with `remove`.
+   * from disks that were set aside if there are any. Repeating it has no further effect. The copy ends with `launch`,
+   * which uses its disks, or with `remove`.
    * @throws BlixardError DISK_FULL, DISK_MISSING, TOOL_MISSING
    */
   keepCopy(request: CopyRequest, signal: AbortSignal): Promise<void>;
@@ -278,7 +288,8 @@ export interface MachineDiskCopy {
    * @param isComplete others rely on it, so it must only be continued
    * @param isRepair the snapshots that the other host has may be damaged
    * @returns the bytes that were exchanged to compare and to send
-   * @throws BlixardError HYPERVISOR_FAILED, NODE_UNREACHABLE; the signal's reason. Writes may wait until `end`
+   * @throws BlixardError HYPERVISOR_FAILED, NODE_UNREACHABLE; VM_STATE_CONFLICT if the disks changed while no guest
+   * ran; the signal's reason. Writes may wait until `end`
    */
   begin(
     route: CopyRoute,
@@ -295,6 +306,8 @@ export interface MachineDiskCopy {
    * @returns the disks that differ
    */
   scrub(options: { readonly isUrgent: boolean }, signal: AbortSignal): Promise<readonly DiskDifference[]>;
+  /** Call this after the guest has ended. Undefined: the copy may differ, as after a crash. */
+  atRest(): Promise<CopyAtRest | undefined>;
   /** Whether `end` may have something to do. */
   wasBegun(): Promise<boolean>;
   /** Rejects when the other host has not confirmed a write for too long, or when the signal is aborted. */

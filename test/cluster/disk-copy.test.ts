@@ -1,8 +1,11 @@
 /** A real VM survives the loss of its node with its data, without shared storage. */
 import assert from "node:assert/strict";
+import { open, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { test } from "node:test";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
+import type { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, withCluster } from "./support/test-cluster.ts";
 
@@ -52,18 +55,13 @@ test("snapshots survive moves and a failover, and a move to the copy leaves the 
     const create = ["--image", "demo", "--memory", "128MiB", "--disk", "name=data,size=16MiB,persistent"];
     await node.json(["vm", "create", "db", ...create, "--disk-copies", "2", "--wait"]);
     const first = await copied(cluster.machine(1));
-    async function run(script: string, caller = node): Promise<string> {
-      const { exitCode, stdout, stderr } = await caller.cli(["vm", "exec", "db", "--", "sh", "-c", script]);
-      assert.equal(exitCode, 0, stderr);
-      return stdout;
-    }
-    await run("echo one >/dev/vda; sync");
+    await run(node, "echo one >/dev/vda; sync");
     await node.json(["vm", "snapshot", "create", "db", "one"]);
-    await run("echo two >/dev/vda; sync");
+    await run(node, "echo two >/dev/vda; sync");
     assert.deepEqual((await copied(cluster.machine(1))).diskCopy, first.diskCopy, "it is still the same copy");
 
     await node.json(["vm", "migrate", "db", "--wait"]);
-    await run("echo three >/dev/vda; sync");
+    await run(node, "echo three >/dev/vda; sync");
     const [swapped] = await cluster.machine(1).vms();
     assert.deepEqual(
       [swapped?.status?.nodeId, swapped?.diskCopy?.nodeId, swapped?.diskCopy?.state, swapped?.olderDisks],
@@ -78,12 +76,95 @@ test("snapshots survive moves and a failover, and a move to the copy leaves the 
     const keeper = cluster.machineOf((await copied(third, third.id)).diskCopy?.nodeId ?? "");
     await third.crash();
     await copied(keeper, keeper.id);
-    assert.equal(await run("head -n 1 /dev/vda", keeper.node), "three\n");
+    assert.equal(await run(keeper.node, "head -n 1 /dev/vda"), "three\n");
     await keeper.node.json(["vm", "stop", "db", "--wait"]);
     await keeper.node.json(["vm", "snapshot", "restore", "db", "one"]);
     await keeper.node.json(["vm", "start", "db", "--wait"]);
-    assert.equal(await run("head -n 1 /dev/vda", keeper.node), "one\n");
+    assert.equal(await run(keeper.node, "head -n 1 /dev/vda"), "one\n");
   }));
+
+test("a clone with a volume keeps its copy through a restart, is drained to it, and survives a failover", (context) =>
+  withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {
+    const caller = cluster.machine(1);
+    const { node } = caller;
+    const disk = join(node.directory, "root.raw");
+    await writeFile(disk, Buffer.alloc(8 * 2 ** 20));
+    await importDemoImage(node, "demo", ["--disk", disk]);
+    await node.json(["vm", "create", "db", "--image", "demo", "--memory", "128MiB", "--wait"]);
+    await run(node, "echo template >/dev/vda; sync");
+    await node.json(["template", "create", "ready", "--vm", "db"]);
+    await node.json(["vm", "delete", "db", "--yes", "--wait"]);
+
+    await node.json(["vm", "create", "db", "--template", "ready", "--disk-copies", "2", "--wait"]);
+    assert.match((await node.cli(["vm", "trace", "db"])).stdout, /continues from a saved state/);
+    await copied(caller);
+    await node.json(["volume", "create", "data", "--size", "16MiB", "--copies", "2"]);
+    await node.json(["volume", "attach", "data", "db", "--wait"]);
+    await run(node, "until [ -b /dev/sda ]; do sleep 1; done; echo one >/dev/sda; sync");
+    const first = await copied(caller);
+    await node.json(["vm", "snapshot", "create", "db", "one"]);
+    await node.json(["vm", "restart", "db", "--wait"]);
+    await run(node, "echo two >/dev/sda; echo clone | dd of=/dev/vda seek=2048; sync");
+    assert.deepEqual((await copied(caller)).diskCopy, first.diskCopy, "it is still the same copy");
+
+    const [drained, keeper] = [first.status?.nodeId ?? "", cluster.machineOf(first.diskCopy?.nodeId ?? "")];
+    const drain = await node.cli(["node", "drain", drained, "--wait"]);
+    assert.equal(drain.exitCode, 0, drain.stderr);
+    const third = cluster.machineOf((await copied(keeper, keeper.id)).diskCopy?.nodeId ?? "");
+    assert.notEqual(third.id, drained);
+    await node.json(["node", "uncordon", drained]);
+    await keeper.crash();
+    await copied(third, third.id);
+    const read = "head -qn 1 /dev/vda /dev/sda; dd if=/dev/vda skip=2048 count=1 | head -c 5 | tr -d '\\0'";
+    assert.equal(await run(third.node, read), "template\ntwo\nclone");
+    await third.node.json(["vm", "stop", "db", "--wait"]);
+    await third.node.json(["vm", "snapshot", "restore", "db", "one"]);
+    await third.node.json(["vm", "start", "db", "--wait"]);
+    assert.equal(await run(third.node, read), "template\none\n");
+  }));
+
+test("a scrub in the background finds a changed block on either node, and a repair keeps what it replaces", (context) =>
+  withCluster(context, { nodes: 2, driver: "qemu", runtime: 'scrub_interval = "2s"' }, async (cluster) => {
+    const caller = cluster.machine(1);
+    const { node } = caller;
+    await importDemoImage(node);
+    const create = ["--image", "demo", "--memory", "128MiB", "--disk", "name=data,size=16MiB,persistent"];
+    await node.json(["vm", "create", "db", ...create, "--disk-copies", "2", "--wait"]);
+    await run(node, "echo precious >/dev/vda; sync");
+    const { id, status, diskCopy } = await copied(caller);
+    const fileOn = (nodeId = "", directory = id): string =>
+      join(cluster.machineOf(nodeId).node.dataDirectory, "vms", directory, "guest", "disk-data.qcow2");
+
+    async function damageAndRepair(path: string): Promise<void> {
+      await using file = await open(path, "r+");
+      await file.write("PRECIOUS", (await readFile(path)).indexOf("precious"));
+      await file.sync();
+      await waitFor("a scrub to find it", async () => (await copied(caller)).diskCopy?.scrub?.differences.length === 1);
+      assert.match((await node.cli(["vm", "get", "db"])).stdout, /4 ?KiB.*differ/);
+      assert.match(await (await cluster.leader()).scrape(), /_differing_bytes\{.*\} 4096/);
+      assert.equal((await node.cli(["vm", "scrub", "db", "--wait"])).exitCode, 1);
+      await node.json(["vm", "scrub", "db", "--repair", "--wait"]);
+      assert.match((await node.cli(["vm", "scrub", "db", "--wait"])).stdout, /both copies are equal/);
+    }
+
+    await damageAndRepair(fileOn(diskCopy?.nodeId));
+    const [kept = assert.fail("it has older disks")] = (await copied(caller)).olderDisks;
+    assert.ok((await readFile(fileOn(kept.nodeId, `${id}.older/${kept.epoch}`))).includes("PRECIOUS"));
+    await node.json(["vm", "older-disks", "delete", "db", "--yes"]);
+
+    // The repair copies the damage. The runbook gets the good data back.
+    await damageAndRepair(fileOn(status?.nodeId));
+    await node.json(["vm", "stop", "db", "--wait"]);
+    await node.json(["vm", "older-disks", "restore", "db", "--yes"]);
+    await node.json(["vm", "start", "db", "--wait"]);
+    assert.equal(await run(node, "head -n 1 /dev/vda"), "precious\n");
+  }));
+
+async function run(caller: TestNode, script: string): Promise<string> {
+  const { exitCode, stdout, stderr } = await caller.cli(["vm", "exec", "db", "--", "sh", "-c", script]);
+  assert.equal(exitCode, 0, stderr);
+  return stdout;
+}
 
 /** The VM when it runs and its copy is complete. */
 function copied(machine: ClusterMachine, nodeId?: string): Promise<Vm> {

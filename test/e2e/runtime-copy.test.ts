@@ -7,7 +7,7 @@ import { after, before, describe, it } from "node:test";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import type { CopyRoute, LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
+import type { CopyAtRest, CopyRoute, LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import {
   createQemuScene,
   exitOf,
@@ -49,9 +49,10 @@ before(async () => {
 
 after(() => Promise.all((scenes ?? []).map((scene) => scene.end())));
 
-async function boot(host: Runtime, hasDisks: boolean): Promise<Machine> {
-  const machine = await host.launch({ ...request, instanceId: randomUUID(), hasDisks }, never);
-  assert.equal((await nextEvent(machine.events[Symbol.asyncIterator]())).kind, "ready");
+async function boot(host: Runtime, hasDisks: boolean, copy?: CopyAtRest): Promise<Machine> {
+  const machine = await host.launch({ ...request, instanceId: randomUUID(), hasDisks, copy }, never);
+  const event = await nextEvent(machine.events[Symbol.asyncIterator]());
+  assert.equal(event.kind, "ready", JSON.stringify(event));
   return machine;
 }
 
@@ -100,7 +101,7 @@ async function swap(from: Runtime, machine: Machine, to: Runtime, epoch: number)
 }
 
 describe("a copy of a VM's disks", () => {
-  it("has every write that the guest saw completed, whatever ended, and keeps snapshots through a move and a failover", async () => {
+  it("has every write that the guest saw completed, whatever ended, and continues after a shutdown, and keeps snapshots through a move and a failover", async () => {
     const [here, there] = hosts;
     const { vmId } = request;
     const machine = await boot(here, false);
@@ -130,6 +131,7 @@ describe("a copy of a VM's disks", () => {
 
     process.kill(adopted.pid ?? 0, "SIGKILL");
     await exitOf(adopted);
+    assert.equal(await adopted.diskCopy.atRest(), undefined, "after a crash, the two may differ");
     const acknowledged = await written();
     const copied = await readCopy();
     assert.ok(copied === acknowledged || copied === acknowledged + 1, `${acknowledged} written, ${copied} copied`);
@@ -155,8 +157,14 @@ describe("a copy of a VM's disks", () => {
     assert.equal((await nextEvent(moved.events[Symbol.asyncIterator]())).kind, "ready");
     assert.match(await runInGuest(back, moved, "echo; head -n 1 /dev/vdb; echo moved >/dev/vda; sync"), /^stayed/m);
     assert.deepEqual(await moved.diskCopy.scrub({ isUrgent: true }, never), []);
-    await moved.shutdown({ timeoutMs: 0, force: true });
+
+    await moved.shutdown({ timeoutMs: 60_000, force: false });
+    const restarted = await boot(back, true, await moved.diskCopy.atRest());
+    assert.equal(await restarted.diskCopy.begin(routeTo(there, 9), { isComplete: true }, never), 0);
     assert.equal(await readRoot(1), "moved");
+    await runInGuest(back, restarted, "echo restarted >/dev/vda; sync");
+    assert.equal(await readRoot(1), "restarted");
+    await restarted.shutdown({ timeoutMs: 60_000, force: false });
     await snapshots(back, "restore", "early", routeTo(there, 9));
     assert.deepEqual([await readRoot(0), await readRoot(1)], ["early", "early"]);
     assert.deepEqual(

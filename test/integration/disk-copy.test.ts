@@ -4,16 +4,18 @@
  */
 import assert from "node:assert/strict";
 import { hash, randomBytes } from "node:crypto";
-import { open, readFile } from "node:fs/promises";
+import { open, readFile, utimes, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { succeeds } from "#base/waiting.ts";
+import { noSnapshots } from "#model/vm/vm-snapshot.ts";
 import { connectNbd, type NbdClient } from "#nbd/nbd-client.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
 import { openCopySession } from "#runtime/qemu/copy/copy-session.ts";
 import { connectSecurely } from "#runtime/qemu/copy/secure-nbd.ts";
+import type { CopyAtRest } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type CopyHost, createCopyScene } from "#test/support/copy-scene.ts";
 import { never } from "#test/support/qemu-scene.ts";
@@ -23,7 +25,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 const MEBIBYTE = 2 ** 20;
 const SIZE_BYTES = 16 * MEBIBYTE;
 const BLOCK_BYTES = 4096;
-const FAULTS = Number(process.env["BLIXARD_TEST_FAULTS"] ?? 8);
+const FAULTS = Number(process.env["BLIXARD_TEST_FAULTS"] ?? 9);
 const SEED = testSeed();
 
 const scrub = (host: CopyHost) => host.mirror.scrub({ isUrgent: true }, never);
@@ -39,7 +41,7 @@ async function signalHelper(host: CopyHost, signal: NodeJS.Signals): Promise<voi
   if (identity !== undefined) signalProcess(identity, signal);
 }
 
-test("a copy catches up by differences after a reboot and after a failover, and leaves the older disks as they are", async () => {
+test("a copy catches up by differences after a crash and after a failover, and leaves the older disks as they are", async () => {
   await using scene = await createCopyScene(SIZE_BYTES);
   const [first, second] = scene.hosts;
   const expected = randomBytes(SIZE_BYTES);
@@ -59,8 +61,8 @@ test("a copy catches up by differences after a reboot and after a failover, and 
   await second.keep(3);
   const older = fileOf(join(second.files.directory.older, "2"));
   const before = hash("sha256", await readFile(older));
-  const afterReboot = await first.mirror.begin(second.route, {}, never);
-  assert.ok(afterReboot < SIZE_BYTES / 20, `${afterReboot} bytes`);
+  const afterCrash = await first.mirror.begin(second.route, {}, never);
+  assert.ok(afterCrash < SIZE_BYTES / 20, `${afterCrash} bytes`);
   assert.equal(hash("sha256", await readFile(older)), before);
 
   await first.crash();
@@ -72,6 +74,35 @@ test("a copy catches up by differences after a reboot and after a failover, and 
   assert.ok(afterFailover < SIZE_BYTES / 20, `${afterFailover} bytes`);
   await second.crash();
   assert.ok(expected.equals(await (await first.startGuest()).read(0, SIZE_BYTES)));
+});
+
+test("a copy continues after a clean shutdown, unless somebody has touched a disk, and no write passes it by", async () => {
+  await using scene = await createCopyScene(SIZE_BYTES);
+  const [first, second] = scene.hosts;
+  async function startAndWrite(copy: CopyAtRest | undefined) {
+    const writing = write(await first.startGuest(copy), 0, randomBytes(BLOCK_BYTES));
+    await first.startDaemon();
+    assert.equal(await Promise.race([writing, delay(200, "it waits")]), "it waits");
+    return { writing, begun: first.mirror.begin(second.route, { isComplete: true }, never) };
+  }
+  await first.startGuest();
+  await second.keep(2);
+  await first.mirror.begin(second.route, {}, never);
+  await writeFile(second.files.directory.snapshots, "a restore that has failed on the first host");
+  const same = await startAndWrite(await first.shutDownGuest());
+  assert.equal(await same.begun, 0);
+  await same.writing;
+  assert.equal(await readFile(second.files.directory.snapshots, "utf8"), JSON.stringify(noSnapshots));
+  assert.deepEqual(await scrub(first), []);
+
+  const atRest = await first.shutDownGuest();
+  await utimes(fileOf(first.files.directory.root), 1, 1);
+  const other = await startAndWrite(atRest);
+  await assert.rejects(other.begun, { code: "VM_STATE_CONFLICT" });
+  await assert.rejects(first.mirror.requireComplete(), /has ended/);
+  await first.mirror.end();
+  await other.writing;
+  assert.equal(await first.shutDownGuest(), undefined);
 });
 
 test("writes go on without both daemons, wait for a server that hangs, and continue when the copy ends", async () => {
@@ -259,6 +290,17 @@ test(`no acknowledged write is lost in ${FAULTS} faults while copies catch up (s
   }
 
   const faults: Readonly<Record<string, () => Promise<unknown>>> = {
+    async "the guest reboots"() {
+      // It shuts down only when its writes are confirmed.
+      await Promise.all([copying, writer.stop()]);
+      await interrupt();
+      const atRest = await owner.shutDownGuest();
+      if (state !== "complete" || atRest === undefined) return boot();
+      const guest = await owner.startGuest(atRest);
+      await writer.check(guest);
+      writer.start(guest);
+      follow();
+    },
     "the guest crashes": () => owner.killGuest().then(boot),
     async "the VM's node crashes"() {
       await owner.crash();

@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { vmDiskCopyDiffering, vmDiskCopyMissing } from "#gen/telemetry/metrics.ts";
 import { succeeds } from "#base/waiting.ts";
-import { completeDiskCopy, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy, DEFAULT_SCRUB_INTERVAL_MS, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
+import { COPY_CHANNEL } from "#runtime/runtime.ts";
 import { ask } from "./support/cluster.ts";
-import { change, createVm, memberOf, startCluster, vmOf } from "./support/copied-vms.ts";
+import { change, createVm, memberOf, request, startCluster, vmOf } from "./support/copied-vms.ts";
 
 const SEEDS = Number(process.env["BLIXARD_SIMULATION_SEEDS"] ?? 2);
 const chosenSeed = process.env["BLIXARD_SIMULATION_SEED"];
@@ -170,12 +171,63 @@ describe("a VM with a complete copy", () => {
     assert.deepEqual(cluster.violations, []);
   });
 
-  test("gets its next copy on the node that has the last one, after a reboot and after a move to a third node", async (t) => {
+  test("keeps it through a reboot, and through a stop and a start, but not through a crash", async (t) => {
+    const cluster = await startCluster(t);
+    const { intent, status, placement } = await createVm(cluster, "db");
+    const { host } = memberOf(cluster, status.nodeId);
+    host.endGuest(intent.id, "reboot");
+    await cluster.pass(20_000);
+    await change(cluster, "stop", "db");
+    await change(cluster, "start", "db");
+    assert.deepEqual([host.launches, vmOf(cluster, "db").placement?.diskCopy], [3, placement?.diskCopy]);
+    host.endGuest(intent.id, "crash");
+    await cluster.pass(20_000);
+    assert.ok((completeDiskCopy(vmOf(cluster, "db").placement)?.epoch ?? 0) > (placement?.diskCopy?.epoch ?? 0));
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("lets only its own node connect to that copy", async (t) => {
+    const cluster = await startCluster(t);
+    const { intent, status, placement } = await createVm(cluster, "db");
+    const { agent } = memberOf(cluster, placement?.diskCopy?.toNodeId).node ?? assert.fail("it runs");
+    const mayConnect = ({ id }: { id: string }) => succeeds(agent.openChannel(intent.id, id, COPY_CHANNEL));
+    assert.deepEqual(
+      await Promise.all(cluster.members.map(mayConnect)),
+      cluster.members.map(({ id }) => id === status.nodeId),
+    );
+  });
+
+  test("is drained to the node of its copy, although another one has more room", async (t) => {
+    const cluster = await startCluster(t, { nodes: 4 });
+    const { status, placement } = await createVm(cluster, "db");
+    await request(cluster, ({ admission }) => admission.drainNode({ node: status.nodeId ?? "" }), 40_000);
+    const moved = vmOf(cluster, "db");
+    assert.deepEqual(
+      [moved.status.nodeId, moved.placement?.diskCopy?.state],
+      [placement?.diskCopy?.toNodeId, "complete"],
+    );
+    assert.notEqual(moved.placement?.diskCopy?.toNodeId, status.nodeId);
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("takes its own disks along when it moves to a copy that differs, and keeps that copy", async (t) => {
+    const cluster = await startCluster(t, { nodes: 2 });
+    const { intent, placement } = await createVm(cluster, "db");
+    const { id, host } = memberOf(cluster, placement?.diskCopy?.toNodeId);
+    host.rotDisks(intent.id);
+    await request(cluster, ({ requestScrub }) => requestScrub({ vm: "db", repair: false }));
+    await request(cluster, ({ migrations }) => migrations.migrate({ vm: "db", node: "" }), 60_000);
+    const rotted = host.disksOf(intent.id).map(({ hasRotted = false }) => hasRotted);
+    assert.deepEqual([vmOf(cluster, "db").status.nodeId, rotted], [id, [false, true]]);
+    assert.deepEqual(cluster.violations, []);
+  });
+
+  test("gets its next copy on the node that has the last one, after a crash and after a move to a third node", async (t) => {
     const cluster = await startCluster(t, { nodes: 4 });
     const { intent, status, placement } = await createVm(cluster, "db");
     const keeper = placement?.diskCopy?.toNodeId;
     for (let round = 0; round < 3; round++) {
-      memberOf(cluster, status.nodeId).host.endGuest(intent.id, "reboot");
+      memberOf(cluster, status.nodeId).host.endGuest(intent.id, "crash");
       await cluster.pass(20_000);
       assert.equal(completeDiskCopy(vmOf(cluster, "db").placement)?.toNodeId, keeper);
     }
@@ -207,7 +259,7 @@ describe("a VM with a complete copy", () => {
       [[{ disk: "data", bytes: 4096 }], undefined],
     );
     assert.deepEqual(differing(), [4096]);
-    assert.equal(nextScrubTimeMs(found) - (found.scrub?.timeMs ?? 0), 7 * 24 * 3_600_000);
+    assert.equal(nextScrubTimeMs(found, DEFAULT_SCRUB_INTERVAL_MS) - (found.scrub?.timeMs ?? 0), 7 * 24 * 3_600_000);
     const repaired = await scrub(true);
     assert.deepEqual([repaired.isRepair, repaired.scrub, differing()], [true, undefined, []]);
     await cluster.pass(60_000);
@@ -259,10 +311,11 @@ test("no VM starts without its last data, whatever happens to the nodes", async 
         void succeeds(ask(cluster, ({ migrations }) => migrations.migrate({ vm: random.pick(names), node: "" })));
         await cluster.pass(random.between(0, 60) * 100);
       }
+      const cause = round % 2 === 0 ? "crash" : "reboot";
       if (fault === "kill") member.kill();
       if (fault === "crash") member.crash();
       if (fault === "cut") member.cutOff(random.between(100, 40_000));
-      if (fault === "guest") for (const vmId of member.host.runningVmIds) member.host.endGuest(vmId, "crash");
+      if (fault === "guest") for (const vmId of member.host.runningVmIds) member.host.endGuest(vmId, cause);
       await cluster.pass(random.between(0, 600) * 100);
       member.start();
       await cluster.pass(random.between(0, 200) * 100);

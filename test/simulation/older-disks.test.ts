@@ -317,8 +317,8 @@ describe("disks that a restored store does not know", () => {
   test("stay if they are a copy that is newer than the restored store, and the VM's node is destroyed", async (t) => {
     const { cluster, vmId, first, second } = await startScene(t);
     const restoreStore = await saveStore(cluster);
-    await change(cluster, "stop", "db");
-    await change(cluster, "start", "db");
+    first.host.endGuest(vmId, "crash");
+    await cluster.pass(20_000);
     await assertWhole(cluster, first);
     for (const member of cluster.members) member.crash();
     await cluster.pass(40_000);
@@ -333,8 +333,7 @@ describe("disks that a restored store does not know", () => {
 
   test("stay if they are a copy that became complete after the snapshot, and the VM's node is destroyed", async (t) => {
     const { cluster, vmId, first, second } = await startScene(t);
-    await change(cluster, "stop", "db");
-    await request(cluster, ({ admission }) => admission.changeVm("start", { vm: "db" }), 100);
+    first.host.endGuest(vmId, "crash");
     await until(cluster, "the new copy", () => vmOf(cluster, "db").placement?.diskCopy?.state === "copying");
     const restoreStore = await saveStore(cluster);
     await assertWhole(cluster, first);

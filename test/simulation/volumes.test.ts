@@ -262,7 +262,7 @@ test("if only the older disks of its VM have a volume, neither a detach nor the 
   const { intent, status } = await createUser(cluster, "db");
   const { id } = volumeOf(cluster);
   const copied = cluster.writes.get(id) ?? 0;
-  await untilUnprotected(cluster, ({ admission }) => admission.changeVm("restart", { vm: "db" }));
+  await untilUnprotected(cluster, ({ admission }) => admission.changeVm("restart", { vm: "db", force: true }));
   await destroy(cluster, status.nodeId);
   await assert.rejects(change(cluster, "delete", "db"), /the last data of volume data is in its older disks/);
   await request(cluster, detach("db"));

@@ -197,6 +197,7 @@ export function aMachine(script: MachineScript): Machine {
       prepare: async () => {},
       takeOver: async () => {},
       scrub: async () => [],
+      atRest: async () => undefined,
       wasBegun: async () => false,
       begin: () => Promise.reject(new Error("not asked for here")),
       keep: () => Promise.reject(new Error("not asked for here")),

@@ -14,6 +14,7 @@ import type { ProcessIdentity } from "#process/identity.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
 import { type CopyServer, createCopyServer } from "#runtime/qemu/copy/copy-server.ts";
 import { createDiskMirror, type DiskMirror } from "#runtime/qemu/copy/mirror-disks.ts";
+import { startWithCopy } from "#runtime/qemu/copy/mirror-state.ts";
 import { endRelay } from "#runtime/qemu/copy/relay-link.ts";
 import type { VmFiles } from "#runtime/qemu/disks/confined-qemu-img.ts";
 import { createDiskSets } from "#runtime/qemu/disks/disk-sets.ts";
@@ -21,7 +22,7 @@ import { createConfinement } from "#runtime/qemu/host/confinement.ts";
 import { vmDirectoryOf } from "#runtime/qemu/host/vm-directory.ts";
 import { ensureNbdServer } from "#runtime/qemu/monitor/nbd-server.ts";
 import { connectQmp, type Execute } from "#runtime/qemu/monitor/qmp-client.ts";
-import type { CopyRequest, CopyRoute, MachineEvent } from "#runtime/runtime.ts";
+import type { CopyAtRest, CopyRequest, CopyRoute, MachineEvent } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { launchRequest, never, testCopyPorts, testTools } from "./qemu-scene.ts";
 
@@ -115,7 +116,7 @@ export class CopyHost {
     await this.#server.keep({ ...this.#request, epoch }, never);
   }
 
-  async startGuest(): Promise<NbdClient> {
+  async startGuest(copy?: CopyAtRest): Promise<NbdClient> {
     const { vmId, directory } = this.files;
     await this.#server.close(vmId);
     const program = findTool("qemu-system-x86_64", testTools);
@@ -140,8 +141,19 @@ export class CopyHost {
       writable: true,
     });
     this.#qemu = { process, execute, guest: await connectNbd(connect(server.socketPath), "guest") };
+    if (copy !== undefined) await startWithCopy(directory, String(process.pid), copy, [DISK]);
     await this.startDaemon();
+    await this.mirror.beforeRunning();
     return this.#qemu.guest;
+  }
+
+  async shutDownGuest(): Promise<CopyAtRest | undefined> {
+    const { qemu, mirror } = this;
+    qemu.process.kill("SIGTERM");
+    await qemu.process.ended;
+    mirror.onCleanExit();
+    await this.killGuest();
+    return mirror.atRest();
   }
 
   async killGuest(): Promise<void> {

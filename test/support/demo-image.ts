@@ -35,7 +35,7 @@ async function findOrBuild(): Promise<DemoImage> {
   return buildDemoImage({ cacheDir, outDir });
 }
 
-export async function importDemoImage(node: TestNode, name = "demo"): Promise<void> {
+export async function importDemoImage(node: TestNode, name = "demo", more: readonly string[] = []): Promise<void> {
   const image = await demoImage();
   await node.json([
     "image",
@@ -48,5 +48,6 @@ export async function importDemoImage(node: TestNode, name = "demo"): Promise<vo
     "--cmdline",
     image.commandLine,
     "--guest-agent",
+    ...more,
   ]);
 }

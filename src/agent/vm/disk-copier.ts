@@ -3,18 +3,20 @@
  *
  *   assignment with a copy + machine ─► send what differs ─► store "complete" ─► watch ─(no answer)─► store "ended" ─► end
  *
- * Before the guest writes without a copy, the store must have confirmed that none counts as complete. Until then, its
- * writes wait, or it does not start. If the node cannot reach the store, the guardian ends the guest at its deadline.
+ * A guest that has shut down or rebooted cleanly continues its copy. Before a guest writes without a copy, the store must
+ * have confirmed that none counts as complete. Until then, its writes wait, or it does not start.
+ * If the node cannot reach the store, the guardian ends the guest at its deadline.
  */
 import { vmDiskCopyComplete, vmDiskCopyEnded, vmDiskCopyScrubbed } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
 import { type DiskCopyChange, diskCopyOfSender, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
-import { BlixardError, causeChain } from "#base/errors.ts";
+import { hasDifferences } from "#model/vm/older-disks.ts";
+import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { backoffMs, pause, succeeds } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
-import type { CopyRoute, Machine } from "#runtime/runtime.ts";
+import type { CopyAtRest, CopyRoute, Machine } from "#runtime/runtime.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { ownTrace } from "./vm-operation.ts";
 
@@ -22,10 +24,11 @@ export interface DiskCopier {
   /** Call this after each change of the assignment or the machine. */
   follow(assignment: VmAssignment | undefined, machine: Machine | undefined): void;
   /**
-   * From then on, no copy counts as complete, so the guest may write here alone.
+   * Call this before each launch.
+   * @returns the copy that the guest continues. Undefined: none counts as complete, so it may write here alone
    * @throws BlixardError VM_NOT_ON_NODE if the VM has another node; the reason of `signal`
    */
-  forgetCopies(assignment: VmAssignment, reason: string, signal: AbortSignal): Promise<void>;
+  prepareLaunch(assignment: VmAssignment, signal: AbortSignal): Promise<CopyAtRest | undefined>;
   /** Does `work`, which QEMU refuses while it copies disks. Another copy begins afterwards. */
   without<T>(reason: string, work: () => Promise<T>): Promise<T>;
   /** Undefined: no copy is known to be complete. */
@@ -65,6 +68,8 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   let last: Promise<void> = Promise.resolve();
   /** Copies up to this epoch have ended, although an assignment may still contain them. */
   let endedEpoch = 0;
+  /** The machine that has last written to a copy, unless that has failed. */
+  let writer: Machine | undefined;
   let pauses = 0;
   let hurried = new AbortController();
   const changed = createWakeSignal(clock);
@@ -126,6 +131,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       telemetry.logger.event(vmDiskCopyComplete, message, { ...attributes, "blixard.vm.sent_size": sentBytes });
       await scrubRegularly(current, until);
     }
+    writer = target;
     try {
       const known = { isComplete: copy.state === "complete", isRepair: copy.isRepair === true };
       const sentBytes = await telemetry.tracing.span(vmCopy, { attributes, ...ownTrace(current.assignment) }, (own) =>
@@ -138,9 +144,12 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
         failed.abort(),
       );
     } catch (error) {
+      // What follows decides about the jobs.
+      if (signal.aborted) return;
+      writer = undefined;
       const reason = causeChain(error).join(": ");
-      // If the signal is aborted, what follows decides about the jobs.
-      if (signal.aborted || !(await succeeds(forgetCopies(current.assignment, reason, signal, true)))) return;
+      const hasFailed = toBlixardError(error).code !== "VM_STATE_CONFLICT";
+      if (!(await succeeds(forgetCopies(current.assignment, reason, signal, hasFailed)))) return;
       await endJobs(target);
       const message = `the copy of the disks of VM ${name} on ${copy.toNodeId} has ended: ${reason}`;
       telemetry.logger.event(vmDiskCopyEnded, message, attributes);
@@ -154,7 +163,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     for (let failures = 0; !signal.aborted;) {
       const copy = assignment?.diskCopy;
       const isNews = copy?.state === "complete" && copy !== reported;
-      const leftMs = isNews ? nextScrubTimeMs(copy) - clock.now() : Infinity;
+      const leftMs = isNews ? nextScrubTimeMs(copy, environment.scrubIntervalMs) - clock.now() : Infinity;
       if (copy === undefined || leftMs > 0) {
         await changed.wait(signal, clock.monotonicMs() + Math.min(leftMs, SCRUB_POLL_MS));
         continue;
@@ -205,6 +214,11 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     endedEpoch = Math.max(endedEpoch, known);
   }
 
+  function completeCopy(): VmDiskCopy | undefined {
+    const copy = assignment && diskCopyOfSender(assignment);
+    return copy?.state === "complete" && copy.epoch > endedEpoch ? copy : undefined;
+  }
+
   /** Repeats the request until there is an answer. */
   async function ask(vmId: string, change: DiskCopyChange, signal: AbortSignal): Promise<boolean> {
     for (let failures = 0; ; failures++) {
@@ -232,11 +246,18 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       update(isNewMachine);
     },
     get completeCopy() {
-      const copy = assignment && diskCopyOfSender(assignment);
-      const isComplete = assignment !== undefined && copy?.state === "complete" && copy.epoch > endedEpoch;
-      return isComplete ? routeTo(environment, assignment?.vmId ?? "", copy) : undefined;
+      const copy = completeCopy();
+      return assignment && copy && routeTo(environment, assignment.vmId, copy);
     },
-    forgetCopies,
+    async prepareLaunch(from, signal) {
+      const atRest = await writer?.diskCopy.atRest();
+      // Whatever this launch does to the disks, the next one must not rely on the same guest.
+      writer = undefined;
+      const copy = completeCopy();
+      if (atRest !== undefined && atRest.epoch === copy?.epoch && !hasDifferences(copy)) return atRest;
+      await forgetCopies(from, "the guest was started again", signal);
+      return undefined;
+    },
     async without(reason, work) {
       if (assignment === undefined || assignment.spec.diskCopies === 1) return last.then(work);
       await forgetCopies(assignment, reason, stopped);

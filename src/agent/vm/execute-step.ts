@@ -4,6 +4,7 @@ import { causeChain, toBlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { MAXIMUM_EXIT_DETAIL_LENGTH } from "#model/vm/vm-exit.ts";
+import type { CopyAtRest } from "#runtime/runtime.ts";
 import { endBeforeLaunch, guestEnded } from "../state/guest-end.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import {
@@ -89,8 +90,9 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   const { vm, environment, signals, image } = context;
   const { clock, runtime, vmTelemetry } = environment;
   const { assignment } = order;
+  let copy: CopyAtRest | undefined;
   try {
-    await vm.copier.forgetCopies(assignment, "the guest was started again", signal);
+    copy = await vm.copier.prepareLaunch(assignment, signal);
   } catch (error) {
     if (signal.aborted) return;
     throw error;
@@ -110,7 +112,7 @@ async function launch(context: StepContext, order: StepOrder, byItself: boolean,
   vm.observe({ ...began, hasSavedMemory });
   try {
     await markDisksAsRun(runtime.diskSets, assignment);
-    const launched = await launchMachine(environment, order, { image, hasDisks }, { boot: boot.context }, signal);
+    const launched = await launchMachine(environment, order, { image, hasDisks, copy }, { boot: boot.context }, signal);
     boot.launched(launched);
     const bootTimeoutMs = bootTimeoutOf(assignment, environment.capabilities.accelerator);
     const { observed } = vm.life;

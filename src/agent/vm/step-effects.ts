@@ -20,7 +20,7 @@ import { diskCopyOfSender } from "#model/vm/disk-copy.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmState } from "#model/vm/vm.ts";
 import { fixedPortsOf, opensPortsAtLaunch } from "#model/vm/vm-network.ts";
-import type { GuestState, Machine } from "#runtime/runtime.ts";
+import type { GuestState, LaunchRequest, Machine } from "#runtime/runtime.ts";
 import { stopTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import type { VmImage } from "./vm-image.ts";
@@ -38,7 +38,7 @@ export interface StepOrder {
 export async function launchMachine(
   environment: VmEnvironment,
   { assignment, trace }: StepOrder,
-  { image, hasDisks }: { readonly image: VmImage; readonly hasDisks: boolean },
+  { image, hasDisks, copy }: { readonly image: VmImage } & Pick<LaunchRequest, "hasDisks" | "copy">,
   { boot, arriving }: { readonly boot: TraceContext; readonly arriving?: GuestState },
   signal: AbortSignal,
 ): Promise<Machine> {
@@ -57,7 +57,7 @@ export async function launchMachine(
     const instanceId = newInstanceId();
     const forgetsMemory = assignment.operationKind === "restart";
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
-    return runtime.launch({ ...request, project, rootResetTimeMs, commonCpu: assignment.commonCpu }, both);
+    return runtime.launch({ ...request, project, rootResetTimeMs, copy, commonCpu: assignment.commonCpu }, both);
   };
   return tracing.run(boot, () => launches.run(signal, launch));
 }

@@ -1,5 +1,6 @@
 /** Decides whether a running VM can move to another node without a stop, and to which one. Pure. */
 import { changeDiskCopy, completeDiskCopy } from "#model/vm/disk-copy.ts";
+import { hasDifferences } from "#model/vm/older-disks.ts";
 import { summarizeRefusals } from "#model/vm/refusal-groups.ts";
 import { BlixardError } from "#base/errors.ts";
 import { isVersionSuitable, minorVersionOf } from "#model/image/image.ts";
@@ -73,10 +74,10 @@ export function planMigration(view: StoreView, vm: Vm, request: MigrationRequest
   };
 }
 
-/** Only the same release certainly swaps in the same way. */
+/** Only the same release certainly swaps in the same way. On a copy that differs, the guest's disks would change under it. */
 function planSwap(placement: VmPlacement, from: Node, to: Node): VmMigration["swap"] {
   const copy = completeDiskCopy(placement);
-  if (copy?.toNodeId !== to.id || from.version !== to.version) return undefined;
+  if (copy?.toNodeId !== to.id || from.version !== to.version || hasDifferences(copy)) return undefined;
   return from.apiAddress === undefined ? undefined : { copyEpoch: copy.epoch, fromAddress: from.apiAddress };
 }
 
@@ -145,9 +146,7 @@ function chooseNode(view: StoreView, vm: Vm, from: Node, request: MigrationReque
   const nodes = snapshot.nodes.filter(({ id }) => fitting.has(id));
   // The spec may name another processor for its next boot.
   const pending = { ...pendingOf(view, intent), cpu: "" };
-  // To the node of the copy, only the memory has to be sent.
-  const preferredNodeIds = [completeDiskCopy(vm.placement)?.toNodeId ?? ""];
-  const decision = createPlacementPlanner({ ...snapshot, nodes }).place({ ...pending, preferredNodeIds });
+  const decision = createPlacementPlanner({ ...snapshot, nodes }).place(pending);
   const chosen = view.node(decision.nodeId ?? "");
   if (chosen !== undefined) return chosen;
   const refusals = summarizeRefusals([...differences, ...(nodes.length === 0 ? [] : decision.refusals)]);

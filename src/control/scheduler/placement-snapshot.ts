@@ -1,5 +1,5 @@
 /** Creates the scheduler's input from the store's view. Pure. */
-import { currentDiskCopy } from "#model/vm/disk-copy.ts";
+import { completeDiskCopy, currentDiskCopy } from "#model/vm/disk-copy.ts";
 import { networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { hasStopped } from "#model/cluster/node.ts";
@@ -93,6 +93,7 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
   const placement = view.placements.get(intent.id)?.value;
   // Only a VM that had a node before can have left a copy on one.
   const isFirst = (placement?.epoch ?? 0) === 0;
+  const copy = completeDiskCopy(placement);
   const reservedNodeId = currentDiskCopy(placement)?.toNodeId;
   // Older disks are set aside, so their node can get the VM or a copy. Otherwise, two nodes would wait for each other.
   const isLeaving = (nodeId: string): boolean =>
@@ -106,7 +107,8 @@ export function pendingOf(view: StoreView, intent: VmIntent): PendingVm {
     cpu: intent.spec.cpu,
     network: privateNetworkOf(view, intent),
     reservedNodeId,
-    preferredNodeIds: nodesWithVolumes(view, intent),
+    // To the node of the copy, only the memory has to be sent.
+    preferredNodeIds: copy === undefined ? nodesWithVolumes(view, intent) : [copy.toNodeId],
     leavingNodeIds: isFirst ? [] : view.nodeIdsHolding(intent.id).filter(isLeaving),
   };
 }

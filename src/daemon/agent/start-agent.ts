@@ -64,6 +64,7 @@ export async function startAgent(
     openGuestEndpoint: receiveGuestTelemetry(environment, objects, lifecycle),
     earlierUsage: await readEarlierUsage(environment),
     peerNodes: createPeerNodes(link.peers),
+    scrubIntervalMs: environment.config.runtime.scrubIntervalMs,
     freePorts: async (wanted) => ports?.makeWay(wanted),
     clock,
     readUptimeMs: () => readUptimeSeconds() * 1000,

@@ -5,7 +5,7 @@
  *                        └────────────(first node, leader)──────► ended ◄──┘
  *                                                                  └──► the leader begins another copy
  *
- * A copy that the store calls complete is always complete. So before a guest may write without it (when it boots, and
+ * A copy that the store calls complete is always complete. So before a guest may write without it (after a crash, and
  * when the second node does not answer), its node must know that the store no longer calls it complete. Each copy has
  * its own epoch, and an ended one never continues, so late requests have no effect on others. A complete copy that ends is
  * kept until the next one is complete (`older-disks.ts`), which begins as a clone of it. When the guest moves to its copy,
@@ -39,7 +39,7 @@ const MAXIMUM_REASON_LENGTH = 500;
 const RETRY = { initialMs: 10_000, maximumMs: 300_000 };
 /** A copy that was complete for this long ends a row of failures. */
 const STABLE_MS = 600_000;
-const SCRUB_INTERVAL_MS = 7 * 24 * 3_600_000;
+export const DEFAULT_SCRUB_INTERVAL_MS = 7 * 24 * 3_600_000;
 
 /** The copy that gets the writes of the guest. */
 export function currentDiskCopy(
@@ -90,8 +90,8 @@ export function changeDiskCopy(placement: VmPlacement, change: DiskCopyChange, t
 }
 
 /** When a complete copy is compared next. Making it was a comparison, too. */
-export function nextScrubTimeMs({ timeMs, scrub, scrubRequestTimeMs }: VmDiskCopy): number {
-  return scrubRequestTimeMs === undefined ? (scrub?.timeMs ?? timeMs) + SCRUB_INTERVAL_MS : 0;
+export function nextScrubTimeMs({ timeMs, scrub, scrubRequestTimeMs }: VmDiskCopy, intervalMs: number): number {
+  return scrubRequestTimeMs === undefined ? (scrub?.timeMs ?? timeMs) + intervalMs : 0;
 }
 
 function countFailures(

@@ -336,6 +336,7 @@ class SimulatedMachine implements Machine {
     prepare: async () => {},
     takeOver: async () => {},
     scrub: async () => [],
+    atRest: async () => undefined,
     wasBegun: async () => false,
     keep: (signal) => unlessAborted(new Promise(() => undefined), signal),
     end: async () => {},

@@ -1,8 +1,10 @@
 /** Real nodes that form a cluster. Each has its own machine, which is a network namespace. */
+import { execFile } from "node:child_process";
 import { glob, mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
 import type { DescService } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
@@ -21,6 +23,8 @@ import { createMachineNetwork, type MachineNetwork } from "./machine-network.ts"
 export interface TestClusterOptions {
   readonly nodes: number;
   readonly driver: "simulated" | "qemu";
+  /** More lines for the section `[runtime]` of each node. */
+  readonly runtime?: string;
   /** Called for each machine when its node is ready for the first time. */
   readonly onStarted?: (machine: ClusterMachine) => void;
 }
@@ -76,6 +80,14 @@ export class ClusterMachine {
 
   async status(): Promise<GetClusterStatusResponse> {
     return this.client(ClusterService).getClusterStatus({});
+  }
+
+  /** Its metrics page, which only the machine itself reaches. */
+  async scrape(): Promise<string> {
+    const { metrics } = await this.node.endpoints();
+    const script = `console.log(await (await fetch("${metrics}")).text())`;
+    const [program = "", ...args] = [...this.#network.prefix(this.number), process.execPath, "-e", script];
+    return (await promisify(execFile)(program, args, { maxBuffer: 2 ** 24 })).stdout;
   }
 
   /** The state of a node, as this machine knows it. Undefined: it does not answer. */
@@ -314,7 +326,7 @@ export class TestCluster implements AsyncDisposable {
   }
 }
 
-function configurationOf(number: number, address: string, { driver }: TestClusterOptions): string {
+function configurationOf(number: number, address: string, { driver, runtime = "" }: TestClusterOptions): string {
   return `
 [node]
 id = "node-${number}"
@@ -322,6 +334,7 @@ bind = "${address}:7001"
 labels = { machine = "node-${number}" }
 [runtime]
 driver = "${driver}"
+${runtime}
 [observability.logging]
 format = "json"
 [observability.metrics.http_server]

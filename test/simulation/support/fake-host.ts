@@ -100,7 +100,7 @@ export function createFakeHost({
     if (arriving === undefined) checkDisks();
     if (guests.has(request.vmId)) violations.push(`VM ${request.vmName} got a second machine`);
     const write = (): void => volumes.write(vmId, own, guests.get(vmId)?.volumes.keys() ?? volumeIds);
-    if (arriving === undefined) write();
+    if (arriving === undefined && request.copy === undefined) write();
     const receive = (lastWrite: number): void => volumes.receive(vmId, own, lastWrite);
     const guest = new HostGuest(
       request,

@@ -72,6 +72,7 @@ export class HostGuest {
     this.isFenced = mayStartElsewhere(request.spec);
     this.isSilent = world.isSilent;
     this.volumes = pluggedAtLaunch(volumeDisksOf(request.spec));
+    this.copyEpoch = request.copy?.epoch;
     this.write = world.write;
     this.receive = world.receive;
     this.#world = world;

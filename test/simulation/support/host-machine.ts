@@ -123,6 +123,11 @@ function diskCopyOf(guest: HostGuest, { random, writes, clock: hostClock }: Worl
       const isEqual = (await connect(COPY_CHANNEL)).read() === null;
       return isEqual ? [] : [{ disk: "data", bytes: 4096 }];
     },
+    async atRest() {
+      const { cause } = await guest.exit;
+      const isClean = cause === "shutdown" || cause === "reboot";
+      return isClean && guest.copyEpoch !== undefined ? { epoch: guest.copyEpoch, fingerprint: "" } : undefined;
+    },
     wasBegun: async () => guest.copyEpoch !== undefined,
     async keep(signal) {
       for (let silentMs = 0; silentMs < 20_000; silentMs += 1000) {

@@ -53,8 +53,8 @@ export async function sendSnapshots({ files, session, disks, copied, record, isR
   await sendRecord(session, record);
 }
 
-export async function sendRecord(session: CopySession, record: SnapshotRecord): Promise<void> {
-  await session.ask({ kind: "record" }, { data: Buffer.from(JSON.stringify(record)) });
+export async function sendRecord(session: CopySession, record: SnapshotRecord, timeoutMs?: number): Promise<void> {
+  await session.ask({ kind: "record" }, { data: Buffer.from(JSON.stringify(record)), timeoutMs });
 }
 
 /** The VM would start there with an empty disk, or without one. */

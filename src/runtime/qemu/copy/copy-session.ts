@@ -48,7 +48,7 @@ export interface CopySession extends Disposable {
   /** One at a time. @throws BlixardError NODE_UNREACHABLE, also if that node refuses; the signal's reason */
   ask(
     request: SessionRequest,
-    options?: { data?: Buffer; timeoutMs?: number },
+    options?: { data?: Buffer; timeoutMs?: number | undefined },
   ): Promise<Required<Pick<SessionAnswer, "data">> & SessionAnswer>;
   /** In both directions. */
   readonly transferredBytes: number;

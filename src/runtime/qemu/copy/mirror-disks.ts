@@ -4,34 +4,35 @@
  *   begin ─► the copy gets the snapshots ─► the guest's writes go to both hosts ─► the copy gets what else differs
  *         ─► complete ─► end: the guest writes here alone
  *
- * QEMU's jobs and the relay outlive this daemon, so the guest's writes do not wait for it. A file says how far the copy is.
- * Once it is complete, the guest never runs without the jobs until `end`, whatever crashes.
+ * QEMU's jobs and the relay outlive this daemon, so the guest's writes do not wait for it. Once the copy is
+ * complete, the guest never runs without the jobs until `end`, whatever crashes (`mirror-state.ts`). A QEMU that ends
+ * cleanly has finished every write on both hosts, so the next one continues the copy.
  */
-import { readFile, rm } from "node:fs/promises";
-import { join } from "node:path";
-import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
-import { matchJson } from "#base/json.ts";
 import { createSlots } from "#base/slots.ts";
 import { NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
-import { replaceVolatileFile } from "#process/durable-file.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import type { CopyRoute, MachineDiskCopy, MachineEvent } from "../../runtime.ts";
 import type { VmFiles } from "../disks/confined-qemu-img.ts";
 import { readSnapshotRecord } from "../disks/snapshot-record.ts";
 import { query } from "../monitor/qmp-query.ts";
-import { sendSnapshots, type SourceDisk } from "./catch-up.ts";
+import { sendRecord, sendSnapshots, type SourceDisk } from "./catch-up.ts";
 import { type ComparedDisk, countDifferences, sendDifferences } from "./compare-disks.ts";
 import { type CopySession, openCopySession } from "./copy-session.ts";
 import type { RunningCopy } from "./copy-snapshots.ts";
 import type { ServedDisk } from "./disk-server.ts";
 import { feedRelay, type RelayFeed } from "./feed-relay.ts";
 import * as jobs from "./mirror-jobs.ts";
+import { fingerprintOf, type MirrorState, openMirrorState } from "./mirror-state.ts";
 import { connectRelay, endRelay, hasRelay, type RelayLink, startRelay } from "./relay-link.ts";
 
 export interface DiskMirror extends MachineDiskCopy, RunningCopy {
   /** Call this each time before the guest runs. */
   beforeRunning(): Promise<void>;
+  /** Call this at once when QEMU has ended by itself, with all writes finished. */
+  onCleanExit(): void;
+  /** @returns its epoch @throws BlixardError HYPERVISOR_FAILED unless the copy has had every write until now */
+  requireComplete(): Promise<number>;
 }
 
 export interface DiskMirrorOptions extends jobs.MirrorHost {
@@ -47,21 +48,14 @@ export interface DiskMirrorOptions extends jobs.MirrorHost {
   readonly report: (event: MachineEvent & { readonly kind: "copy_waited" }) => void;
 }
 
-/** `detached`: it is complete, the guest is halted, and jobs may be missing. */
-const stateSchema = z.object({
-  instanceId: z.string(),
-  epoch: z.int(),
-  phase: z.enum(["copying", "complete", "detached"]),
-});
-type CopyState = z.output<typeof stateSchema>;
-
-const STATE_FILE = "mirror.json";
 const POLL_MS = 200;
 const KEEP_POLL_MS = 1_000;
 /** The other host needs a few seconds to restart a server. */
 const MAXIMUM_WAIT_MS = 20_000;
 /** The other host may first have to download the image, and to clone its older disks. */
 const PREPARATION_MS = 2 * 3_600_000;
+/** A guest that boots does not wait for long, because the other host may have failed while it was stopped. */
+const START_WAIT_MS = 5_000;
 const SETTLE_MS = 1_000;
 /** A scrub in the background rests this many times as long as it works. */
 const SCRUB_REST = 4;
@@ -69,12 +63,13 @@ const SCRUB_REST = 4;
 export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
   const { files, disks, clock, lifetime } = options;
   const { root } = files.directory;
-  const state = openState(options);
+  const state = openMirrorState(files.directory, options.instanceId);
   const relay = keepRelay(options);
   /** Changes of the jobs, and checks of them. */
   const turns = createSlots(1);
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => turns.run(lifetime, work);
   let current: { readonly route: CopyRoute; readonly feed: RelayFeed; readonly over: AbortController } | undefined;
+  let fingerprint: string | undefined;
 
   function startFeed(route: CopyRoute): RelayFeed {
     current?.over.abort(NOT_NEEDED);
@@ -134,7 +129,27 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     // An earlier daemon may have stopped while it ended one.
     await jobs.endJobs(options);
     await jobs.startJobs(options, disks(), known.epoch);
+    await jobs.awaitJobs(options, disks().length, known.epoch);
     await state.write({ ...known, phase: "complete" });
+  }
+
+  async function resume(route: CopyRoute, { start }: MirrorState, signal: AbortSignal): Promise<void> {
+    if (start === "other_disks")
+      throw new BlixardError("VM_STATE_CONFLICT", "the disks changed before the guest started");
+    await inTurn(attach);
+    if (start === undefined) return awaitReturn(startFeed(route), options, signal);
+    // After a restore of a snapshot that failed here, the other host would still do it before a start from the copy.
+    using session = openCopySession(route, clock, signal);
+    await sendRecord(session, await readSnapshotRecord(files.directory), START_WAIT_MS);
+    await awaitConnections(startFeed(route), options, signal);
+    await inTurn(async () => (signal.throwIfAborted(), state.write({ epoch: route.epoch, phase: "complete" })));
+  }
+
+  async function requireComplete(): Promise<number> {
+    const known = await state.read();
+    if (known?.phase !== "complete" || known.start === "other_disks") throw hasEnded();
+    await jobs.checkJobs(options, disks().length, known.epoch);
+    return known.epoch;
   }
 
   async function end(): Promise<void> {
@@ -155,8 +170,7 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     async begin(route, { isComplete = false, isRepair = false }, signal) {
       const known = await state.read();
       if (known?.epoch === route.epoch && known.phase !== "copying") {
-        await inTurn(attach);
-        await awaitReturn(startFeed(route), options, signal);
+        await resume(route, known, signal);
         return 0;
       }
       // An earlier release may have begun it, or an earlier daemon was ending it.
@@ -170,7 +184,10 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
       return limitWaits(feed, options, signal, async (either) => {
         for (;;) {
           either.throwIfAborted();
-          await inTurn(() => jobs.checkJobs(options, disks().length, route.epoch));
+          await inTurn(() => jobs.checkJobs(options, disks().length, route.epoch)).catch((error: unknown) => {
+            // The copy of a guest that has ended stays complete.
+            if (!lifetime.aborted) throw error;
+          });
           await pause(clock, KEEP_POLL_MS, either);
         }
       });
@@ -197,12 +214,10 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     wasBegun: () => hasRelay(root),
     end,
     async whileDetached(work) {
-      const { route, feed } = requireCurrent();
+      const { feed } = requireCurrent();
       const detached = async (): Promise<void> => {
-        if ((await state.read())?.phase !== "complete") throw hasEnded();
         // Otherwise, new jobs would hide that writes have been left out.
-        await jobs.checkJobs(options, disks().length, route.epoch);
-        await state.write({ epoch: route.epoch, phase: "detached" });
+        await state.write({ epoch: await requireComplete(), phase: "detached" });
         try {
           await jobs.endJobs(options);
           await work();
@@ -213,32 +228,15 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
       };
       await options.exclusively(() => options.whileHalted(() => inTurn(detached)));
     },
+    requireComplete,
+    onCleanExit: () => void (fingerprint = fingerprintOf(files.directory, disks())),
+    async atRest() {
+      const known = await state.read();
+      const isEqual = known?.phase === "complete" && known.start !== "other_disks";
+      return isEqual && fingerprint !== undefined ? { epoch: known.epoch, fingerprint } : undefined;
+    },
     beforeRunning: async () => ((await state.read())?.phase === "detached" ? inTurn(attach) : undefined),
   };
-}
-
-/** The file is not durable: it describes a QEMU that runs. */
-function openState({ files, instanceId }: DiskMirrorOptions) {
-  const path = join(files.directory.root, STATE_FILE);
-  let known: Promise<CopyState | undefined> | undefined;
-  const load = async (): Promise<CopyState | undefined> => {
-    const found = matchJson(stateSchema, await readFile(path, "utf8").catch(ifMissing));
-    return found?.instanceId === instanceId ? found : undefined;
-  };
-  return {
-    read: () => known ?? load(),
-    async write(next: Omit<CopyState, "instanceId"> | undefined): Promise<void> {
-      const value = next && { ...next, instanceId };
-      await (value === undefined ? rm(path, { force: true }) : replaceVolatileFile(path, JSON.stringify(value)));
-      known = Promise.resolve(value);
-    },
-  };
-}
-
-/** A file that cannot be read may say that the guest must not run yet. */
-function ifMissing(error: NodeJS.ErrnoException): string {
-  if (error.code === "ENOENT") return "";
-  throw error;
 }
 
 /** The guest's one relay, and the connection to it. */
@@ -306,7 +304,7 @@ async function awaitCopy(route: CopyRoute, { clock }: DiskMirrorOptions, signal:
   }
 }
 
-/** So the guest's writes never wait for a port that a firewall blocks. */
+/** A firewall may block the ports. */
 async function awaitConnections(feed: RelayFeed, { clock }: DiskMirrorOptions, signal: AbortSignal): Promise<void> {
   const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
   while (!feed.isConnected) {

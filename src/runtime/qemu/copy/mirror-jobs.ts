@@ -28,7 +28,7 @@ export interface MirroredDisk {
 const JOB = /^copy\d+-\d+$/;
 const EXPORT_PREFIX = "copy-";
 const MONITOR_POLL_MS = 200;
-const END_POLL_MS = 5;
+const JOB_POLL_MS = 5;
 const MAXIMUM_WAIT_MS = 20_000;
 /** Never: after that, QEMU would continue without the copy although others rely on it. */
 const RECONNECT_SECONDS = 2 ** 31 - 1;
@@ -95,6 +95,16 @@ export async function checkJobs(host: MirrorHost, diskCount: number, epoch: numb
   throw new BlixardError("HYPERVISOR_FAILED", `a disk could not be copied: ${broken?.error ?? "the copy ended"}`);
 }
 
+/** For jobs that copy nothing else. Newer versions of QEMU pass a write on at once only after the job has set itself up. */
+export async function awaitJobs(host: MirrorHost, diskCount: number, epoch: number): Promise<void> {
+  const untilMs = host.clock.monotonicMs() + MAXIMUM_WAIT_MS;
+  while (!(await checkJobs(host, diskCount, epoch))) {
+    if (host.clock.monotonicMs() > untilMs)
+      throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the copy does not begin");
+    await pause(host.clock, JOB_POLL_MS);
+  }
+}
+
 /** The guest writes here alone from then on. */
 export async function endJobs(host: MirrorHost): Promise<void> {
   const { execute, clock } = host;
@@ -105,7 +115,7 @@ export async function endJobs(host: MirrorHost): Promise<void> {
     const untilMs = clock.monotonicMs() + MAXIMUM_WAIT_MS;
     while (!(await succeeds(execute("job-dismiss", { id }))) && (await listJobs(host)).some((job) => job.id === id)) {
       if (clock.monotonicMs() > untilMs) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the copy does not end");
-      await pause(clock, END_POLL_MS);
+      await pause(clock, JOB_POLL_MS);
     }
     await succeeds(execute("blockdev-del", { "node-name": id }));
   }
@@ -151,6 +161,6 @@ export async function removeExports({ execute, clock }: MirrorHost): Promise<voi
     const own = (await query(execute, "query-block-exports")).filter(({ id }) => id.startsWith(EXPORT_PREFIX));
     if (own.length === 0) return;
     for (const { id } of own) await succeeds(execute("block-export-del", { id, mode: "hard" }));
-    await pause(clock, END_POLL_MS);
+    await pause(clock, JOB_POLL_MS);
   }
 }

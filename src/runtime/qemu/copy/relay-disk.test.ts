@@ -5,6 +5,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { createRelayDisk } from "./relay-disk.ts";
 
 const NO_SPACE = 28;
+const TRIM = 4;
+const FORCE_UNIT_ACCESS = 1;
 
 function aWrite(cookie: number, offset: number, command = 1): Buffer {
   const message = Buffer.alloc(28 + 512, cookie).fill(0, 0, 28);
@@ -79,6 +81,12 @@ test("a write to a locked range reaches the copy only afterwards, and others pas
     [4096, 7680].map((offset) => ({ offset, length: 512 })),
   );
   assert.deepEqual(await server.received(), aWrite(2, 7680));
+});
+
+test("the server must sync a trim before it confirms it", async () => {
+  const { qemu, server } = createScene();
+  await qemu.send(aWrite(1, 0, TRIM).subarray(0, 28));
+  assert.equal((await server.received())?.readUInt16BE(4), FORCE_UNIT_ACCESS);
 });
 
 test("when the copy has ended, waiting and later writes succeed without it", async () => {

@@ -38,8 +38,9 @@ interface Request extends ByteRange {
 
 const REQUEST = { magic: 0x25609513, bytes: 28 };
 const REPLY = { magic: 0x67446698, bytes: 16 };
-const COMMAND = { write: 1, flush: 3, trim: 4, writeZeros: 6 };
+const COMMAND = { write: 1, trim: 4, writeZeros: 6 };
 const COMMANDS: ReadonlySet<number> = new Set(Object.values(COMMAND));
+const FORCE_UNIT_ACCESS = 1;
 const NO_SPACE = 28;
 /** QEMU's own limits. A guest may have taken it over. */
 const MAXIMUM_REQUESTS = 16;
@@ -62,6 +63,8 @@ export function createRelayDisk({ clock, onConfirmed, onProblem }: RelayDiskOpti
     const cookie = message.readBigUInt64BE(8);
     if (requests.size >= MAXIMUM_REQUESTS || requests.has(cookie)) return false;
     if (isReleased) return (confirm(cookie), true);
+    // The server syncs writes by itself, but would keep a trim in its memory.
+    if (message.readUInt16BE(6) === COMMAND.trim) message.writeUInt16BE(FORCE_UNIT_ACCESS, 4);
     const [offset, length] = [Number(message.readBigUInt64BE(16)), message.readUInt32BE(24)];
     const request = { offset, length, message, sinceMs: clock.monotonicMs(), isHeld: false };
     requests.set(cookie, request);

@@ -24,8 +24,8 @@ interface Disk {
 
 const OPTION = { exportName: 1, go: 7 };
 const OPTION_REPLY = { magic: 0x3e889045565a9n, ack: 1, info: 3, unsupported: 2 ** 31 + 1 };
-/** It has flags, and accepts flush, forced writes, trim and zeros. */
-const EXPORT_FLAGS = 0b110_1101;
+/** It has flags, and accepts trim and zeros. It needs no flush, because the server syncs each request. */
+const EXPORT_FLAGS = 0b110_0001;
 const MAXIMUM_OPTION_BYTES = 4096;
 const REPORTED_WAIT_MS = 100;
 const MAXIMUM_WAITS = 64;

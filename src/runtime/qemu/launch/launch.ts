@@ -12,6 +12,7 @@ import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
+import { startWithCopy } from "../copy/mirror-state.ts";
 import { buildCloudInitSeed } from "./cloud-init-seed.ts";
 import { containerSettings } from "../seed/container-settings.ts";
 import type { QemuDisk, QemuPlan } from "../plan/qemu-plan.ts";
@@ -55,6 +56,7 @@ export async function launchVm(
     const based = await onOwnBase(directory, asked);
     return { request: based, disks: await makeDisks(based, { directory, hasNewRoot }, host, signal) };
   });
+  if (request.copy !== undefined) await startWithCopy(directory, request.instanceId, request.copy, disks);
   const saved = await findResumeSource(request, directory, host);
   const diskAccess = disks.length === 0 ? undefined : await host.diskAccess();
   const queues = networkQueuesOf({ spec: request.spec, saved });

@@ -242,7 +242,11 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
     halt: (work) => pause.halt(withQuietPort(work)),
     execute,
     warn: (message) => parts.events.push({ kind: "warned", message, timeMs: clock.now() }),
-    end: (exit) => dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) }),
+    end(exit) {
+      // A guest that is halted may have a write that has failed halfway.
+      if (exit.code === 0 && exit.reason === "" && !pause.isHalted) diskCopy.onCleanExit();
+      dispatch({ kind: "exited", exit: planVmExit(exit, note.readyPort) });
+    },
     letGo: () => dispatch({ kind: "let_go" }),
 
     volumes,
@@ -253,7 +257,12 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
       get state() {
         return migration.state;
       },
-      send: (...args) => backups.without("a move", () => migration.send(...args)),
+      async send(connect, signal, disks) {
+        const haltTimeMs = await backups.without("a move", () => migration.send(connect, signal, disks));
+        // The store may not have heard yet that the copy has failed.
+        if (disks?.hasCopy === true) await diskCopy.requireComplete();
+        return haltTimeMs;
+      },
     },
     diskCopy,
     guest: agent,

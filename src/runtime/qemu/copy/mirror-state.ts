@@ -1,0 +1,84 @@
+/** How far the copy of one guest's disks is. A file says that to the next daemon, and to the machine of the next start. */
+import { statSync } from "node:fs";
+import { readFile, rm } from "node:fs/promises";
+import { join } from "node:path";
+import * as z from "zod/mini";
+import { matchJson } from "#base/json.ts";
+import { replaceVolatileFile } from "#process/durable-file.ts";
+import type { CopyAtRest } from "../../runtime.ts";
+import { diskFileName } from "../disks/vm-disks.ts";
+import type { VmDirectory } from "../host/vm-directory.ts";
+import type { QemuDisk } from "../plan/qemu-plan.ts";
+
+const stateSchema = z.object({
+  instanceId: z.string(),
+  epoch: z.int(),
+  /** `detached`: it is complete, the guest is halted, and jobs may be missing. */
+  phase: z.enum(["copying", "complete", "detached"]),
+  /** The guest has just booted, and its writes wait. With other disks than the copy has, they wait until it has ended. */
+  start: z.optional(z.enum(["same_disks", "other_disks"])),
+});
+export type MirrorState = Omit<z.output<typeof stateSchema>, "instanceId">;
+
+export interface MirrorStateFile {
+  /** Undefined: this guest has no copy. */
+  read(): Promise<MirrorState | undefined>;
+  write(next: MirrorState | undefined): Promise<void>;
+}
+
+const STATE_FILE = "mirror.json";
+
+/** The file is not durable: it describes a QEMU that runs. */
+export function openMirrorState(directory: VmDirectory, instanceId: string): MirrorStateFile {
+  const path = join(directory.root, STATE_FILE);
+  let known: Promise<MirrorState | undefined> | undefined;
+  const load = async (): Promise<MirrorState | undefined> => {
+    const found = matchJson(stateSchema, await readFile(path, "utf8").catch(ifMissing));
+    return found?.instanceId === instanceId ? found : undefined;
+  };
+  return {
+    read: () => known ?? load(),
+    async write(next) {
+      const value = next && { ...next, instanceId };
+      await (value === undefined ? rm(path, { force: true }) : replaceVolatileFile(path, JSON.stringify(value)));
+      known = Promise.resolve(value);
+    },
+  };
+}
+
+/** A file that cannot be read may say that the guest must not run yet. */
+function ifMissing(error: NodeJS.ErrnoException): string {
+  if (error.code === "ENOENT") return "";
+  throw error;
+}
+
+/**
+ * Call this before the guest's QEMU starts, when its files are ready. No write of that guest then completes without the
+ * copy, whichever daemon lets it run.
+ */
+export function startWithCopy(
+  directory: VmDirectory,
+  instanceId: string,
+  { epoch, fingerprint }: CopyAtRest,
+  disks: readonly Pick<QemuDisk, "name" | "growToBytes">[],
+): Promise<void> {
+  const grows = disks.some(({ growToBytes }) => growToBytes !== undefined);
+  const start = !grows && fingerprintOf(directory, disks) === fingerprint ? "same_disks" : "other_disks";
+  return openMirrorState(directory, instanceId).write({ epoch, phase: "detached", start });
+}
+
+/**
+ * It changes when a disk is added, removed, replaced or written to, also by hand. Undefined: a file cannot be inspected.
+ * It is synchronous, so that nothing can come between the end of a guest and this look at its files.
+ */
+export function fingerprintOf(directory: VmDirectory, disks: readonly { readonly name: string }[]): string | undefined {
+  try {
+    const parts = disks.map(({ name }) => {
+      const { ino, size, mtimeNs } = statSync(join(directory.guest, diskFileName(name)), { bigint: true });
+      return `${name} ${ino} ${size} ${mtimeNs}`;
+    });
+    return parts.toSorted().join("\n");
+  } catch {
+    return undefined;
+  }
+}
