@@ -7,16 +7,16 @@
  * have confirmed that none counts as complete. Until then, its writes wait, or it does not start.
  * If the node cannot reach the store, the guardian ends the guest at its deadline.
  */
-import { vmDiskCopyComplete, vmDiskCopyEnded, vmDiskCopyScrubbed } from "#gen/telemetry/events.ts";
+import { vmDiskCopyComplete, vmDiskCopyEnded } from "#gen/telemetry/events.ts";
 import { vmCopy } from "#gen/telemetry/spans.ts";
-import { type DiskCopyChange, diskCopyOfSender, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
+import { type DiskCopyChange, diskCopyOfSender } from "#model/vm/disk-copy.ts";
 import { hasDifferences } from "#model/vm/older-disks.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import { backoffMs, pause, succeeds } from "#base/waiting.ts";
-import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyAtRest, CopyRoute, Machine } from "#runtime/runtime.ts";
+import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
 import { ownTrace } from "./vm-operation.ts";
 
@@ -35,16 +35,7 @@ export interface DiskCopier {
   readonly completeCopy: CopyRoute | undefined;
 }
 
-interface Task {
-  readonly assignment: VmAssignment;
-  readonly copy: VmDiskCopy;
-  readonly machine: Machine;
-}
-
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
-const SCRUB_RETRY = { initialMs: 10_000, maximumMs: 3_600_000 };
-/** The wall clock may be set meanwhile. */
-const SCRUB_POLL_MS = 3_600_000;
 
 /** How this node reaches the copy on another one. */
 export function routeTo(
@@ -62,7 +53,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   const { telemetry } = vmTelemetry;
   let assignment: VmAssignment | undefined;
   let machine: Machine | undefined;
-  let task: Task | undefined;
+  let task: CopiedMachine | undefined;
   let over = new AbortController();
   /** All work on the machine's copies, one after the other. */
   let last: Promise<void> = Promise.resolve();
@@ -71,10 +62,9 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   /** The machine that has last written to a copy, unless that has failed. */
   let writer: Machine | undefined;
   let pauses = 0;
-  let hurried = new AbortController();
-  const changed = createWakeSignal(clock);
+  const scrubber = createDiskScrubber(environment, ask);
 
-  function plan(): Task | undefined {
+  function plan(): CopiedMachine | undefined {
     const copy = assignment === undefined ? undefined : diskCopyOfSender(assignment);
     if (assignment === undefined || machine === undefined || copy === undefined) return undefined;
     return copy.epoch > endedEpoch && pauses === 0 ? { assignment, copy, machine } : undefined;
@@ -91,7 +81,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     last = wanted === undefined ? endAfter(last, machine) : keepAfter(last, wanted, signal);
   }
 
-  async function keepAfter(previous: Promise<void>, wanted: Task, signal: AbortSignal): Promise<void> {
+  async function keepAfter(previous: Promise<void>, wanted: CopiedMachine, signal: AbortSignal): Promise<void> {
     await previous;
     if (!signal.aborted) await keep(wanted, signal);
   }
@@ -119,7 +109,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   }
 
   /** Never rejects. */
-  async function keep(current: Task, signal: AbortSignal): Promise<void> {
+  async function keep(current: CopiedMachine, signal: AbortSignal): Promise<void> {
     const { copy, machine: target } = current;
     const attributes = { ...vmTelemetry.identify(current.assignment), "blixard.vm.target_node": copy.toNodeId };
     const name = current.assignment.vmName;
@@ -129,7 +119,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       }
       const message = `${copy.toNodeId} has a complete copy of the disks of VM ${name}`;
       telemetry.logger.event(vmDiskCopyComplete, message, { ...attributes, "blixard.vm.sent_size": sentBytes });
-      await scrubRegularly(current, until);
+      await scrubber.run(current, until);
     }
     writer = target;
     try {
@@ -154,50 +144,6 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       const message = `the copy of the disks of VM ${name} on ${copy.toNodeId} has ended: ${reason}`;
       telemetry.logger.event(vmDiskCopyEnded, message, attributes);
     }
-  }
-
-  /** Ends only with the signal. A scrub that fails says nothing about the copy. */
-  async function scrubRegularly(current: Task, signal: AbortSignal): Promise<void> {
-    /** The assignment that was known at the last result. The next one contains that result. */
-    let reported: VmDiskCopy | undefined;
-    for (let failures = 0; !signal.aborted;) {
-      const copy = assignment?.diskCopy;
-      const isNews = copy?.state === "complete" && copy !== reported;
-      const leftMs = isNews ? nextScrubTimeMs(copy, environment.scrubIntervalMs) - clock.now() : Infinity;
-      if (copy === undefined || leftMs > 0) {
-        await changed.wait(signal, clock.monotonicMs() + Math.min(leftMs, SCRUB_POLL_MS));
-        continue;
-      }
-      try {
-        await scrub(current, copy.scrubRequestTimeMs, signal);
-        [reported, failures] = [copy, 0];
-      } catch (error) {
-        if (signal.aborted) return;
-        if (assignment?.diskCopy?.scrubRequestTimeMs !== copy.scrubRequestTimeMs) continue;
-        telemetry.logger.warn(
-          "could not compare the copies of a VM's disks",
-          { "blixard.vm.id": current.machine.vmId },
-          error,
-        );
-        await changed.wait(signal, clock.monotonicMs() + backoffMs(failures++, SCRUB_RETRY));
-      }
-    }
-  }
-
-  async function scrub(current: Task, requestTimeMs: number | undefined, signal: AbortSignal): Promise<void> {
-    const { copy, machine: target } = current;
-    // A user should not wait for a slow scrub in the background.
-    hurried = new AbortController();
-    const isUrgent = requestTimeMs !== undefined;
-    const differences = await target.diskCopy.scrub(
-      { isUrgent },
-      isUrgent ? signal : AbortSignal.any([signal, hurried.signal]),
-    );
-    await ask(target.vmId, { kind: "scrubbed", epoch: copy.epoch, differences, requestTimeMs }, signal);
-    const found = differences.map(({ disk, bytes }) => `${bytes} bytes of disk ${disk} differ`).join(", ");
-    const message = `the copies of the disks of VM ${current.assignment.vmName} were compared: ${found || "they are equal"}`;
-    const attributes = { ...vmTelemetry.identify(current.assignment), "blixard.vm.target_node": copy.toNodeId };
-    telemetry.logger.event(vmDiskCopyScrubbed, message, attributes);
   }
 
   async function forgetCopies(
@@ -241,8 +187,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       const isNewMachine = nextMachine !== machine && nextMachine !== undefined;
       assignment = nextAssignment;
       machine = nextMachine;
-      if (assignment?.diskCopy?.scrubRequestTimeMs !== undefined) hurried.abort();
-      changed.wake();
+      scrubber.follow(assignment?.diskCopy);
       update(isNewMachine);
     },
     get completeCopy() {

@@ -86,7 +86,7 @@ export class ClusterMachine {
   async scrape(): Promise<string> {
     const { metrics } = await this.node.endpoints();
     const script = `console.log(await (await fetch("${metrics}")).text())`;
-    const [program = "", ...args] = [...this.#network.prefix(this.number), process.execPath, "-e", script];
+    const [program, ...args] = [...this.#network.prefix(this.number), process.execPath, "-e", script];
     return (await promisify(execFile)(program, args, { maxBuffer: 2 ** 24 })).stdout;
   }
 
