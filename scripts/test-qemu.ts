@@ -16,7 +16,7 @@ import { runCommand } from "./setup/run-command.mjs";
 
 const TESTS = [
   "test/e2e/{guest,runtime}*.test.ts",
-  "test/integration/backup-disks.test.ts",
+  "test/integration/{backup-disks,disk-copy}.test.ts",
   "test/e2e/{container-image,start-errors,templates,vm-ssh}.test.ts",
   "test/cluster/{migration,templates}.test.ts",
   "test/qemu/*.test.ts",

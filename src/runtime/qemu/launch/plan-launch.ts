@@ -92,7 +92,10 @@ function planMachine(
     firmware: image.disk?.firmware ?? "bios",
     disks,
     diskAccess,
-    hasDiskThread: Number.parseInt(host.capabilities.hypervisorVersion, 10) >= FIRST_VERSION_WITH_DISK_THREAD,
+    // QEMU 10 has aborted with both a disk thread and a copy.
+    hasDiskThread:
+      spec.diskCopies === 1 &&
+      Number.parseInt(host.capabilities.hypervisorVersion, 10) >= FIRST_VERSION_WITH_DISK_THREAD,
     network: network.network,
     devices: planDevices({ ...request, machineType: hardware.machineType, hasVhost, saved }),
     traceparent: trace === undefined ? undefined : formatTraceparent(trace),
