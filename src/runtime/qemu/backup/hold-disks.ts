@@ -3,9 +3,7 @@
  * file. If that fails, the view breaks and the guest's write succeeds.
  *
  *   device ─► filter (copy-before-write) ─► source ─► what the device had: the disk, or a mirror above it
- *               ▲  └─► scratch ─► its server ─► the file
- *               │       ▲
- *               │     export
+ *               ▲  └─► scratch (a file, through a server of its own) ◄─ export
  *   export ─► view (snapshot-access)
  *
  * All state is in QEMU, and is found by its names. So `releaseDisks` also removes what an earlier daemon left.
