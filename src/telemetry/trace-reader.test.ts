@@ -22,7 +22,7 @@ function recordCommand(digit: string, command: string, call: string): void {
   const chain = [
     { name: command, ...client },
     { name: call, ...client },
-    { name: call, attributes: project },
+    { name: call, attributes: { ...project, "blixard.vm.name": "web" } },
     { name: "vm.admit", attributes: { ...project, "blixard.vm.id": "id-web" } },
     { name: "vm.start", attributes: { ...project, "blixard.vm.id": "id-web", "blixard.vm.name": "web" } },
   ];

@@ -207,9 +207,9 @@ test("a snapshot is created, found on the page of snapshots, restored once the V
 
 test("a backup is created and tested", async () => {
   await node.json(["backup", "target", "create", "here", `${node.directory}/here`, "--no-encryption"]);
-  await page.goto(`${origin}/vms/made/storage`);
+  await page.goto(`${origin}/vms/web/storage`);
   await press("Back up to here");
-  await confirm(/^Test the backup of made/, "Test");
+  await confirm(/^Test the backup of web/, "Test");
   await see(/restore tested/);
 });
 

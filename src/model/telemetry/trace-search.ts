@@ -89,7 +89,9 @@ function addTo(traces: Map<string, TraceSummary>, part: TraceSummary): string {
 function join(one: TraceSummary, other: TraceSummary): TraceSummary {
   const isFirst = (one.startTimeMs - other.startTimeMs || other.endTimeMs - one.endTimeMs) < 0;
   const [first, second] = isFirst ? [one, other] : [other, one];
-  const { vmId, vmName } = first.vmName === "" && second.vmId !== "" ? second : first;
+  // Some spans have only the name of their VM, and some only its ID.
+  const isIncomplete = first.vmId === "" || (first.vmName === "" && second.vmId !== "");
+  const { vmId, vmName } = isIncomplete ? second : first;
   return {
     ...first,
     vmId,

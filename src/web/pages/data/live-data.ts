@@ -30,10 +30,11 @@ export function useVm(name: string): Loading<Vm | null> {
     if (!isVisible) return undefined;
     const end = new AbortController();
     const watch = async (onProgress: () => void): Promise<void> => {
+      let vm: Vm | null = null;
       for await (const { event } of calls.vms.watchVms({ vm: name }, { signal: end.signal })) {
         onProgress();
-        if (event.case !== "synced")
-          setLive({ value: event.case === "changed" ? event.value : null, failure: undefined });
+        if (event.case !== "synced") vm = event.case === "changed" ? event.value : null;
+        setLive({ value: vm, failure: undefined });
       }
     };
     void followStream(end.signal, watch, (failure) => setLive(({ value }) => ({ value, failure })));
