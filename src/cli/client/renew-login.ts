@@ -33,9 +33,8 @@ export async function renewLogin(
   try {
     // The key stays the same, because other commands may renew the certificate at the same time, also on machines that
     // got a copy of this login.
-    const { certificate, authorities } = await (
-      await node.client(AccessService)
-    ).renewLogin({}, { timeoutMs: TIMEOUT_MS });
+    const access = await node.client(AccessService);
+    const { certificate, authorities } = await access.renewLogin({}, { timeoutMs: TIMEOUT_MS });
     const files = openContextFiles(host.environment);
     const renewed = { ...address.trust, certificatePem: certificate, authoritiesPem: authorities };
     await files.write(await files.read(address.context), renewed);

@@ -296,8 +296,9 @@ export const vmFields = {
     title: "Lifetime",
     change: "at-once",
     summary:
-      "Time after its creation at which the cluster deletes the VM with its disks, in any state, unless it is protected; or none",
-    otherwise: "none",
+      "Time after its creation at which the cluster deletes the VM with its disks, in any state, unless it is protected",
+    otherwise: "it is kept",
+    placeholder: "DURATION|none",
     isRemovable: true,
     minimum: 1000,
     maximum: 3650 * 86_400_000,

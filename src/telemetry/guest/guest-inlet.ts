@@ -1,8 +1,8 @@
 /**
  * The telemetry of one machine, from its requests to the destinations. Every limit here is the VM's own.
  *
- *   rate ─► gunzip ─► JSON to protobuf ─► stamp ─► the host's spans ─┬─► kept for `vm trace`
- *                                                                    └─► forwarded
+ *   rate ─► gunzip ─► JSON to protobuf ─► stamp ─┬──────────────────────┬─► kept for `vm trace`
+ *                                                └─► the host's spans ──┴─► forwarded
  */
 import { promisify } from "node:util";
 import { gunzip as gunzipCallback } from "node:zlib";
