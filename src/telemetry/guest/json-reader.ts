@@ -4,7 +4,7 @@
  */
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
 
-const [QUOTE, BACKSLASH, SPACE] = [0x22, 0x5c, 0x20];
+const [QUOTE, BACKSLASH, SPACE, LAST_ASCII] = [0x22, 0x5c, 0x20, 0x7f];
 const WHITESPACE = new Set(Buffer.from(" \t\r\n"));
 const AFTER_VALUE = new Set([...WHITESPACE, ...Buffer.from(",]}")]);
 const LONG_INTEGER = /^-?[1-9]\d{15,19}$/;
@@ -12,10 +12,13 @@ const LONG_INTEGER = /^-?[1-9]\d{15,19}$/;
 /** All methods throw MalformedError. */
 export class JsonReader {
   readonly #bytes: Buffer;
+  /** One character for each byte. A slice of it costs far less than a conversion of bytes. */
+  readonly #text: string;
   #at = 0;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
+    this.#text = bytes.toString("latin1");
   }
 
   /** Whether these characters come next. If so, they are read. */
@@ -59,17 +62,17 @@ export class JsonReader {
     let end = start + 1;
     for (let byte = bytes[end]; byte !== QUOTE; byte = bytes[end]) {
       if (byte === undefined) throw notJson();
-      isPlain &&= byte !== BACKSLASH && byte >= SPACE;
+      isPlain &&= byte !== BACKSLASH && byte >= SPACE && byte <= LAST_ASCII;
       end += byte === BACKSLASH ? 2 : 1;
     }
     this.#at = end + 1;
-    return isPlain ? bytes.toString("utf8", start + 1, end) : parse(bytes.toString("utf8", start, end + 1));
+    return isPlain ? this.#text.slice(start + 1, end) : parse(bytes.toString("utf8", start, end + 1));
   }
 
   #literal(): unknown {
     const start = this.#at;
     while (!AFTER_VALUE.has(this.#bytes[this.#at] ?? SPACE)) this.#at++;
-    const text = this.#bytes.toString("latin1", start, this.#at);
+    const text = this.#text.slice(start, this.#at);
     return LONG_INTEGER.test(text) ? BigInt(text) : parse(text);
   }
 

@@ -30,7 +30,8 @@ export function* jsonToProtobuf(signal: GuestSignal, body: Buffer): Steps<Buffer
       const field = rule?.named.get(name);
       if (endsStep()) yield;
       if (json.take("null")) continue;
-      if (field?.isRepeated !== true) yield* readValue(field, depth);
+      if (field?.isRepeated === false && field.message === undefined) writeScalar(writer, field, json.scalar());
+      else if (field?.isRepeated !== true) yield* readValue(field, depth);
       else if (json.take("[")) yield* readElements(field, depth);
       else throw wrongType(field);
     }

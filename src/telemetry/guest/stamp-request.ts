@@ -73,21 +73,45 @@ const POINT_PAST_MS = 50 * 60_000;
 /** Spans and log records block nothing, so a guest with a wrong time zone keeps them. */
 const FUTURE_MS = 24 * 3_600_000;
 
+/** Its buffer grows only once. Undefined while a request uses it. */
+let spareWriter: ProtobufWriter | undefined;
+
 /** @throws MalformedError, TooLargeError */
 export function* stampRequest(signal: GuestSignal, bytes: Buffer, stamp: Stamp): Steps<StampedRequest> {
-  const copy = new RequestCopy(stamp, signal === "metrics");
-  yield* copy.fields(requestRules[signal], new WireReader(bytes), 0);
+  const writer = spareWriter ?? new ProtobufWriter();
+  spareWriter = undefined;
+  writer.truncate(0);
+  const copy = new RequestCopy(writer, stamp, signal === "metrics");
+  yield* copy.walk({ rule: requestRules[signal], reader: new WireReader(bytes), depth: 0, seenBits: 0 });
   const { items, dropped, removedAttributes, startTimeMs, endTimeMs } = copy;
-  return { bytes: copy.writer.toBytes(), items, dropped, removedAttributes, startTimeMs, endTimeMs };
+  spareWriter = writer;
+  return { bytes: writer.toBytes(), items, dropped, removedAttributes, startTimeMs, endTimeMs };
+}
+
+/** How far the fields of one message have been copied. */
+interface Walk {
+  readonly rule: MessageRule;
+  readonly reader: WireReader;
+  readonly depth: number;
+  /** Of the fields that may be there only once. */
+  seenBits: number;
+}
+
+interface OpenMessage extends Walk {
+  /** The reader of its parent, which stays at this message. */
+  readonly at: WireReader;
+  readonly mark: number;
+  readonly lengthBefore: number;
+  readonly itemsBefore: number;
 }
 
 class RequestCopy {
-  readonly writer = new ProtobufWriter();
   items = 0;
   readonly dropped = new Map<DropReason, number>();
   removedAttributes = 0;
   startTimeMs = Infinity;
   endTimeMs = -Infinity;
+  readonly #writer: ProtobufWriter;
   readonly #stamp: Stamp;
   readonly #isMetrics: boolean;
   #seenItems = 0;
@@ -97,50 +121,73 @@ class RequestCopy {
   /** What the series of the current point has in common with others. */
   readonly #series = { resource: "", scope: "", metric: "", isReserved: false };
 
-  constructor(stamp: Stamp, isMetrics: boolean) {
+  constructor(writer: ProtobufWriter, stamp: Stamp, isMetrics: boolean) {
+    this.#writer = writer;
     this.#stamp = stamp;
     this.#isMetrics = isMetrics;
   }
 
-  *fields(rule: MessageRule, reader: WireReader, depth: number): Steps<void> {
-    const { writer } = this;
-    if (depth > MAXIMUM_DEPTH) throw new MalformedError("its values are nested too deeply");
-    let seen = 0;
+  /** Copies all fields of a message. It has a stack of its own, because a generator for each message is slow. */
+  *walk(first: Walk): Steps<void> {
+    const open: OpenMessage[] = [];
+    for (;;) {
+      const current = open.at(-1) ?? first;
+      const next = this.#copyPlainFields(current);
+      if (next === "pause") yield;
+      else if (next === "end") {
+        const ended = open.pop();
+        if (ended === undefined) return;
+        this.#close(ended);
+      } else {
+        const opened = this.#open(next, current.reader, current.depth + 1);
+        if (opened === undefined) continue;
+        if (next.role === "resourceGroup") yield* this.#resource(next, current.reader.message(), opened.depth);
+        open.push(opened);
+      }
+    }
+  }
+
+  /** Goes on to the next message that must be opened. */
+  #copyPlainFields(walk: Walk): MessageRule | "pause" | "end" {
+    const { rule, reader } = walk;
     // Fields that stay as they are, one after the other, are copied together.
     let keptStart = reader.end;
-    while (reader.next()) {
-      if (++this.#values % VALUES_PER_STEP === 0) yield;
+    while (++this.#values % VALUES_PER_STEP !== 0 && reader.next()) {
       const field = rule.fields[reader.field];
       const isSkipped = field === undefined || field.message?.role === "resource";
       if (!isSkipped) {
         // Protobuf allows this, but no encoder does it, and decoders keep different ones.
-        if ((seen & field.bit) !== 0) throw new MalformedError(`${field.name} is there twice`);
-        seen |= field.bit;
+        if ((walk.seenBits & field.bit) !== 0) throw new MalformedError(`${field.name} is there twice`);
+        walk.seenBits |= field.bit;
         checkValue(field, reader);
         if (field.message === undefined || (field.message.role === "attribute" && isPlainAttribute(reader))) continue;
       }
-      writer.copy(reader.bytes, keptStart, reader.tagStart);
+      this.#writer.copy(reader.bytes, keptStart, reader.tagStart);
       keptStart = reader.end;
-      if (!isSkipped && field.message !== undefined) yield* this.#message(field.message, reader, depth + 1);
+      if (!isSkipped && field.message !== undefined) return field.message;
     }
-    writer.copy(reader.bytes, keptStart, reader.end);
+    this.#writer.copy(reader.bytes, keptStart, reader.end);
+    return this.#values % VALUES_PER_STEP === 0 ? "pause" : "end";
   }
 
-  *#message(rule: MessageRule, at: WireReader, depth: number): Steps<void> {
-    const { writer } = this;
+  /** Undefined: the message is left out. */
+  #open(rule: MessageRule, at: WireReader, depth: number): OpenMessage | undefined {
+    if (depth > MAXIMUM_DEPTH) throw new MalformedError("its values are nested too deeply");
     this.#countMessage();
     if (rule.role === "attribute" && isReservedAttribute(at.message(), this.#isMetrics)) {
       this.removedAttributes++;
-      return;
+      return undefined;
     }
-    const [lengthBefore, itemsBefore] = [writer.length, this.items];
-    const mark = writer.begin(at.field);
-    if (rule.role === "resourceGroup") yield* this.#resource(rule, at.message(), depth);
-    else if (rule.isGroup && this.#isMetrics && rule.role !== "data") this.#beginSeries(rule, at);
-    yield* this.fields(rule, at.message(), depth);
+    if (this.#isMetrics && (rule.role === "scopeGroup" || rule.role === "metric")) this.#beginSeries(rule, at);
+    const lengthBefore = this.#writer.length;
+    const mark = this.#writer.begin(at.field);
+    return { rule, reader: at.message(), depth, seenBits: 0, at, mark, lengthBefore, itemsBefore: this.items };
+  }
+
+  #close({ rule, at, mark, lengthBefore, itemsBefore }: OpenMessage): void {
     if (rule.isItem) this.#endItem(rule, at.message());
-    if ((rule.isGroup || rule.isItem) && this.items === itemsBefore) writer.truncate(lengthBefore);
-    else writer.end(mark);
+    if ((rule.isGroup || rule.isItem) && this.items === itemsBefore) this.#writer.truncate(lengthBefore);
+    else this.#writer.end(mark);
   }
 
   #countMessage(): void {
@@ -162,7 +209,7 @@ class RequestCopy {
 
   /** Writes one resource, also if the group has none or several. */
   *#resource(rule: MessageRule, group: WireReader, depth: number): Steps<void> {
-    const { writer } = this;
+    const writer = this.#writer;
     if (++this.#resources > MAXIMUM_RESOURCES) throw new TooLargeError(`it has over ${MAXIMUM_RESOURCES} resources`);
     const resourceField = rule.fields[1];
     const attributeField = resourceField?.message?.fields[1];
@@ -183,7 +230,12 @@ class RequestCopy {
         // Many SDKs detect these, so it is not worth counting that they are replaced.
         else if (key === "host.name" || key === "host.id") continue;
         else if (key.length > MAXIMUM_KEY_BYTES || looseName(key) === "service_name") this.removedAttributes++;
-        else yield* this.#message(attributeField.message, attribute, depth + 2);
+        else {
+          const opened = this.#open(attributeField.message, attribute, depth + 2);
+          if (opened === undefined) continue;
+          yield* this.walk(opened);
+          this.#close(opened);
+        }
       }
     }
     const stamp = this.#stamp;
@@ -202,7 +254,7 @@ class RequestCopy {
   /** The item has been copied, so it is valid. */
   #endItem(rule: MessageRule, item: WireReader): void {
     if (++this.#seenItems > MAXIMUM_ITEMS) throw new TooLargeError(`it has over ${MAXIMUM_ITEMS} items`);
-    if (this.writer.length > MAXIMUM_OUTPUT_BYTES) throw new TooLargeError("it is too large with the VM's attributes");
+    if (this.#writer.length > MAXIMUM_OUTPUT_BYTES) throw new TooLargeError("it is too large with the VM's attributes");
     const reason =
       rule.role === "span"
         ? this.#endSpan(item)
@@ -238,7 +290,7 @@ class RequestCopy {
       ({ startTimeMs, endTimeMs }) => startTimeMs <= timeMs && timeMs <= endTimeMs,
     );
     for (const { relation, context } of causes.slice(-MAXIMUM_LINKS)) {
-      writeLink(this.writer, 13, { ...context, attributes: { "blixard.link.relation": relation } });
+      writeLink(this.#writer, 13, { ...context, attributes: { "blixard.link.relation": relation } });
     }
   }
 
