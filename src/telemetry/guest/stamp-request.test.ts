@@ -185,6 +185,11 @@ describe("a request is refused", () => {
     assert.throws(() => stampAtOnce("traces", request, stamp), TooLargeError);
   });
 
+  test("if one point is so large that finding its series would block the node", () => {
+    const request = metricsRequest("shop.orders", [{ attributes: { large: "x".repeat(2 ** 20) } }]);
+    assert.throws(() => stampAtOnce("metrics", request, stamp), TooLargeError);
+  });
+
   test("if its stamps would make it many times as large", () => {
     const request = Buffer.concat(Array.from({ length: 5000 }, () => nested(1)));
     assert.throws(() => stampAtOnce("traces", request, stamp), TooLargeError);

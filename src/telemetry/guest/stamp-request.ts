@@ -60,6 +60,8 @@ export const VALUES_PER_STEP = 2_048;
 const MAXIMUM_ITEMS = 32_768;
 /** Apart from plain attributes. Each costs far more than its few bytes. */
 const MAXIMUM_MESSAGES = 131_072;
+/** Its series is found in one step. More than 20,000 buckets need. */
+const MAXIMUM_POINT_BYTES = 512 * 1024;
 const MAXIMUM_RESOURCES = 4_096;
 const MAXIMUM_OUTPUT_BYTES = 2 * MAXIMUM_GUEST_REQUEST_BYTES;
 const MAXIMUM_NAME_LENGTH = 255;
@@ -174,6 +176,8 @@ class RequestCopy {
   #open(rule: MessageRule, at: WireReader, depth: number): OpenMessage | undefined {
     if (depth > MAXIMUM_DEPTH) throw new MalformedError("its values are nested too deeply");
     this.#countMessage();
+    if (rule.role === "point" && at.end - at.start > MAXIMUM_POINT_BYTES)
+      throw new TooLargeError("a point has over 512 KiB");
     if (rule.role === "attribute" && isReservedAttribute(at.message(), this.#isMetrics)) {
       this.removedAttributes++;
       return undefined;
