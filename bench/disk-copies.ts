@@ -77,8 +77,9 @@ export async function benchDiskCopies(): Promise<BenchmarkRow[]> {
   const disks = [`name=data,size=${DATA_MIB}MiB,persistent`, "name=log,size=1MiB,persistent"];
   const settings = ["--memory", `${MEMORY_MIB}MiB`, "--disk-copies", "2", ...disks.flatMap((disk) => ["--disk", disk])];
   await node.json(["vm", "create", "db", "--image", "demo", "--restart", "always", ...settings, "--wait"]);
-  const fill = `for i in $(seq 0 ${Math.ceil(DATA_MIB / 16) - 1}); do dd if=/tmp/some of=/dev/vda bs=16M seek=$i oflag=direct; done`;
-  await run(witness, `head -c ${16 * MEBIBYTE} /dev/urandom >/tmp/some; ${fill}; rm /tmp/some; sync`);
+  // `sync` does not flush a device without a file system. A crash then loses data, which has to be sent again.
+  const fill = `for i in $(seq 0 ${Math.ceil(DATA_MIB / 16) - 1}); do dd if=/tmp/some of=/dev/vda bs=16M seek=$i oflag=direct conv=fsync; done`;
+  await run(witness, `head -c ${16 * MEBIBYTE} /dev/urandom >/tmp/some; ${fill}; rm /tmp/some`);
   await measure(`for the first copy of ${DATA_MIB} MiB`, {}, () => node.json(["node", "uncordon", second.id]));
 
   const catchesUp = { sentMib: DATA_MIB / 20 };
@@ -128,7 +129,7 @@ function changeData(caller: ClusterMachine): Promise<string> {
   const count = DATA_MIB * CHANGES_PER_MIB;
   const places = Array.from({ length: Math.ceil(count / 100) }, () => randomInt(count)).join(" ");
   const write = "dd if=/dev/urandom of=/dev/vda bs=64k count=1 seek=$i iflag=fullblock oflag=direct";
-  return run(caller, `set -e; for i in ${places}; do ${write}; done; sync`);
+  return run(caller, `set -e; for i in ${places}; do ${write}; done; dd if=/dev/null of=/dev/vda conv=fsync`);
 }
 
 async function restart(cluster: TestCluster, machine: ClusterMachine, signal: NodeJS.Signals): Promise<void> {
