@@ -7,7 +7,7 @@ import { useHost } from "./support/scenario.ts";
 const host = useHost();
 
 test("a microvm gets a volume while it runs, and sees it grow", async () => {
-  await host.createVm("db");
+  await host.createVm("db", "--publish", "8080:80");
   await host.blixard("volume", "create", "data", "--size", "16MiB");
   await host.blixard("volume", "attach", "data", "db", "--wait");
   await host.blixard("volume", "update", "data", "--size", "32MiB");
