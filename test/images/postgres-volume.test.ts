@@ -161,13 +161,13 @@ test("PostgreSQL keeps every committed transaction through moves, failovers, sna
       await query(database.caller.node, `select count(*) from pgbench_history where filler = '${later}'`),
       "0\n",
     );
-    await blixard("vm snapshot delete db early");
 
     await blixard("image import postgres-patched", await patchImage(image, folder.path));
     await blixard("vm update db --image postgres-patched");
     await database.underLoad(() => blixard("vm restart db --wait"));
     assert.equal(await blixard("vm exec db -- printenv PATCHED"), "yes\n");
     await checkAll("with a new image");
+    assert.match(await blixard("vm snapshot list db"), /^early .*pgdata/m);
 
     await database.protectedVm();
     await writeFile(key, randomBytes(32).toString("base64"));
