@@ -343,6 +343,20 @@ test("a second cluster restores from the target, and its policy deletes no backu
   assert.deepEqual([...target.backups.keys()].slice(0, -1), foreign);
 });
 
+test("a restore on a new cluster waits until a large target has been read", async (context) => {
+  const first = await start(context);
+  await first.createVm("db");
+  await first.result(await first.backUp("db"));
+  await first.cluster.end();
+  first.target.listingMs = 2 * MINUTE_MS;
+  const { cluster, result } = await start(context, { target: first.target });
+  const backup = create(BackupReferenceSchema, { name: "db" });
+  const request = { project: "default", backup, name: "", stopped: false, anywhere: false, signal: context.signal };
+  const restore = requestsOf(cluster.serving() ?? assert.fail()).restore(request);
+  const [job] = await Promise.all([restore, cluster.pass(3 * MINUTE_MS)]);
+  assert.equal(await result(job), "succeeded");
+});
+
 const faultSeed = Number(process.env["BLIXARD_SIMULATION_SEED"] ?? 2);
 
 test(`100 faults lose no listed backup, start nothing half restored, and leave nothing behind (seed ${faultSeed})`, async (context) => {

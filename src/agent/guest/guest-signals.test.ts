@@ -85,7 +85,7 @@ test("waits for a disk copy and throttling that goes on are recorded, with the r
     copy: { nodeId: "node-3", trace: trace("c") },
   });
   await bench.clock.advance(8000);
-  await bench.assign(anAssignment({ generation: 2, operationKind: "update", cause: trace("2") }, { cpuLimit: 0.4 }));
+  await bench.assign(anAssignment({ updateCause: trace("2") }, { cpuLimit: 0.4 }));
   await bench.clock.advance(5000);
   assert.deepEqual(bench.interruptions(), [
     { text: "waited: the copy of the disks on node-3 was slow", cause: "c", lostSeconds: 1 },

@@ -156,7 +156,7 @@ export function createGuestSignals(
     detach,
     follow,
     assigned(before, after) {
-      if (before !== undefined && before.spec.cpuLimit !== after.spec.cpuLimit) limitTrace = after.cause;
+      if (before !== undefined && before.spec.cpuLimit !== after.spec.cpuLimit) limitTrace = after.updateCause;
     },
     async whileHalted(reason, cause, work) {
       history.halted(reason, cause, clock.now());

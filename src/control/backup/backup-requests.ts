@@ -60,7 +60,8 @@ export interface BackupRequestsOptions extends BackupEnvironment, Pick<Operation
 
 type JobFields = Omit<Parameters<typeof newJob>[0], "kind">;
 
-const REFRESH_PATIENCE_MS = 15_000;
+/** A list may be out of date if it says so. A restore must not choose from such a list, so it waits. */
+const LIST_PATIENCE_MS = 15_000;
 /** Of users, in each project. Policies have at most one for each VM. */
 const MAXIMUM_ACTIVE_JOBS = 200;
 
@@ -96,13 +97,10 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
     return job;
   }
 
-  async function refresh(project: string, name: string, signal: AbortSignal): Promise<readonly string[]> {
+  async function refresh(project: string, name: string, signal: AbortSignal, patienceMs?: number) {
     const problems = findTargets(view(), project, name).map(async (target) => {
-      const isDone = await atMost(
-        clock,
-        REFRESH_PATIENCE_MS,
-        catalog.refresh(target, signal).then(() => true),
-      );
+      const done = catalog.refresh(target, signal).then(() => true);
+      const isDone = await (patienceMs === undefined ? done : atMost(clock, patienceMs, done));
       const { problem = "", unreadable = [] } = view().backups.listings.get(target.metadata.id) ?? {};
       const why = isDone ? problem : "it is still being read";
       const texts = [
@@ -211,7 +209,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
       return job;
     },
     find,
-    refresh,
+    refresh: (project, target, signal) => refresh(project, target, signal, LIST_PATIENCE_MS),
   };
 }
 

@@ -119,7 +119,8 @@ function planLiveSettings(
   const { volumes, diskCopies, onNodeLoss } = wanted;
   const disks = [...ownDisksOf(spec), ...volumeDisksOf(wanted)];
   const next = { ...spec, ...limitsOf(wanted), ...(hasOtherVolumes && { volumes, disks, diskCopies, onNodeLoss }) };
-  return [{ nodeId, vm, previous, assignment: { ...previous.value, spec: next } }];
+  const updateCause = vm.value.operations.find(({ kind }) => kind === "update")?.trace;
+  return [{ nodeId, vm, previous, assignment: { ...previous.value, spec: next, ...(updateCause && { updateCause }) } }];
 }
 
 function isBehind({ value }: Versioned<VmAssignment>, vm: Versioned<VmIntent>): boolean {

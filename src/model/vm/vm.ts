@@ -129,6 +129,8 @@ export interface VmAssignment {
   readonly force: boolean;
   /** Context of the span that caused this version. */
   readonly cause: TraceContext | undefined;
+  /** Context of the request that has changed its limits or volumes since then. */
+  readonly updateCause?: TraceContext | undefined;
   /** Trace context of the VM's creation, for links. */
   readonly origin: TraceContext | undefined;
   readonly operationId: string;

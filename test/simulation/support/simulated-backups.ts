@@ -26,6 +26,8 @@ export interface SimulatedTarget {
   fault: ErrorCode | undefined;
   /** Nodes wait for this before they hold the disks. */
   beforeReading?: Promise<void>;
+  /** How long it takes to list its backups. Default 300. */
+  listingMs?: number;
 }
 
 export interface BackupPeers {
@@ -136,7 +138,7 @@ function archiveOf(target: SimulatedTarget, clock: Clock): Archive {
     prepare: async () => ({ isNew: false }),
     async list(_access, { signal }) {
       const backups = [...target.backups.values()];
-      await clock.delay(300, signal);
+      await clock.delay(target.listingMs ?? 300, signal);
       return { backups, unreadable: [] };
     },
     get: async (_access, id) => get(id),

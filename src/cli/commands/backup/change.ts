@@ -35,7 +35,7 @@ export const backupVerify = defineCommand({
   async run(context, { backup }, { boot, operationId = "", ...options }) {
     const backups = await context.node.client(BackupService);
     const request = { backup: referenceOf(backup, options), boot, operationId };
-    await reportJob(context, await backups.verifyBackup(request, { signal: context.signal }), options);
+    await reportJob(context, await backups.verifyBackup(request, { signal: context.signal, timeoutMs: 0 }), options);
   },
 });
 
@@ -54,7 +54,11 @@ export const backupDelete = defineCommand({
         backup?.id === name ? `The backup of ${backup.vm} from ${secondText(backup.time)}` : `Backup ${name}`;
       await confirm(context, `${what} will be deleted from its target.`, yes);
     }
-    await reportJob(context, await backups.deleteBackup({ name, target, operationId }, { signal }), options);
+    await reportJob(
+      context,
+      await backups.deleteBackup({ name, target, operationId }, { signal, timeoutMs: 0 }),
+      options,
+    );
   },
 });
 

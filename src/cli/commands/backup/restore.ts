@@ -37,7 +37,7 @@ export const backupRestore = defineCommand({
     const chosen = options.network && mergeNetworks(options.network, {});
     const network = chosen && networkToMessage(chosen);
     const request = { backup: referenceOf(backup, options), name, stopped, network, anywhere, operationId };
-    const begun = await (await node.client(BackupService)).restoreBackup(request, { signal });
+    const begun = await (await node.client(BackupService)).restoreBackup(request, { signal, timeoutMs: 0 });
     if (!options.wait) return printJob(context, begun);
     const startMs = io.now();
     const job = await followJob(context, begun, options.timeout);
