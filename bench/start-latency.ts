@@ -13,6 +13,7 @@ import { createClient, type Client } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
 import { VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { demoImage, importDemoImage } from "#test/support/demo-image.ts";
+import { linkTo } from "#test/support/native-agent.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import type { DemoImage } from "../images/demo/build.ts";
 import { connectToNode } from "./connect-to-node.ts";
@@ -114,7 +115,7 @@ async function startBare(image: DemoImage, directory: string): Promise<number> {
   const socketPath = join(directory, "agent.sock");
   const server = createServer().listen(socketPath);
   await once(server, "listening");
-  const ready = once(server, "connection").then(([socket]: Socket[]) => firstReady(socket));
+  const ready = new Promise<Socket>((resolve) => server.once("connection", resolve)).then(firstReady);
   const start = performance.now();
   const child = spawn("qemu-system-x86_64", bareArguments(image, socketPath), {
     stdio: ["ignore", "ignore", "inherit"],
@@ -135,22 +136,18 @@ function bareArguments(image: DemoImage, socketPath: string): string[] {
     ...["-machine", "q35", "-accel", "tcg,tb-size=256"],
     ...["-cpu", "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+cx16,+lahf-lm"],
     ...["-smp", "1", "-m", `${MEMORY_MIB}M`, "-serial", "null"],
-    ...["-device", "virtio-serial-pci,max_ports=4", "-chardev", `socket,id=agent,path=${socketPath}`],
+    ...["-device", "virtio-serial-pci,max_ports=8", "-chardev", `socket,id=agent,path=${socketPath}`],
     ...["-device", "virtserialport,chardev=agent,name=org.blixard.agent", "-device", "pvpanic-pci"],
     ...["-object", "rng-builtin,id=rng", "-device", "virtio-rng-pci,rng=rng"],
-    ...["-device", "vmgenid", "-device", "virtio-balloon-pci,free-page-reporting=on"],
+    ...["-device", "vmgenid", "-device", "virtio-scsi-pci,num_queues=1"],
+    ...["-device", "virtio-balloon-pci,free-page-reporting=on"],
     ...["-kernel", image.kernelPath, "-initrd", image.initrdPath, "-append", image.commandLine],
   ];
 }
 
-async function firstReady(socket: Socket | undefined): Promise<void> {
-  let text = "";
-  if (socket === undefined) return;
-  for await (const chunk of socket) {
-    text += String(chunk);
-    if (text.includes('"ready"')) return;
-  }
-  throw new Error("the guest closed its channel before it was ready");
+/** The agent only speaks in a session. */
+function firstReady(socket: Socket): Promise<void> {
+  return new Promise((resolve) => linkTo(socket, { readiness: { isReady: false }, onReport: () => resolve() }));
 }
 
 async function ended(child: ChildProcess): Promise<never> {
