@@ -51,8 +51,10 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
   let settings: FloatingSettings = { kind: "settings", address: "", nodeId: "", proxyDir: "", tools: { path: "" } };
   /** The interface that has the address. */
   let held: string | undefined;
+  let renewedAtMs = 0;
   let problem: string | undefined;
   let isRemoved = false;
+  let isFirstRound = true;
   let lastOwner: string | undefined;
   let [conflicts, proxyFailures, announcementsLeft] = [0, 0, 0];
   // A renewal that ended after a release would add the address again.
@@ -69,12 +71,22 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
         await runCommand(commandOf(`ip address delete ${address}/32 dev ${before}`, tools));
       }
       if (held === undefined) return;
+      renewedAtMs = clock.monotonicMs();
       const lifetime = `valid_lft ${LIFETIME_SECONDS} preferred_lft ${LIFETIME_SECONDS}`;
       // With a smaller scope, the kernel would list it first, and programs would take it for the host's own address.
       await runCommandOrThrow(commandOf(`ip address replace ${address}/32 dev ${held} ${lifetime}`, tools));
     })();
     lastChange = changed.catch(() => {});
     return changed;
+  }
+
+  /** After a freeze, the kernel has removed the address, and another node may have it. */
+  function isValid(): boolean {
+    return held !== undefined && clock.monotonicMs() - renewedAtMs < LIFETIME_SECONDS * 1000;
+  }
+
+  function keep(interfaceName?: string): Promise<void> {
+    return change(() => (isValid() ? (interfaceName ?? held) : undefined));
   }
 
   async function proxyServes(): Promise<boolean> {
@@ -93,9 +105,11 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
   async function runRound(): Promise<void> {
     const { address, tools } = settings;
     const lan = await findLan(address, tools);
+    if (held !== undefined) await keep(lan.interfaceName);
     // The address may be left from the process that this one replaces.
-    const isHolding = held !== undefined || (lan.hasAddress && (await proxyServes()));
-    if (isHolding) await change(() => lan.interfaceName);
+    else if (isFirstRound && lan.hasAddress && (await proxyServes())) await change(() => lan.interfaceName);
+    isFirstRound = false;
+    const isHolding = held !== undefined;
     const owner = await findOwner(address, lan, isHolding ? 1 : 2, tools);
     const rival =
       owner === undefined
@@ -118,7 +132,8 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
     problem = canServe
       ? undefined
       : `this node does not take ${address}, because its proxy reaches no VM of the service`;
-    if (step === "release") return change(() => undefined);
+    // What it has seen before a freeze no longer counts.
+    if (step === "release" || (isHolding && !isValid())) return change(() => undefined);
     if (step === "claim") {
       await change(() => lan.interfaceName);
       announcementsLeft = ANNOUNCEMENTS;
@@ -148,7 +163,7 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
   });
 
   async function renew(): Promise<void> {
-    while (await pause(clock, RENEWAL_MS)) await change(() => held).catch(() => {});
+    while (await pause(clock, RENEWAL_MS)) await keep().catch(() => {});
   }
 
   return {
