@@ -64,6 +64,7 @@ const EXTRA_GROUPS: Record<string, string[]> = {
   setup: ["test/setup/**/*.test.ts"],
   slow: [
     "test/e2e/{backup,container-image,guest-channel,role-change,sdk,vendor-blocks,vm-ssh}.test.ts",
+    "test/e2e/{cluster-recovery,kill,lost-store}.test.ts",
     "test/e2e/runtime-{backups,processor,templates}.test.ts",
   ],
 };

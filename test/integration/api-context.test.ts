@@ -160,7 +160,7 @@ test("ten megabytes of baggage are refused by the listener, and nobody else is a
 });
 
 test("every method declares who may call it, and calls that change something are audited", () => {
-  const reading = /^(Get|List|Watch|Read|Record|Diagnose|Search)(?=[A-Z])/;
+  const reading = /^(Get|List|Watch|Read|Record|Diagnose|Search|Summarize)(?=[A-Z])/;
   for (const service of [AccessService, ClusterService, ImageService, NodeService, TelemetryService, VmService]) {
     for (const method of service.methods) {
       const { requiredRole, audited } = rulesOf(method);

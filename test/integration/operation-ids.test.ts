@@ -425,7 +425,7 @@ for (const method of services.flatMap((service) => service.methods)) {
   const { audited } = getOption(method, rules);
   if (!audited) {
     test(`${method.name} only reads, or is recorded in the audit log`, () => {
-      assert.match(method.name, /^(Get|List|Watch|Read|Explain|Diagnose|Search|RecordSpans)/);
+      assert.match(method.name, /^(Get|List|Watch|Read|Explain|Diagnose|Search|Summarize|RecordSpans)/);
     });
     continue;
   }
