@@ -120,6 +120,7 @@ const UNSEEN: Readonly<Record<string, Unseen>> = {
   "metric system.memory.linux.available": guestFigures,
   "metric system.filesystem.limit": guestFigures,
   "attribute blixard.vm.load_period": guestFigures,
+  "span cli.fetch": { why: "only one command has it, and gives a busy node no time to take it", varies: true },
   "span node.lost": nodeLoss,
   "span vm.migrate": migration,
   "span vm.receive": migration,
