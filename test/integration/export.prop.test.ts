@@ -95,7 +95,10 @@ async function provideSecrets(from: ApplyScene, to: ApplyScene): Promise<void> {
   for (const kind of allKinds) {
     for (const { metadata, spec } of view.objects(kind)) {
       for (const field of kind.fields.filter(({ isSecret }) => isSecret)) {
-        const [value, names] = [readField(spec, field), [kind.name, metadata.name, field.descriptor.name]];
+        // An export of all projects names the project first, except the default one.
+        const project = kind.name === "project" && metadata.name !== "default" ? [metadata.name] : [];
+        const names = [...project, kind.name, metadata.name, field.descriptor.name];
+        const value = readField(spec, field);
         if (typeof value === "object") value.forEach((each, index) => setVariable(each, ...names, `${index + 1}`));
         else setVariable(String(value), ...names);
       }
