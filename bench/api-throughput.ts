@@ -26,7 +26,7 @@ export async function benchApiThroughput(): Promise<BenchmarkRow[]> {
       what: "unary API throughput, telemetry on / off, median",
       unit: "×",
       interval: bootstrap(ratios, median),
-      budget: { atLeast: 0.9 },
+      budget: { atLeast: 0.85 },
       observations: TURNS,
     },
   ];

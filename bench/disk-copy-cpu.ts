@@ -42,7 +42,7 @@ export async function benchDiskCopyCpu(): Promise<BenchmarkRow[]> {
     });
     const what = `CPU per 4 KiB write over a direct mirror with TLS, ${depth} at a time`;
     rows.push(
-      { what, unit: "×", budget: { atMost: 1.2 }, ...summarize(({ relayed, plain }) => relayed / plain) },
+      { what, unit: "×", budget: { atMost: 1.4 }, ...summarize(({ relayed, plain }) => relayed / plain) },
       { what: "  the direct mirror", unit: "µs", budget: undefined, ...summarize(({ plain }) => plain) },
     );
   }

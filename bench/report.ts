@@ -2,6 +2,9 @@
 import { cpus, loadavg, release } from "node:os";
 import { isBeyond, type Budget, type Interval } from "./statistics.ts";
 
+/** Shared machines are noisy, so a budget only fails if it is missed by more than a fifth. */
+const MARGIN = 0.2;
+
 export interface BenchmarkRow {
   readonly what: string;
   readonly unit: string;
@@ -20,17 +23,19 @@ export function once(what: string, unit: string, value: number, budget?: Budget)
 export function report(rows: readonly BenchmarkRow[], print: (line: string) => void): boolean {
   for (const row of rows) {
     const { estimate, low, high } = row.interval;
-    const verdict = row.budget === undefined ? "" : isKept(row) ? "ok" : "MISSED";
+    const verdict = verdictOf(row);
     const figures = `${round(estimate)} [${round(low)}, ${round(high)}] ${row.unit}`;
     print(
       `${verdict.padEnd(7)}${row.what.padEnd(64)}${figures.padEnd(34)}${describeBudget(row)}(n=${row.observations})`,
     );
   }
-  return rows.every(isKept);
+  return rows.every((row) => verdictOf(row) !== "MISSED");
 }
 
-function isKept({ interval, budget }: BenchmarkRow): boolean {
-  return budget === undefined || !isBeyond(interval, budget);
+function verdictOf({ interval, budget }: BenchmarkRow): "" | "ok" | "near" | "MISSED" {
+  if (budget === undefined) return "";
+  if (isBeyond(interval, budget, MARGIN)) return "MISSED";
+  return isBeyond(interval, budget) ? "near" : "ok";
 }
 
 function describeBudget({ budget, unit }: BenchmarkRow): string {

@@ -22,4 +22,8 @@ test("a budget only fails if the whole interval exceeds it", () => {
   assert.equal(isBeyond(interval, { atMost: 98 }), true);
   assert.equal(isBeyond(interval, { atLeast: 109 }), false);
   assert.equal(isBeyond(interval, { atLeast: 111 }), true);
+  assert.equal(isBeyond(interval, { atMost: 83 }, 0.2), false);
+  assert.equal(isBeyond(interval, { atMost: 82 }, 0.2), true);
+  assert.equal(isBeyond(interval, { atLeast: 137 }, 0.2), false);
+  assert.equal(isBeyond(interval, { atLeast: 138 }, 0.2), true);
 });

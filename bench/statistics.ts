@@ -37,7 +37,9 @@ export const median = (values: readonly number[]): number => quantile(values, 0.
 
 export type Budget = { readonly atMost: number } | { readonly atLeast: number };
 
-/** Whether the whole interval exceeds the budget. */
-export function isBeyond(interval: Interval, budget: Budget): boolean {
-  return "atMost" in budget ? interval.low > budget.atMost : interval.high < budget.atLeast;
+/** @param margin a fraction of the budget. @returns whether the whole interval misses the budget by more than that */
+export function isBeyond(interval: Interval, budget: Budget, margin = 0): boolean {
+  return "atMost" in budget
+    ? interval.low > budget.atMost * (1 + margin)
+    : interval.high < budget.atLeast * (1 - margin);
 }

@@ -1,8 +1,6 @@
 /**
- * Checks the registry and the telemetry of a running node with Weaver, OpenTelemetry's own tool.
- *
- *   npm run test:weaver                 succeeds with a message if `weaver` is not on the PATH
- *   npm run test:weaver -- --require    fails in this case
+ * Checks the registry and the telemetry of a running node with Weaver, OpenTelemetry's own tool. It must be on the PATH. No
+ * package registry has it, so the gate cannot install it and does not run this script.
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -19,15 +17,15 @@ const registry = join(import.meta.dirname, "../telemetry/registry");
 const INACTIVITY_SECONDS = 600;
 const LISTEN_TIMEOUT_MS = 60_000;
 
-process.exitCode = await main(process.argv.includes("--require"));
+process.exitCode = await main();
 
-async function main(required: boolean): Promise<number> {
+async function main(): Promise<number> {
   const { stdout, error } = spawnSync("weaver", ["--version"], { encoding: "utf8" });
   if (error !== undefined) {
     process.stdout.write(
       "weaver is not on the PATH: its checks were not run (https://github.com/open-telemetry/weaver has it)\n",
     );
-    return required ? 1 : 0;
+    return 1;
   }
   process.stdout.write(stdout);
   const check = spawnSync("weaver", ["registry", "check", "-r", registry], { stdio: "inherit" });

@@ -1,7 +1,7 @@
 /**
  * Users constantly change VMs on several nodes, while machines are killed, disconnected and suspended. Afterwards, all
  * acknowledged changes exist, no VM ran twice, and VMs that must wait for their node have not moved.
- * `BLIXARD_TEST_FAULTS` sets the number of faults (`npm run test:cluster` causes every kind twice),
+ * `BLIXARD_TEST_FAULTS` sets the number of faults (the gate causes every kind twice),
  * `BLIXARD_TEST_NODES` that of nodes,
  * `BLIXARD_TEST_FIRST_FAULT` sets the first one, and `BLIXARD_TEST_SEED` repeats a run.
  */

@@ -2,11 +2,10 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { createNetworkLab } from "#test/support/network-lab.ts";
-import { isRoot } from "#test/support/qemu-scene.ts";
 import { TestNode } from "#test/support/test-node.ts";
 
 /** Prints the guest's MTU, its address, the address of its own name, and whether `db` answers by both of its names. */
@@ -18,7 +17,7 @@ for name in db db.shop.internal; do nc $name 80 -e true && echo found; done
 `;
 
 test("the demo guest, a container image and a clone have their own address, the MTU and short names", async (context) => {
-  if (!hasCapability(context, "root", isRoot)) return;
+  if (!hasRoot(context)) return;
   await using lab = await createNetworkLab();
   const machine = await lab.addMachine(1);
   await using node = await TestNode.start({ prefix: ["nsenter", `--net=${machine.path}`] });

@@ -7,13 +7,12 @@ import { createEdge } from "#network/edge/edge.ts";
 import { tapNameOf } from "#network/guest-interface.ts";
 import type { LaunchRequest, Machine, Runtime } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { ipIn, labTools } from "#test/support/network-lab.ts";
 import { aMember, aNetwork, aService, createNetworkScene, type SceneNode } from "#test/support/network-scene.ts";
 import {
   createQemuScene,
-  isRoot,
   launchRequest,
   never,
   nextEvent,
@@ -27,7 +26,7 @@ const SERVICE = "10.9.255.1";
 const end = (machine: Machine) => machine.shutdown({ timeoutMs: 0, force: true });
 
 test("a guest keeps its address and its connections through a move, a restart of its daemon and a suspension, and its clone gets its own", async (context) => {
-  if (!hasCapability(context, "root", isRoot)) return;
+  if (!hasRoot(context)) return;
   await using scene = await createNetworkScene(2, {}, (_, place) =>
     createEdge({ ...place, tools: labTools, clock: createSystemClock(), telemetry: createMemoryTelemetry() }),
   );

@@ -132,7 +132,7 @@ describe("the rules", () => {
     promtool("check", "rules", ...ruleFiles.map(([name]) => `rules/${name}`));
   });
 
-  // `npm run test:stack` does this with Prometheus 3, whose ranges are shorter by a millisecond.
+  // `test/stack/` does this with Prometheus 3, whose ranges are shorter by a millisecond.
   for (const [name, file] of testFiles) {
     test(`pass tests/${name}`, async () => {
       const folder = await mkdtemp(join(tmpdir(), "blixard-rules-"));

@@ -5,7 +5,6 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test, type TestContext } from "node:test";
-import { hasCapability } from "#test/support/capability.ts";
 import { runCli } from "#test/support/test-node.ts";
 
 const repositoryDir = join(import.meta.dirname, "../..");
@@ -16,7 +15,6 @@ const HIGHEST_EXPOSURE = 50;
 
 describe("the systemd units", () => {
   test("are valid for systemd", async (context) => {
-    if (!hasSystemd(context)) return;
     const directory = await mkdtemp(join(tmpdir(), "blixard-units-"));
     try {
       await cp(unitsDir, directory, { recursive: true });
@@ -37,7 +35,6 @@ describe("the systemd units", () => {
   });
 
   test("are no less restricted than documented", (context) => {
-    if (!hasSystemd(context)) return;
     for (const unit of Object.keys(units)) {
       const limits = ["--offline=yes", `--threshold=${HIGHEST_EXPOSURE}`];
       const { status, stdout } = spawnSync("systemd-analyze", ["security", ...limits, join(unitsDir, unit)], {
@@ -91,10 +88,6 @@ describe("the systemd units", () => {
     }
   });
 });
-
-function hasSystemd(context: TestContext): boolean {
-  return hasCapability(context, "systemd", spawnSync("systemd-analyze", ["--version"]).status === 0);
-}
 
 /** All values of each key, in all sections. */
 async function readUnit(name: string): Promise<ReadonlyMap<string, readonly string[]>> {

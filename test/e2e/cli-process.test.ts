@@ -271,8 +271,7 @@ test("bash completes nouns, verbs, options, values and names of VMs", async () =
 });
 
 for (const shell of shells) {
-  const isMissing = shell !== "bash" && spawnSync(shell, ["--version"]).error !== undefined;
-  test(`the completion script for ${shell} is valid`, { skip: isMissing && `${shell} is not installed` }, async () => {
+  test(`the completion script for ${shell} is valid`, async () => {
     await exec(shell, ["-n", "-c", completionScripts[shell]]);
   });
 }

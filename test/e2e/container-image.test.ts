@@ -5,7 +5,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { pushLayout, writeContainerImage } from "#test/support/container-image.ts";
 import { startDockerRegistry } from "#test/support/docker-registry.ts";
 import { imageTools } from "#test/support/image-files.ts";
@@ -14,7 +14,7 @@ import { type CliResult, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 test("the program of a container image runs as its user, writes to the log, and is stopped gracefully", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await using node = await TestNode.start();
   const script =
     'trap "echo asked to end; exit 3" QUIT; echo $$ >/run/app/pid && echo "$(id -u) in $(pwd) with $(readlink /proc/$$/exe): $GREETING" >/dev/stdout; while :; do sleep 1; done';
@@ -91,7 +91,7 @@ test("the program of a container image runs as its user, writes to the log, and 
 });
 
 test("a VM shows the exit code or the signal of its program, and its restart policy follows that", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await using node = await TestNode.start();
   await writeContainerImage(node.directory);
   await node.json(["image", "import", "app", join(node.directory, "layers")]);
@@ -142,7 +142,7 @@ test("a VM shows the exit code or the signal of its program, and its restart pol
 });
 
 test("of an archive of Docker 25 with several images, the user imports one by its name", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await using node = await TestNode.start();
   const layer = tarOf([{ name: "app", content: "program" }]);
   const rootfs = { type: "layers", diff_ids: [`sha256:${hash("sha256", layer)}`] };

@@ -1,7 +1,7 @@
 /** A real guest with egress tries to reach forbidden addresses, in a private network. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import {
   addresses,
   ANSWER_PORT,
@@ -9,15 +9,7 @@ import {
   isInPrivateHost,
   runInPrivateHost,
 } from "#test/support/private-host.ts";
-import {
-  createQemuScene,
-  isRoot,
-  launchRequest,
-  never,
-  nextEvent,
-  runInGuest,
-  testImage,
-} from "#test/support/qemu-scene.ts";
+import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
 
 /** QEMU's user network leads the gateway's address to the host. */
 const tried = { ...addresses, gateway: "10.0.2.2" };
@@ -52,7 +44,7 @@ if (isInPrivateHost) {
   process.stdout.write(JSON.stringify(await askFromGuest()));
 } else {
   test("a guest with egress reaches other machines, but neither this host nor its cloud's metadata", async (context) => {
-    if (!hasCapability(context, "root", isRoot)) return;
+    if (!hasRoot(context)) return;
     const { outside, ...closed } = await runInPrivateHost<Answers>(import.meta.filename);
     assert.match(outside, /from outside/);
     for (const [name, answer] of Object.entries(closed)) assert.doesNotMatch(answer, /secret|from outside/, name);

@@ -3,17 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import type { MachineEvent } from "#runtime/runtime.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { createPrivateHost, isInPrivateHost, runInPrivateHost } from "#test/support/private-host.ts";
-import {
-  createQemuScene,
-  isRoot,
-  launchRequest,
-  never,
-  nextEvent,
-  runInGuest,
-  testImage,
-} from "#test/support/qemu-scene.ts";
+import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
 
 const PORT = 81;
 /** Longer than QEMU needs to accept a connection that the guest refuses. */
@@ -60,7 +52,7 @@ if (isInPrivateHost) {
   });
 
   test("the same with egress", async (context) => {
-    if (!hasCapability(context, "root", isRoot)) return;
+    if (!hasRoot(context)) return;
     assertTruthful(await runInPrivateHost<Seen>(import.meta.filename));
   });
 }

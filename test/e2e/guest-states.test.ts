@@ -7,11 +7,10 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { MaterializedImage } from "#model/image/image.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import {
   createQemuScene,
   exitOf,
-  isRoot,
   launchRequest,
   logTextOf,
   never,
@@ -96,7 +95,7 @@ describe("a guest's state", () => {
   });
 
   it("is paused while the host's disk is full, and resumes automatically when there is space", async (test) => {
-    if (!hasCapability(test, "root", isRoot)) return;
+    if (!hasRoot(test)) return;
     const root = await mkdtemp(join(tmpdir(), "blixard-small-"));
     execFileSync("mount", ["-t", "tmpfs", "-o", "size=96m,mode=755", "none", root]);
     try {

@@ -13,7 +13,6 @@ import { runCommand } from "#process/run.ts";
 import { tapNameOf } from "#network/guest-interface.ts";
 import type { Machine, Runtime } from "#runtime/runtime.ts";
 import {
-  isRoot,
   launchRequest,
   never,
   nextEvent,
@@ -23,7 +22,7 @@ import {
   useQemuScenes,
 } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 
 describe("a guest's network", () => {
   const bench = useQemuScenes();
@@ -63,7 +62,7 @@ describe("a guest's network", () => {
   });
 
   it("has its own address on a bridge of the host, also if it continues from another guest, and returns to a new bridge", async (test) => {
-    if (!hasCapability(test, "root", isRoot)) return;
+    if (!hasRoot(test)) return;
     const ip = (...args: string[]): ReturnType<typeof runCommand> =>
       runCommand({ command: findTool("ip", testTools), args, timeoutMs: 10_000 });
     const bridge = `blxtest${process.pid % 10_000}`;

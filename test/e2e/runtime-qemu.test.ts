@@ -14,10 +14,9 @@ import { isAlive, readIdentity } from "#process/identity.ts";
 import { planQemuArguments } from "#runtime/qemu/plan/qemu-arguments.ts";
 import { planChannels, type QemuPlan } from "#runtime/qemu/plan/qemu-plan.ts";
 import type { Machine } from "#runtime/runtime.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import {
   exitOf,
-  isRoot,
   launchRequest,
   never,
   nextEvent,
@@ -277,7 +276,7 @@ async function assertConfined(context: TestContext, machine: Machine, vmDir: str
   const disk = await stat(join(vmDir, "guest", "disk-scratch.qcow2"));
   assert.equal(disk.mode & 0o777, 0o600);
   // The rest of the test needs no root, so it is not marked as skipped.
-  if (!hasCapability({ skip: (why) => context.diagnostic(`QEMU's user: ${why}`) }, "root", isRoot)) return;
+  if (!hasRoot({ skip: (why) => context.diagnostic(`QEMU's user: ${why}`) })) return;
   assert.match(status, new RegExp(`Uid:\t${disk.uid}\t${disk.uid}\t${disk.uid}\t`));
   assert.ok(disk.uid >= 0x70000000 || disk.uid === 65534);
   assert.match(status, /CapEff:\t0+\n/);

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { pidsMentioning, runCli, TestNode, type CliResult } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 
 /** Exit code 2: usage or configuration; 3: the machine or Blixard. */
 async function startAndFail(
@@ -103,7 +103,7 @@ test("a corrupt store is reported", async () => {
 });
 
 test("a full disk is reported before anything is started", async (context) => {
-  if (!hasCapability(context, "root", process.getuid?.() === 0)) return;
+  if (!hasRoot(context)) return;
   const mount = await mkdtemp(join(tmpdir(), "blixard-full-"));
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=16m", "tmpfs", mount], { stdio: "ignore" });
   try {

@@ -7,7 +7,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { startDatadogAgentDouble } from "#test/support/datadog-agent-double.ts";
 import { grafanaCloudCertificate, startGrafanaCloudDouble } from "#test/support/grafana-cloud-double.ts";
 import { startOtlpReceiver, type OtlpReceiver } from "#test/support/otlp-receiver.ts";
@@ -33,7 +33,7 @@ if (isInPrivateNetwork) {
   vendorTests();
 } else {
   test("the guide's configuration for each vendor works unchanged", async (context) => {
-    if (!hasCapability(context, "root", process.getuid?.() === 0)) return;
+    if (!hasRoot(context)) return;
     await runInPrivateNetwork(import.meta.filename, [grafanaCloudCertificate.host, "datadog-agent", "otel-collector"]);
   });
 }

@@ -151,7 +151,7 @@ test("another key is refused", async () => {
   assert.match(result.stderr, /Permission denied/);
 });
 
-// `npm run test:images` does this after restarts of VMs too.
+// `test/images/` does this after restarts of VMs too.
 test("login works after a restart of the daemon", async () => {
   await node.endDaemon("SIGKILL");
   await node.startDaemon();

@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { imageTools } from "#test/support/image-files.ts";
 import { TestNode } from "#test/support/test-node.ts";
 
 test("a container gets its volumes empty and as its own, also while it runs", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await using node = await TestNode.start();
   const cli = (line: string, ...more: readonly string[]) => node.cli([...line.split(" "), ...more]);
   async function run(line: string, ...more: readonly string[]): Promise<string> {

@@ -1,5 +1,5 @@
 /**
- * Builds Debian images from packages, and uses them through SSH: `npm run test:images`. Needs many minutes without KVM.
+ * Builds Debian images from packages, and uses them through SSH. Needs many minutes without KVM.
  */
 import assert from "node:assert/strict";
 import { readFile, writeFile } from "node:fs/promises";

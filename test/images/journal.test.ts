@@ -1,4 +1,4 @@
-/** The journal of a real Debian guest: `npm run test:images`. */
+/** The journal of a real Debian guest. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { startOtlpReceiver } from "#test/support/otlp-receiver.ts";

@@ -1,5 +1,5 @@
 /**
- * PostgreSQL under pgbench, on a volume with two copies, loses no committed transaction: `npm run test:images`.
+ * PostgreSQL under pgbench, on a volume with two copies, loses no committed transaction.
  *
  * Each transaction stores its own name. pgbench logs that name when the server has confirmed the commit, and the log leaves
  * the guest line by line. So the test knows what the database must contain, whatever happens to the guest.
@@ -14,7 +14,7 @@ import { test, type TestContext } from "node:test";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { findTool } from "#process/find-tool.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "#test/cluster/support/test-cluster.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { imageTools } from "#test/support/image-files.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
@@ -122,7 +122,7 @@ async function patchImage(source: string, directory: string): Promise<string> {
 }
 
 test("PostgreSQL keeps every committed transaction through moves, failovers, snapshots, a new image and a restore", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-postgres-"));
   const key = join(folder.path, "backup.key");
   const createTarget = `backup target create offsite ${join(folder.path, "target")} --key-file ${key}`;

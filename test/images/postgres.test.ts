@@ -1,4 +1,4 @@
-/** A real PostgreSQL and a real client in a private network, on two nodes: `npm run test:images`. */
+/** A real PostgreSQL and a real client in a private network, on two nodes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";

@@ -1,10 +1,10 @@
 /**
- * The newest SDKs of Python, Node.js and Go, unmodified, in a real guest without a network: `npm run test:images`. The
- * second test builds the Collector, Jaeger and Prometheus unless `npm run test:stack` has done so.
+ * The newest SDKs of Python, Node.js and Go, unmodified, in a real guest without a network. The
+ * second test uses the real Collector, Jaeger and Prometheus.
  */
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
-import { ensureProgram } from "../../scripts/stack/ensure-program.ts";
+import { backendPath } from "#test/stack/support/backends.ts";
 import { startCollector, startJaeger, startPrometheusServer } from "#test/stack/support/loopback-backends.ts";
 import { startOtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { TestNode } from "#test/support/test-node.ts";
@@ -73,9 +73,9 @@ test("each SDK joins the trace of its command, or is linked to it", async (conte
 });
 
 test("Jaeger has one trace from each command into its program, and Prometheus has their series", async (context) => {
-  const jaeger = await startJaeger(context, (await ensureProgram("jaeger")).path);
-  const prometheus = await startPrometheusServer(context, (await ensureProgram("prometheus")).path);
-  const collector = await startCollector(context, (await ensureProgram("collector")).path, {
+  const jaeger = await startJaeger(context, backendPath("jaeger"));
+  const prometheus = await startPrometheusServer(context, backendPath("prometheus3"));
+  const collector = await startCollector(context, backendPath("collector"), {
     exporters: {
       otlphttp: { endpoint: jaeger.http },
       prometheusremotewrite: { endpoint: `${prometheus.url}/api/v1/write` },

@@ -29,6 +29,7 @@ import {
   type PlainCall,
 } from "#test/support/http-calls.ts";
 import { createRandom, randomMessage, type Random } from "#test/support/random-message.ts";
+import { testSeed } from "#test/support/seeded-random.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
@@ -356,7 +357,7 @@ async function send(target: Target, plan: Attempt, onTcp: boolean): Promise<stri
 }
 
 test("each random or malformed call of any service gets success or a typed error, and the node keeps working", async (context) => {
-  const seed = Number(process.env["BLIXARD_TEST_SEED"] ?? randomInt(2 ** 31));
+  const seed = testSeed();
   context.diagnostic(`BLIXARD_TEST_SEED=${seed}`);
   await using node = await TestNode.start({ toml: SIMULATED_NODE });
   const target = await prepareTarget(node);

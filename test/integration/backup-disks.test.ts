@@ -34,7 +34,7 @@ import {
   temporaryFolder,
 } from "#test/support/archive-scene.ts";
 import { startBareQemu } from "#test/support/bare-qemu.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { isRoot, never, testTools } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -266,7 +266,7 @@ it("works above a mirror, which gets every write and may end meanwhile, and give
 });
 
 it("fails when the node runs out of space, and the guest's writes succeed", async (context) => {
-  if (!hasCapability(context, "root", isRoot)) return;
+  if (!hasRoot(context)) return;
   const { directory, target, read, write, backUp, assertReleased } = await aScene(context, { sizeMebibytes: 20 });
   await write(1, 0, 16);
   {
@@ -284,7 +284,7 @@ it("fails when the node runs out of space, and the guest's writes succeed", asyn
 });
 
 it("fails before the target is full, and works again after a prune", async (context) => {
-  if (!hasCapability(context, "root", isRoot)) return;
+  if (!hasRoot(context)) return;
   const root = await mkdtemp(join(tmpdir(), "blixard-full-"));
   await run("mount", ["-t", "tmpfs", "-o", "size=3m", "blixard-test", root]);
   context.after(() => run("umount", [root]).then(() => rm(root, { recursive: true })));

@@ -13,7 +13,7 @@ import type { ImageStore } from "#image/image-store.ts";
 import { BlixardError } from "#base/errors.ts";
 import { formatTarHeader } from "#base/tar-header.ts";
 import { findTool } from "#process/find-tool.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { aKernel, imageTools, openImageStore } from "#test/support/image-files.ts";
 import { archiveOfLayers, type LayerEntry, tarOf } from "#test/support/layer-image.ts";
 
@@ -63,10 +63,9 @@ async function refusal(archive: Buffer): Promise<BlixardError> {
 const layer = (...entries: readonly LayerEntry[]): Buffer => tarOf(entries);
 const app: LayerEntry = { name: "bin/app", content: "program", mode: 0o755 };
 const sha256Of = (data: Buffer | string): string => createHash("sha256").update(data).digest("hex");
-const isRoot = (context: TestContext): boolean => hasCapability(context, "root", imageTools.isRoot);
 
 test("paths and links that lead outside stay inside the image", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const victim = join(directory, "victim");
   const look = await importLayers(
     archiveOfLayers([
@@ -89,7 +88,7 @@ test("paths and links that lead outside stay inside the image", async (context) 
 });
 
 test("an image with empty fields, as Docker and other builders write them, runs its command", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const nothing = { Env: null, Labels: null, Volumes: null, ExposedPorts: null, OnBuild: null, WorkingDir: "" };
   for (const fields of [
     { config: { ...nothing, Entrypoint: [""], Cmd: ["/bin/app"] }, history: null },
@@ -101,7 +100,7 @@ test("an image with empty fields, as Docker and other builders write them, runs 
 });
 
 test("a hard link to a file of the host does not bring it into the image", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const archive = archiveOfLayers([
     layer(app, { name: "stolen", type: "1", linkName: `../../../../../../../..${directory}/victim` }),
   ]);
@@ -111,7 +110,7 @@ test("a hard link to a file of the host does not bring it into the image", async
 });
 
 test("deletions, replacements and attributes follow the specification", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const longName = `long/${"n".repeat(200)}`;
   const look = await importLayers(
     archiveOfLayers([
@@ -157,14 +156,14 @@ for (const [name, pack, mediaType] of [
   ["zstd", zstdCompressSync, "application/vnd.oci.image.layer.v1.tar+zstd"],
 ] as const) {
   test(`layers may be compressed (${name})`, async (context) => {
-    if (!isRoot(context)) return;
+    if (!hasRoot(context)) return;
     const look = await importLayers(archiveOfLayers([layer(app)], { pack, mediaType }));
     assert.equal(await look("cat /bin/app"), "program");
   });
 }
 
 test("an archive in the older format of Docker, which podman writes, is imported", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const layers = [layer(app), layer({ name: "second", content: "2" })];
   const [first, second] = layers.map(sha256Of);
   const config = JSON.stringify({
@@ -197,7 +196,7 @@ for (const [tools, configName, isConfigFirst] of [
   ["Jib", () => "config.json", false],
 ] as const) {
   test(`an archive as ${tools} write it is imported`, async (context) => {
-    if (!isRoot(context)) return;
+    if (!hasRoot(context)) return;
     const plain = layer(app);
     const packed = { name: `${sha256Of(gzipSync(plain))}.tar.gz`, content: gzipSync(plain) };
     const description = JSON.stringify({
@@ -219,7 +218,7 @@ for (const [tools, configName, isConfigFirst] of [
 }
 
 test("a sparse file or a small layer that would fill the node's disk is refused before it is unpacked", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const huge = {
     "GNU.sparse.major": "0",
     "GNU.sparse.minor": "1",
@@ -234,14 +233,14 @@ test("a sparse file or a small layer that would fill the node's disk is refused 
 });
 
 test("a small archive with a huge file is refused before the file fills the disk of the node", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const header = formatTarHeader({ name: "blobs/sha256/huge", sizeBytes: 2 ** 37 });
   const { cause } = await refusal(gzipSync(Buffer.concat([header, Buffer.alloc(8192)])));
   assert.match(String(cause), /more data than an image may have/);
 });
 
 test("an image with hundreds of layers is imported, and one with thousands is refused", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const many = (count: number): readonly Buffer[] =>
     Array.from({ length: count }, (_, index) => layer({ name: `file-${index}`, content: String(index) }));
   const look = await importLayers(archiveOfLayers(many(300)));
@@ -251,13 +250,13 @@ test("an image with hundreds of layers is imported, and one with thousands is re
 });
 
 test("an image whose user does not exist is refused, and the hint says what to change", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const { hint } = await refusal(archiveOfLayers([layer(app)], { user: "nobody-here" }));
   assert.match(hint ?? "", /Its USER is not in its \/etc\/passwd/);
 });
 
 test("damaged layers are refused, and nothing of them is left", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   const whole = layer(app, { name: "data", content: Buffer.alloc(100_000, "data") });
   for (const [what, pack, message] of [
     ["cut off", (data: Buffer) => data.subarray(0, 50_000), /its end is missing/],
@@ -272,7 +271,7 @@ test("damaged layers are refused, and nothing of them is left", async (context) 
 });
 
 test("files that end with zeros keep their size, whatever the host's mke2fs.conf says", async (context) => {
-  if (!isRoot(context)) return;
+  if (!hasRoot(context)) return;
   // This mkfs.ext4 reads other settings where the real one would read those of the host.
   const tools = await mkdtemp(join(directory, "tools-"));
   await writeFile(join(tools, "conf"), "[fs_types]\next4 = {\nfeatures = extent,inline_data\n}\n");

@@ -11,7 +11,7 @@ import { pullContainerImage } from "#cli/registry/pull-image.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import { findTool } from "#process/find-tool.ts";
 import { createApplyScene } from "#test/support/apply-scene.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { pushLayout, writeContainerImage } from "#test/support/container-image.ts";
 import { startDockerRegistry } from "#test/support/docker-registry.ts";
 import { aKernel, imageTools, openImageStore } from "#test/support/image-files.ts";
@@ -52,7 +52,7 @@ async function readAdded({ sizeBytes, read }: Archive): Promise<string> {
 }
 
 test("a container image is pulled from a registry with a password", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await writeContainerImage(directory);
   await using registry = await startDockerRegistry(directory);
   await pushLayout(join(directory, "layers"), registry, { repository: "team/app", tag: "v1" });
@@ -73,7 +73,7 @@ test("a container image is pulled from a registry with a password", async (conte
 });
 
 test("an export pins a container image by its digest, which a new cluster gets after the tag has moved", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   const [first, second] = [await createApplyScene(context), await createApplyScene(context)];
   const folder = first.api.directory;
   await using registry = await startDockerRegistry(folder);
@@ -98,7 +98,7 @@ test("an export pins a container image by its digest, which a new cluster gets a
 });
 
 test("a container image is read from a directory, by its tag if there are several", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await writeContainerImage(directory);
   assert.equal(await readAdded(await openLayoutDirectory(join(directory, "layers"), undefined)), "new");
   const umoci = findTool("umoci", imageTools.tools);

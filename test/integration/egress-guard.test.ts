@@ -11,7 +11,7 @@ import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { egressUserOf } from "#network/egress-users.ts";
 import { createEgressGuard } from "#network/egress/egress-guard.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import {
   addresses,
@@ -110,7 +110,7 @@ if (isInPrivateHost) {
   process.stdout.write(JSON.stringify(await findOut()));
 } else {
   test("guests with egress reach other machines, but neither this host nor its cloud's metadata", async (context) => {
-    if (!hasCapability(context, "root", isRoot)) return;
+    if (!hasRoot(context)) return;
     const findings = await runInPrivateHost<Findings>(import.meta.filename);
     const everything = { loopback: true, host: true, otherOfHost: true, metadata: true, outside: true };
     const outsideOnly = { loopback: false, host: false, otherOfHost: false, metadata: false, outside: true };

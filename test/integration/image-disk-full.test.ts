@@ -15,7 +15,7 @@ import { gzipSync } from "node:zlib";
 import { download } from "#cli/download/download.ts";
 import { BlixardError } from "#base/errors.ts";
 import { measureDiskUsage } from "#process/disk-usage.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { aRawDisk, imageTools, openImageStore } from "#test/support/image-files.ts";
 import { archiveOfLayers, tarOf } from "#test/support/layer-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -42,8 +42,6 @@ async function makeForeignDisk(context: TestContext, format: "vmdk" | "vhdx"): P
   return readFile(join(directory, "foreign"));
 }
 
-const canMount = (context: TestContext): boolean => hasCapability(context, "root", imageTools.isRoot);
-
 async function expectDiskFull(context: TestContext, disk: Buffer, mebibytes: number): Promise<void> {
   const directory = join(await makeSmallDisk(context, mebibytes), "images");
   await mkdir(directory);
@@ -61,7 +59,7 @@ async function expectDiskFull(context: TestContext, disk: Buffer, mebibytes: num
 
 for (const format of ["vmdk", "vhdx"] as const) {
   test(`the import of a ${format} disk reports a full file system and releases its space`, async (context) => {
-    if (!canMount(context)) return;
+    if (!hasRoot(context)) return;
     const disk = await makeForeignDisk(context, format);
     const size = Math.ceil(disk.length / MEBIBYTE);
     // During the upload, during the conversion, and while the result is stored.
@@ -70,7 +68,7 @@ for (const format of ["vmdk", "vhdx"] as const) {
 }
 
 test("the import of a container image reports a full file system and releases its space", async (context) => {
-  if (!canMount(context)) return;
+  if (!hasRoot(context)) return;
   // Its content is far larger than the archive.
   const layer = tarOf([{ name: "bin/app", content: Buffer.alloc(9 * MEBIBYTE, "text") }]);
   const archive = archiveOfLayers([layer], { pack: gzipSync });
@@ -78,7 +76,7 @@ test("the import of a container image reports a full file system and releases it
 });
 
 test("a download that fills the disk is removed", async (context) => {
-  if (!canMount(context)) return;
+  if (!hasRoot(context)) return;
   const directory = await makeSmallDisk(context, 4);
   const site = createServer((_request, response) => void response.end(randomBytes(9 * MEBIBYTE))).listen(
     0,

@@ -12,7 +12,7 @@ import type { ImageStore } from "#image/image-store.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { DiskFirmware, ImageManifest, MaterializedImage } from "#model/image/image.ts";
 import { findTool } from "#process/find-tool.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { aKernel, aRawDisk, imageTools, openImageStore } from "#test/support/image-files.ts";
 import { aUefiDisk } from "#test/support/uefi-disk.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
@@ -291,7 +291,7 @@ test("a disk for machines of another architecture is refused", async () => {
 });
 
 test("a container image is converted to a disk with its files, user, directory, environment and program", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await writeContainerImage(directory);
   await run("tar", ["-cf", "app.tar", "-C", "layers", "."], { cwd: directory });
   await assert.rejects(importDisk("app.tar", { sha256: "0".repeat(64) }), (error: Error) => {
@@ -313,7 +313,7 @@ test("a container image is converted to a disk with its files, user, directory, 
 });
 
 test("a container image for another architecture, or with parts missing, is refused", async (context) => {
-  if (!hasCapability(context, "root", imageTools.isRoot)) return;
+  if (!hasRoot(context)) return;
   await writeContainerImage(directory);
   const umoci = findTool("umoci", imageTools.tools);
   await run(umoci, ["config", "--image", "layers:app", "--architecture", "arm64"], { cwd: directory });

@@ -5,18 +5,15 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { isAlive } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-scene.ts";
 import { ipIn, runIn } from "#test/support/network-lab.ts";
 import { aMember, aNetwork, aService, type SceneGuest, TUNNEL_PORT } from "#test/support/network-scene.ts";
-import { isRoot } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const GATEWAY = "10.9.0.1";
 
-test("needs root", (context) => void hasCapability(context, "root", isRoot));
-
-describe("a private network", { skip: !isRoot }, () => {
+describe("a private network", { skip: skipWithoutRoot() }, () => {
   let scene: EdgeScene;
   let web: SceneGuest;
   let db: SceneGuest;

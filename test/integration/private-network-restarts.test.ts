@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { testHost } from "#network/host/test-host.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { skipWithoutRoot } from "#test/support/capability.ts";
 import { ipIn, labTools, runIn } from "#test/support/network-lab.ts";
 import {
   aMember,
@@ -19,17 +19,14 @@ import {
 } from "#test/support/network-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
-const isRoot = process.getuid?.() === 0;
 const DB = { address: "10.9.0.12", port: 80 };
-
-it("needs root", (context) => void hasCapability(context, "root", isRoot));
 
 it("says what a host lacks for private networks", async () => {
   assert.match(JSON.stringify(await testHost(labTools, false)), /need root/);
   assert.match(JSON.stringify(await testHost({ path: "" }, true)), /Install the Debian package iproute2/);
 });
 
-describe("the network of a node", { skip: !isRoot, timeout: 300_000 }, () => {
+describe("the network of a node", { skip: skipWithoutRoot(), timeout: 300_000 }, () => {
   let scene: NetworkScene;
   let one: SceneNode, two: SceneNode;
   let web: SceneGuest, db: SceneGuest;

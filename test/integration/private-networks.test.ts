@@ -7,7 +7,7 @@ import { networkPathState, networkRuleHits, vmNetworkDrops } from "#gen/telemetr
 import type { NetworkRule } from "#model/network/network.ts";
 import { planConnection } from "#model/network/plan-connection.ts";
 import { parseLabelTerm } from "#model/vm/label-term.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { skipWithoutRoot } from "#test/support/capability.ts";
 import { ipIn, runIn } from "#test/support/network-lab.ts";
 import {
   aNetwork,
@@ -22,7 +22,6 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { TAP_ADDRESS } from "#network/guest-interface.ts";
 import { planNeighbors } from "#network/plan/neighbors.ts";
 
-const isRoot = process.getuid?.() === 0;
 /** For an answer that must not come. */
 const SILENCE = { timeoutMs: 300 };
 const SERVICE = { address: "10.9.255.1", port: 8080 };
@@ -35,8 +34,6 @@ const aRule = (id: string, values: Partial<NetworkRule>): NetworkRule => ({
   ...{ id, name: id, networkId: "shop", from: selector("app=web"), to: selector("app=db"), ports: [tcp(80)] },
   ...values,
 });
-
-it("needs root", (context) => void hasCapability(context, "root", isRoot));
 
 let scene: NetworkScene;
 let one: SceneNode, two: SceneNode, three: SceneNode;
@@ -65,7 +62,7 @@ async function metric(
   return node.telemetry.series(descriptor).find(({ attributes }) => isWanted(attributes))?.value ?? 0;
 }
 
-describe("a private network", { skip: !isRoot, timeout: 600_000 }, () => {
+describe("a private network", { skip: skipWithoutRoot(), timeout: 600_000 }, () => {
   before(async () => {
     scene = await createNetworkScene(3, { checkIntervalMs: 2_000 });
     [one, two, three] = scene.nodes as [SceneNode, SceneNode, SceneNode];

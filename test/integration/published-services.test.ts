@@ -3,11 +3,10 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { isAlive } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-scene.ts";
 import { ipIn, type LabNamespace, runIn } from "#test/support/network-lab.ts";
 import { aNetwork, aService, type SceneNode } from "#test/support/network-scene.ts";
-import { isRoot } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const FLOATING = "192.0.2.50";
@@ -15,9 +14,7 @@ const published = { hostAddress: "0.0.0.0", hostPort: 8080 };
 const web = aService("web", { address: "10.9.255.1", published });
 const echo = aService("echo", { address: "10.9.255.2", published, protocol: "udp" });
 
-test("needs root", (context) => void hasCapability(context, "root", isRoot));
-
-describe("a published service", { skip: !isRoot }, () => {
+describe("a published service", { skip: skipWithoutRoot() }, () => {
   let scene: EdgeScene;
   let client: LabNamespace;
   /** The name of the VM that answers, or what went wrong. */

@@ -1,5 +1,5 @@
 /**
- * `npm run test:package`: apt installs, upgrades and removes the package on minimal systems, each with its own systemd.
+ * Apt installs, upgrades and removes the package on minimal systems, each with its own systemd.
  * Needs root, mmdebstrap and lintian.
  */
 import assert from "node:assert/strict";

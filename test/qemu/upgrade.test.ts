@@ -1,5 +1,5 @@
 /**
- * Guests that were started by the installed QEMU, and continue on the newer one of `npm run test:qemu`. It is the first
+ * Guests that were started by the installed QEMU, and continue on a newer one. It is the first
  * on the PATH.
  */
 import assert from "node:assert/strict";

@@ -20,11 +20,12 @@ import { olderDisksOf } from "#model/vm/older-disks.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
 import { hasArrived, volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { createWatchCache } from "#store/cache/watch-cache.ts";
+import { testSeed } from "#test/support/seeded-random.ts";
 import type { ClusterMember } from "./support/cluster.ts";
 import { change, createVm, request, startCluster } from "./support/copied-vms.ts";
 import type { SimulatedNode } from "./support/simulated-node.ts";
 
-const FIRST_SEED = Number(process.env["BLIXARD_TEST_SEED"] ?? 4);
+const FIRST_SEED = testSeed();
 const RUNS = Number(process.env["BLIXARD_TEST_RUNS"] ?? 2);
 const STEPS = 120;
 const VMS = ["left", "right"];

@@ -11,20 +11,17 @@ import { importDemoImage } from "#test/support/demo-image.ts";
 import type { PrometheusAlert, PrometheusApi } from "#test/support/prometheus-api.ts";
 import { pidsMentioning } from "#test/support/test-node.ts";
 import { AlertWatch } from "./support/alert-watch.ts";
-import { missingBackends } from "./support/backends.ts";
 import type { Cluster } from "./support/cluster.ts";
 import { Stack } from "./support/stack.ts";
 
 const repositoryDir = resolve(import.meta.dirname, "../..");
 
-const skip = missingBackends(["collector", "prometheus"]);
 let stack: Stack;
 let cluster: Cluster;
 let prometheus: PrometheusApi;
 let alerts: AlertWatch;
 
 before(async () => {
-  if (skip !== false) return;
   stack = await Stack.start({ services: ["prometheus"] });
   ({ cluster, prometheus } = stack);
   alerts = new AlertWatch(prometheus);
@@ -48,26 +45,22 @@ function assertHelps({ labels, annotations }: PrometheusAlert): void {
   assert.ok(existsSync(resolve(repositoryDir, runbook)), `there is no ${runbook}`);
 }
 
-test(
-  "an alert fires for a guest that crashes repeatedly, and resolves when the guest is deleted",
-  { skip },
-  async () => {
-    assert.equal(await alerts.find("BlixardVmCrashLooping"), undefined);
-    await cluster.run("vm create loops --image demo --cmdline blixard.workload=crash");
-    const alert = await alerts.firing("BlixardVmCrashLooping");
-    assertHelps(alert);
-    assert.deepEqual(
-      [alert.labels["blixard_vm_name"], alert.labels["blixard_vm_id"], alert.annotations["run"]],
-      ["loops", (await cluster.vm("loops")).id, "blixard vm get loops"],
-    );
-    assert.match(alert.annotations["summary"] ?? "", /^VM loops on blixard /);
-    assert.equal((await cluster.vm("web")).status.state, "VM_STATE_RUNNING");
-    await cluster.run("vm delete loops --force --wait");
-    await alerts.gone("BlixardVmCrashLooping");
-  },
-);
+test("an alert fires for a guest that crashes repeatedly, and resolves when the guest is deleted", async () => {
+  assert.equal(await alerts.find("BlixardVmCrashLooping"), undefined);
+  await cluster.run("vm create loops --image demo --cmdline blixard.workload=crash");
+  const alert = await alerts.firing("BlixardVmCrashLooping");
+  assertHelps(alert);
+  assert.deepEqual(
+    [alert.labels["blixard_vm_name"], alert.labels["blixard_vm_id"], alert.annotations["run"]],
+    ["loops", (await cluster.vm("loops")).id, "blixard vm get loops"],
+  );
+  assert.match(alert.annotations["summary"] ?? "", /^VM loops on blixard /);
+  assert.equal((await cluster.vm("web")).status.state, "VM_STATE_RUNNING");
+  await cluster.run("vm delete loops --force --wait");
+  await alerts.gone("BlixardVmCrashLooping");
+});
 
-test("an alert fires for a killed node, and resolves when the node is back", { skip }, async () => {
+test("an alert fires for a killed node, and resolves when the node is back", async () => {
   const { node } = await cluster.nodeOf("web");
   assert.equal(await alerts.find("BlixardNodeLost"), undefined);
   await node.endDaemon("SIGKILL");
@@ -92,7 +85,7 @@ async function killGuardian(...directories: readonly string[]): Promise<void> {
 }
 
 // The last, because some groups are evaluated only every few minutes.
-test("every shipped rule is evaluated without an error", { skip }, async () => {
+test("every shipped rule is evaluated without an error", async () => {
   await alerts.until("the first evaluation of all rules", async () => {
     return (await prometheus.rules()).every(({ health }) => health !== "unknown");
   });

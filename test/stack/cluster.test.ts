@@ -8,7 +8,6 @@ import { hasData, queriesOf, readDashboards } from "#test/support/grafana-dashbo
 import type { PrometheusAlert } from "#test/support/prometheus-api.ts";
 import { fillIn } from "#test/support/runbooks.ts";
 import { AlertWatch, runbookOf } from "./support/alert-watch.ts";
-import { missingBackends } from "./support/backends.ts";
 import { Stack } from "./support/stack.ts";
 
 const [FIRST, SECOND, THIRD] = ["blixard", "blixard-2", "blixard-3"] as const;
@@ -30,13 +29,11 @@ const ALERTS = [
 /** Needs two writers that change the same record at the same time. */
 const MAY_BE_EMPTY = "blixard-consensus: Transaction conflicts";
 
-const skip = missingBackends(["prometheus"]);
 const startSeconds = Date.now() / 1000;
 let stack: Stack;
 let alerts: AlertWatch;
 
 before(async () => {
-  if (skip !== false) return;
   stack = await Stack.start({
     services: ["prometheus"],
     nodeNames: [FIRST, SECOND, THIRD],
@@ -71,7 +68,7 @@ async function followRunbook(alert: PrometheusAlert): Promise<ReadonlyMap<string
   return outputs;
 }
 
-test("while one of three servers is disconnected, alerts name it and the risk", { skip }, async () => {
+test("while one of three servers is disconnected, alerts name it and the risk", async () => {
   await waitForPeace();
   await stack.network.plug(THIRD, "out");
 
@@ -101,7 +98,7 @@ test("while one of three servers is disconnected, alerts name it and the risk", 
   await waitForPeace();
 });
 
-test("while two of three servers are disconnected, alerts say that nothing can be changed", { skip }, async () => {
+test("while two of three servers are disconnected, alerts say that nothing can be changed", async () => {
   for (const name of [SECOND, THIRD]) await stack.network.plug(name, "out");
 
   const leaderless = await alerts.firing("BlixardNoLeader");
@@ -120,7 +117,7 @@ test("while two of three servers are disconnected, alerts say that nothing can b
   await stack.cluster.waitForTolerance(1);
 });
 
-test("the dashboards about consensus and peers show these outages", { skip }, async () => {
+test("the dashboards about consensus and peers show these outages", async () => {
   const values = {
     __rate_interval: "1m",
     __interval: "15s",

@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { globSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { describe, it } from "node:test";
-import { type BackendName, useBackend } from "#test/stack/support/backends.ts";
+import { type BackendName, backendPath } from "#test/stack/support/backends.ts";
 
 const folder = join(import.meta.dirname, "../../deploy/otel-collector");
 const files = globSync(join(folder, "*.yaml"))
@@ -33,18 +33,14 @@ const collectors: readonly { readonly name: BackendName; readonly hasDatadog: bo
 describe("the Collector's configurations", () => {
   for (const { name, hasDatadog } of collectors) {
     for (const file of files.filter((path) => hasDatadog || basename(path) !== "datadog.yaml")) {
-      it(`${basename(file)} loads on ${name}`, async (context) => {
-        const collector = useBackend(context, name);
-        if (collector === undefined) return;
-        assert.equal(await validate(collector, file, environment), "");
+      it(`${basename(file)} loads on ${name}`, async () => {
+        assert.equal(await validate(backendPath(name), file, environment), "");
       });
     }
 
-    it(`with a mistake does not load on ${name}`, async (context) => {
-      const collector = useBackend(context, name);
-      if (collector === undefined) return;
+    it(`with a mistake does not load on ${name}`, async () => {
       const mistaken = readFileSync(join(folder, "otlp.yaml"), "utf8").replace("limit_mib", "limit_gib");
-      assert.match(await validate(collector, `yaml:${mistaken}`, environment), /limit_gib/);
+      assert.match(await validate(backendPath(name), `yaml:${mistaken}`, environment), /limit_gib/);
     });
   }
 

@@ -8,7 +8,7 @@ import { freePort } from "#test/support/free-port.ts";
 import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { askDoctorOf, assertNothingFound, assertOnlyFinding, type DoctorsWord } from "./support/ask-doctor.ts";
-import { useBackend } from "./support/backends.ts";
+import { backendPath } from "./support/backends.ts";
 import { NOWHERE, startCollector, startPrometheusServer } from "./support/loopback-backends.ts";
 
 /** Ways of a node's metrics into Prometheus. */
@@ -44,7 +44,6 @@ const once: readonly Ways[] = [
 for (const ways of twice) {
   test(`mistake 10: the same metrics twice in Prometheus: ${nameOf(ways)}`, async (context) => {
     const word = await askOnWays(context, ways);
-    if (word === undefined) return;
     assertOnlyFinding(
       word,
       "scrape_and_push",
@@ -57,7 +56,6 @@ for (const ways of twice) {
 for (const ways of once) {
   test(`no mistake: the metrics once in Prometheus: ${nameOf(ways)}`, async (context) => {
     const word = await askOnWays(context, ways);
-    if (word === undefined) return;
     // A static target does not have the node's labels.
     if (ways.scraped === "static" || ways.scrapedByCollector === true) {
       assertOnlyFinding(word, "scrape_labels_differ", /http_sd_configs: .*\/discovery\/prometheus/);
@@ -80,9 +78,9 @@ function nameOf({ pushed, scrapedByCollector, handedOn, scraped }: Ways): string
   ].join(", ");
 }
 
-async function askOnWays(context: TestContext, ways: Ways): Promise<DoctorsWord | undefined> {
-  const [collectorPath, prometheusPath] = [useBackend(context, "collector"), useBackend(context, "prometheus3")];
-  if (collectorPath === undefined || prometheusPath === undefined) return undefined;
+async function askOnWays(context: TestContext, ways: Ways): Promise<DoctorsWord> {
+  const collectorPath = backendPath("collector");
+  const prometheusPath = backendPath("prometheus3");
   const [pagePort, handedOnPort] = [await freePort(), await freePort()];
   const page = { static_configs: [{ targets: [`127.0.0.1:${pagePort}`] }] };
   const discovered = {

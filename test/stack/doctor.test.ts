@@ -19,7 +19,7 @@ import {
   assertOnlyFinding,
   type DoctorsWord,
 } from "./support/ask-doctor.ts";
-import { useBackend } from "./support/backends.ts";
+import { backendPath } from "./support/backends.ts";
 import {
   type Collector,
   type Jaeger,
@@ -63,14 +63,14 @@ type Programs = Readonly<Record<"collector" | "jaeger" | "prometheus" | "prometh
 
 let scene: Promise<Scene> | undefined;
 
-/** Undefined if a program is missing. The test is then skipped. */
-async function sceneFor(context: TestContext): Promise<Scene | undefined> {
-  const collector = useBackend(context, "collector");
-  const jaeger = useBackend(context, "jaeger");
-  const prometheus = useBackend(context, "prometheus");
-  const prometheus3 = useBackend(context, "prometheus3");
-  if (collector === undefined || jaeger === undefined || prometheus === undefined || prometheus3 === undefined) return;
-  scene ??= setScene({ collector, jaeger, prometheus, prometheus3 });
+/** The tests share these backends. */
+function sharedScene(): Promise<Scene> {
+  scene ??= setScene({
+    collector: backendPath("collector"),
+    jaeger: backendPath("jaeger"),
+    prometheus: backendPath("prometheus"),
+    prometheus3: backendPath("prometheus3"),
+  });
   return scene;
 }
 
@@ -106,8 +106,7 @@ function backends({ jaeger, prometheus }: Pick<Scene, "jaeger" | "prometheus">):
 }
 
 test("no findings: Jaeger and Prometheus have the test data", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   for (const [endpoint, protocol] of [
     [set.collector.grpc, "grpc"],
     [set.collector.http, "http/protobuf"],
@@ -118,8 +117,7 @@ test("no findings: Jaeger and Prometheus have the test data", async (context) =>
 });
 
 test("no findings if Debian's Prometheus scrapes the Collector, or if a node sends directly to Prometheus", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   const { jaeger, programs } = set;
   const pagePort = await freePort();
   const collector = await startCollector(context, programs.collector, {
@@ -152,8 +150,7 @@ otlp_enabled = false
 });
 
 test("no findings if Prometheus keeps OpenTelemetry's names", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   const prometheus = await startPrometheusServer(context, set.programs.prometheus3, {
     config: { otlp: { translation_strategy: "NoTranslation" } },
     flags: [OTLP_RECEIVER],
@@ -191,8 +188,7 @@ async function assertWell(
 }
 
 test("mistake 1: gRPC to an HTTP gateway", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   for (const endpoint of [set.collector.http, set.jaeger.http]) {
     const word = await askDoctor(tracing(endpoint, "grpc"));
     assertOnlyFinding(word, "grpc_to_http_gateway", /Set protocol = "http\/protobuf" in \[observability\.tracing\]/);
@@ -204,22 +200,19 @@ test("mistake 1: gRPC to an HTTP gateway", async (context) => {
 });
 
 test("with gRPC to Jaeger's web interface, the fix names the OTLP port", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   assertOnlyFinding(await askDoctor(tracing(set.jaeger.url, "grpc")), "not_otlp", /usually 4317/);
 });
 
 test("mistake 1 reversed: HTTP to a gRPC port", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   for (const endpoint of [set.collector.grpc, set.jaeger.grpc]) {
     assertOnlyFinding(await askDoctor(tracing(endpoint, "http/protobuf")), "http_to_grpc_port", /protocol = "grpc"/);
   }
 });
 
 test("mistake 2: the gateway's /otlp is missing", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   const gateway = await startCollector(context, set.programs.collector, {
     http: {
       traces_url_path: "/otlp/v1/traces",
@@ -234,8 +227,7 @@ test("mistake 2: the gateway's /otlp is missing", async (context) => {
 });
 
 test("mistake 2, Prometheus: its /api/v1/otlp is missing, or its receiver is switched off", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   const missing = await askDoctor(metricsOnly(set.prometheus.url));
   assertOnlyFinding(missing, "otlp_path_missing", new RegExp(`otlp_endpoint = "${set.prometheus.url}/api/v1/otlp"`));
   const switchedOff = await startPrometheusServer(context, set.programs.prometheus3);
@@ -258,8 +250,7 @@ ${more}
 }
 
 test("mistakes 3 and 6: a header is not encoded as it should be, the token is wrong, or there is none", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   const guarded = await startPrometheusServer(context, set.programs.prometheus3, {
     web: { basic_auth_users: { node: HASH_OF_SECRET } },
     flags: [OTLP_RECEIVER],
@@ -286,8 +277,7 @@ test("mistakes 3 and 6: a header is not encoded as it should be, the token is wr
 });
 
 test("mistake 4: TLS to a plain-text port", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   for (const [endpoint, protocol] of [
     [set.collector.grpc, "grpc"],
     [set.collector.http, "http/protobuf"],
@@ -301,8 +291,7 @@ test("mistake 4: TLS to a plain-text port", async (context) => {
 });
 
 test("mistake 5: the collector's certificate is self-signed; and plain text to its TLS port", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   const [certificate, key] = [join(directory, "server.pem"), join(directory, "server.key")];
   await writeFile(certificate, loopbackCertificate);
   await writeFile(key, loopbackKey, { mode: 0o600 });
@@ -323,8 +312,7 @@ test("mistake 5: the collector's certificate is self-signed; and plain text to i
 });
 
 test("mistake 7: the clocks of the node and the backend differ", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   const { grpc, http } = set.collector;
   // Prometheus accepts old samples, but none from more than ten minutes in the future.
   for (const { minutes, seen, endpoint, protocol, metric } of [
@@ -349,8 +337,7 @@ function clockShiftedBy(minutes: number): string {
 }
 
 test("mistake 9: Jaeger only accepts traces", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   for (const [endpoint, protocol] of [
     [set.jaeger.grpc, "grpc"],
     [set.jaeger.http, "http/protobuf"],
@@ -368,8 +355,7 @@ function unsupportedSignals({ checks }: DoctorsWord): readonly (string | undefin
 }
 
 test("mistake 9, others: Prometheus only accepts metrics, and a Collector only signals with a pipeline", async (context) => {
-  const set = await sceneFor(context);
-  if (set === undefined) return;
+  const set = await sharedScene();
   const prometheus = await askDoctor(tracing(`${set.prometheus.url}/api/v1/otlp`, "http/protobuf"));
   assertOnlyFinding(prometheus, "signal_unsupported", /does not accept (traces|logs)/);
   assert.deepEqual(unsupportedSignals(prometheus), ["traces", "logs"]);
@@ -387,8 +373,7 @@ test("mistake 9, others: Prometheus only accepts metrics, and a Collector only s
 });
 
 test("mistake 8: egress is blocked, so that packets vanish or are refused", async (context) => {
-  const path = useBackend(context, "collector");
-  if (path === undefined) return;
+  const path = backendPath("collector");
   await using network = await StackNetwork.create();
   const address = await network.add("otel-collector");
   const config = {

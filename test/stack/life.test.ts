@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { missingBackends } from "#test/stack/support/backends.ts";
 import type { VmView } from "#test/stack/support/cluster.ts";
 import { assertSameTrace, assertWhole, linksOf } from "#test/stack/support/compare-traces.ts";
 import { Scenario } from "#test/stack/support/scenario.ts";
@@ -13,13 +12,11 @@ import type { LogFields } from "#test/stack/support/victorialogs-api.ts";
 import type { ReceivedSpan } from "#test/support/otlp-collect.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
-const skip = missingBackends(["collector", "jaeger", "victorialogs", "prometheus"]);
 let stack: Stack;
 let scenario: Scenario;
 let creationTraceId: string;
 
 before(async () => {
-  if (skip !== false) return;
   stack = await Stack.start();
   scenario = new Scenario(stack.cluster);
 });
@@ -30,7 +27,7 @@ async function sameInJaeger(vm: string, operation: string): Promise<readonly Rec
   return assertSameTrace(await stack.cluster.trace(vm, operation), stack.jaeger);
 }
 
-test("Jaeger has the whole trace of `vm create`, from the command to the ready guest", { skip }, async () => {
+test("Jaeger has the whole trace of `vm create`, from the command to the ready guest", async () => {
   const web = await scenario.create();
   const spans = await sameInJaeger("web", "create");
   creationTraceId = spans[0]?.traceId ?? "";
@@ -58,7 +55,7 @@ test("Jaeger has the whole trace of `vm create`, from the command to the ready g
   assert.deepEqual(failuresOf(spans), []);
 });
 
-test("Jaeger has one trace for each operation on a VM", { skip }, async () => {
+test("Jaeger has one trace for each operation on a VM", async () => {
   const traceIds = new Set([creationTraceId]);
   for (const verb of ["stop", "start", "restart"] as const) {
     await scenario.operate(verb);
@@ -70,7 +67,7 @@ test("Jaeger has one trace for each operation on a VM", { skip }, async () => {
   assert.equal(traceIds.size, 4);
 });
 
-test("Jaeger shows which step of a failed creation failed, and why", { skip }, async () => {
+test("Jaeger shows which step of a failed creation failed, and why", async () => {
   const { exitCode } = await scenario.fail();
   assert.notEqual(exitCode, 0);
   const spans = await sameInJaeger("late", "create");
@@ -86,12 +83,12 @@ function failuresOf(spans: readonly ReceivedSpan[]): readonly (readonly [string,
   );
 }
 
-test("Jaeger's search lists every service with spans", { skip }, async () => {
+test("Jaeger's search lists every service with spans", async () => {
   const services = new Set(await stack.jaeger.services());
   for (const service of ["blixard", "blixard-cli", "blixard-guest"]) assert.ok(services.has(service), service);
 });
 
-test("Jaeger has the trace of every exemplar in Prometheus", { skip }, async () => {
+test("Jaeger has the trace of every exemplar in Prometheus", async () => {
   const traceIds = await waitFor("an exemplar of the creation", async () => {
     const found = await stack.prometheus.exemplars('{__name__=~"blixard_.+"}');
     const ids = new Set(found.flatMap(({ exemplars }) => exemplars.map(({ labels }) => labels["trace_id"] ?? "")));
@@ -102,7 +99,7 @@ test("Jaeger has the trace of every exemplar in Prometheus", { skip }, async () 
   }
 });
 
-test("VictoriaLogs has every log line of the node once, with the IDs of its span in Jaeger", { skip }, async () => {
+test("VictoriaLogs has every log line of the node once, with the IDs of its span in Jaeger", async () => {
   const { any: node } = stack.cluster;
   const received = await waitFor("all lines", async () => {
     const records = await stack.logs.records('"service.name":=blixard');
@@ -156,14 +153,14 @@ function inOrder(lines: readonly LogLine[]): readonly LogLine[] {
   return lines.toSorted((left, right) => (JSON.stringify(left) < JSON.stringify(right) ? -1 : 1));
 }
 
-test("a restart by policy has its own trace, which is linked to the creation of the VM", { skip }, async () => {
+test("a restart by policy has its own trace, which is linked to the creation of the VM", async () => {
   const web = await scenario.crash();
   const spans = await recoveryOf(web, (root) => root.attributes["blixard.vm.state_reason"] !== "adopted");
   const names = new Set(spans.map(({ name }) => name));
   for (const name of ["vm.start", "qemu.spawn", "guest.boot", "guest.ready"]) assert.ok(names.has(name), name);
 });
 
-test("a guest that the next daemon adopts has a trace that is linked to the creation of its VM", { skip }, async () => {
+test("a guest that the next daemon adopts has a trace that is linked to the creation of its VM", async () => {
   const web = await scenario.loseDaemon();
   await recoveryOf(web, (root) => root.attributes["blixard.vm.state_reason"] === "adopted");
 });
@@ -186,7 +183,7 @@ async function recoveryOf(vm: VmView, isIt: (root: ReceivedSpan) => boolean): Pr
   return spans;
 }
 
-test("a command continues the trace of its caller", { skip }, async () => {
+test("a command continues the trace of its caller", async () => {
   const { traceId, parentSpanId } = await scenario.delete();
   const spans = await waitFor("the whole deletion", async () => {
     const spans = await stack.jaeger.trace(traceId);

@@ -7,7 +7,6 @@ import { test, type TestContext } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { DEADLINE_MS } from "#test/support/wait-for.ts";
-import { useBackend } from "./support/backends.ts";
 import { Cluster } from "./support/cluster.ts";
 import {
   countAt,
@@ -116,12 +115,7 @@ async function assertEnds({ routes, cluster }: Scene): Promise<void> {
   }
 }
 
-function hasAll(context: TestContext, ...names: readonly ("collector" | "prometheus" | "prometheus3")[]): boolean {
-  return names.every((name) => useBackend(context, name) !== undefined);
-}
-
 test("every series has the same name, labels and value in each case, and those of a deleted VM end", async (context) => {
-  if (!hasAll(context, "collector", "prometheus")) return;
   await using scene = await setScene({ prometheus: "prometheus" }, "");
   await live(scene.cluster);
   const series = await assertEqual(scene.routes, [
@@ -153,7 +147,6 @@ test("every series has the same name, labels and value in each case, and those o
 });
 
 test("native histograms by scrape and by OTLP have equal buckets", async (context) => {
-  if (!hasAll(context, "collector", "prometheus3")) return;
   const native = { scrape_native_histograms: true };
   await using scene = await setScene(
     { prometheus: "prometheus3", scrape: native },

@@ -6,18 +6,15 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { after, before, test } from "node:test";
 import { waitFor } from "#test/support/wait-for.ts";
-import { missingBackends } from "./support/backends.ts";
 import { Stack } from "./support/stack.ts";
 
 const TRACES = 20;
 /** More than the Collector's queue and its senders hold. */
 const MAXIMUM_FILLERS = 1_000;
 
-const skip = missingBackends(["collector", "jaeger", "prometheus"]);
 let stack: Stack;
 
 before(async () => {
-  if (skip !== false) return;
   stack = await Stack.start({ services: ["jaeger", "prometheus"] });
 });
 
@@ -36,7 +33,7 @@ async function post(signal: "traces" | "metrics", message: unknown): Promise<num
 
 const resourceOf = (name: string) => ({ attributes: [{ key: "service.name", value: { stringValue: name } }] });
 
-test("no trace of a node is lost while Jaeger is down until the Collector's queue is full", { skip }, async () => {
+test("no trace of a node is lost while Jaeger is down until the Collector's queue is full", async () => {
   const { cluster, network, jaeger } = stack;
   await network.plug("jaeger", "out");
   const nowNano = `${Date.now()}000000`;
@@ -64,7 +61,7 @@ const gauge = (name: string, value: number, timeMs: number) => ({
   gauge: { dataPoints: [{ asDouble: value, timeUnixNano: `${timeMs}000000` }] },
 });
 
-test("points that are half an hour late are stored, together with others in the same request", { skip }, async () => {
+test("points that are half an hour late are stored, together with others in the same request", async () => {
   const send = (...metrics: readonly unknown[]): Promise<number> =>
     post("metrics", { resourceMetrics: [{ resource: resourceOf("slow"), scopeMetrics: [{ metrics }] }] });
   const finds = (query: string) => async (): Promise<boolean> => (await stack.prometheus.query(query)).length > 0;
@@ -75,7 +72,7 @@ test("points that are half an hour late are stored, together with others in the 
   await waitFor("what came with it", finds("late_companion"));
 });
 
-test("a node whose clock is a day behind does not affect metrics of other nodes", { skip }, async () => {
+test("a node whose clock is a day behind does not affect metrics of other nodes", async () => {
   const nodes = ["late", "n1", "n2", "n3", "n4", "n5"];
   const report = (name: string): Promise<number> => {
     const timeMs = Date.now() - (name === "late" ? 24 * 60 * 60_000 : 0);

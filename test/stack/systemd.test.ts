@@ -5,7 +5,7 @@ import { copyFile, cp, mkdir, readFile, realpath, symlink, writeFile } from "nod
 import { basename, dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
-import { useBackend } from "#test/stack/support/backends.ts";
+import { skipWithoutRoot } from "#test/support/capability.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { demoImage } from "#test/support/demo-image.ts";
 import { aRawDisk } from "#test/support/image-files.ts";
@@ -42,8 +42,7 @@ interface Vm {
   };
 }
 
-let missing: string | undefined;
-const systemd = useBackend({ skip: (reason) => (missing = reason) }, "systemd") ?? "";
+const SYSTEMD = "/lib/systemd/systemd";
 
 /** Start time of a process. It distinguishes the process from a later one with the same number. */
 async function startOf(machine: SystemdMachine, pid: number): Promise<string> {
@@ -51,11 +50,11 @@ async function startOf(machine: SystemdMachine, pid: number): Promise<string> {
   return fields[19] ?? "";
 }
 
-describe("under systemd", { skip: missing ?? false }, () => {
+describe("under systemd", { skip: skipWithoutRoot() }, () => {
   let machine: SystemdMachine;
 
   before(async () => {
-    machine = await SystemdMachine.create(systemd);
+    machine = await SystemdMachine.create(SYSTEMD);
     await install(machine);
     await machine.boot();
     await machine.run("systemctl", "enable", "--now", "blixard").catch(async (error: unknown) => {

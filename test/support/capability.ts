@@ -1,28 +1,30 @@
 /**
- * What a test needs of the machine. If the machine lacks it, the test fails, because tests that are skipped silently
- * prove nothing. To run tests on such a machine, waive what it lacks: `BLIXARD_TEST_WAIVE=root,own-address npm test`.
+ * A test that lacks root fails, because a test that is skipped silently proves nothing. To skip such tests, waive it by
+ * name: `BLIXARD_TEST_WAIVE=root npm test`. The test runner installs everything else that tests need, and fails a test
+ * that is skipped for another reason.
  */
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 
-export type Capability = "root" | "own-address" | "systemd";
+/** The beginning of the reason of a skipped test. */
+export const WAIVED = "waived: ";
 
-const needs: Readonly<Record<Capability, string>> = {
-  root: "root, to make file systems, interfaces and network namespaces",
-  "own-address": "a machine with an address besides loopback",
-  systemd: "systemd-analyze, to read the units",
-};
+export const isRoot = process.getuid?.() === 0;
 
-/** True if the test can run. False if the capability was waived; the test is then marked as skipped. */
-export function hasCapability(
-  context: Pick<TestContext, "skip">,
-  capability: Capability,
-  present: boolean,
-  waived: string | undefined = process.env["BLIXARD_TEST_WAIVE"],
-): boolean {
-  if (present) return true;
-  const isWaived = (waived ?? "").split(",").includes(capability);
-  assert.ok(isWaived, `this test needs ${needs[capability]}; set BLIXARD_TEST_WAIVE=${capability} to go without it`);
-  context.skip(`waived: ${capability}`);
+export function isWaived(name: string): boolean {
+  return (process.env["BLIXARD_TEST_WAIVE"] ?? "").split(",").includes(name);
+}
+
+/** For the option `skip` of a suite. @throws AssertionError if root is missing and not waived */
+export function skipWithoutRoot(): string | false {
+  if (isWaived("root")) return `${WAIVED}root`;
+  assert.ok(isRoot, "This test needs root, to make file systems and namespaces. BLIXARD_TEST_WAIVE=root skips it.");
   return false;
+}
+
+/** Whether the test can run. If not, it is marked as skipped. @throws AssertionError if root is missing and not waived */
+export function hasRoot(context: Pick<TestContext, "skip">): boolean {
+  const reason = skipWithoutRoot();
+  if (reason !== false) context.skip(reason);
+  return reason === false;
 }

@@ -1,6 +1,6 @@
 /**
  * A QEMU that pretends to have KVM: it refuses the accelerator until `allow` is called, and then emulates instead. It
- * complains about the model Nehalem. `npm run test:kvm` has the real one.
+ * complains about the model Nehalem. `test/kvm/` has the real one.
  */
 import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,4 +1,6 @@
 /** Reproducible random numbers (mulberry32). */
+import { spawnSync } from "node:child_process";
+
 export interface SeededRandom {
   /** 0 (inclusive) to 1. */
   next(): number;
@@ -9,9 +11,16 @@ export interface SeededRandom {
   pick<T>(values: readonly T[]): T;
 }
 
-/** Seed of this run. Tests print it with `context.diagnostic`; to repeat a run, set BLIXARD_TEST_SEED. */
+/**
+ * The seed follows from the commit, so a failure repeats until it is fixed, and each commit tries new cases. A commit that
+ * only records results of the gate keeps the seed of these results. `BLIXARD_TEST_SEED` sets another seed.
+ */
 export function testSeed(): number {
-  return Number(process.env["BLIXARD_TEST_SEED"] ?? Date.now() % 1_000_000);
+  const chosen = process.env["BLIXARD_TEST_SEED"];
+  if (chosen !== undefined) return Number(chosen);
+  const args = ["log", "-1", "--format=%H", "--", ":/", ":(top,exclude).ci/gate.json"];
+  const { stdout } = spawnSync("git", args, { cwd: import.meta.dirname, encoding: "utf8" });
+  return Number.parseInt(`0${(stdout ?? "").slice(0, 7)}`, 16);
 }
 
 export function createSeededRandom(seed: number): SeededRandom {

@@ -5,9 +5,10 @@ const POLL_MS = 10;
 const LONGEST_PAUSE_MS = 2_000;
 /**
  * Only ends tests that hang. Without KVM, guests need seconds to boot, and everything can take ten times as long on a
- * busy machine. So no test has a shorter limit for something that must happen.
+ * busy machine. So no test has a shorter limit for something that must happen. Suites that boot whole distributions set
+ * a longer one.
  */
-export const DEADLINE_MS = 1_200_000;
+export const DEADLINE_MS = Number(process.env["BLIXARD_TEST_DEADLINE_MINUTES"] ?? 5) * 60_000;
 
 /**
  * Resolves with the first value that is neither false nor undefined. @throws at the deadline, with `what` in the

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { test, type TestContext } from "node:test";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { receiveFolder, sendFolder } from "./copy-folder.ts";
 import type { Successor } from "../io.ts";
 
@@ -107,7 +107,7 @@ test("scp copies single files, and its connection errors are shown", async () =>
 });
 
 test("a guest cannot create devices here", async (context: TestContext) => {
-  if (!hasCapability(context, "root", process.getuid?.() === 0)) return;
+  if (!hasRoot(context)) return;
   await using scene = await createScene();
   await mkdir(scene.at("guest/data"));
   spawnSync("mknod", [scene.at("guest/data/disk"), "b", "8", "0"]);

@@ -12,8 +12,7 @@ import { ClusterService, type GetClusterStatusResponse } from "#gen/api/blixard/
 import { NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { voterCountFor } from "#control/cluster/plan-voters.ts";
-import { hasCapability } from "#test/support/capability.ts";
-import { isRoot } from "#test/support/qemu-scene.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { pidsMentioning, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import type { Interval, NodeHistory } from "./guest-history.ts";
@@ -29,7 +28,7 @@ export interface TestClusterOptions {
   readonly onStarted?: (machine: ClusterMachine) => void;
 }
 
-/** For tests that work with any number of nodes from three on. `npm run test:cluster` runs them with three and five. */
+/** For tests that work with any number of nodes from three on. The gate runs them with three and five. */
 export const NODES = Number(process.env["BLIXARD_TEST_NODES"] ?? 3);
 
 /** Ends calls to a machine that is suspended. A busy one needs seconds. */
@@ -201,7 +200,7 @@ export async function withCluster(
   options: TestClusterOptions,
   work: (cluster: TestCluster) => Promise<void>,
 ): Promise<void> {
-  if (!hasCapability(context, "root", isRoot)) return;
+  if (!hasRoot(context)) return;
   const startMs = performance.now();
   await using cluster = await TestCluster.form(options);
   context.diagnostic(`formed after ${((performance.now() - startMs) / 1000).toFixed(1)} s`);

@@ -1,4 +1,7 @@
-/** What `npm run test:kvm` prepares for the scenarios, which each run in a process of their own. */
+/** What the test runner prepares for the scenarios, which each run in a process of their own. */
+import { createHash } from "node:crypto";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { HostImage } from "./host-image.ts";
 
 export interface RunSettings {
@@ -14,10 +17,16 @@ export interface RunSettings {
   readonly clockEnvironment: Readonly<Record<string, string>>;
 }
 
+const checkoutDigest = createHash("sha256")
+  .update(import.meta.dirname)
+  .digest("hex");
+/** It is short, because it has sockets. Each checkout has its own. */
+export const hostsDirectory = join(tmpdir(), `blixard-kvm-${checkoutDigest.slice(0, 8)}`);
+
 export const SETTINGS_VARIABLE = "BLIXARD_TEST_KVM";
 
 export function readRunSettings(): RunSettings {
   const text = process.env[SETTINGS_VARIABLE];
-  if (text === undefined) throw new Error("run this file with `npm run test:kvm -- FILE`");
+  if (text === undefined) throw new Error("run this file with `npm test -- FILE`");
   return JSON.parse(text) as RunSettings;
 }

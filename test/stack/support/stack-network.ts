@@ -3,7 +3,7 @@
  * bridge. /etc/hosts contains their names from deploy/compose.yaml, so the shipped files work here unchanged, with
  * their host names and the usual ports. The test itself uses the bridge.
  *
- * Works only in the namespaces of scripts/test-stack.ts, and never changes those of the machine.
+ * Works only in the namespaces of scripts/test/needs/stack-namespaces.ts, and never changes those of the machine.
  */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -49,7 +49,7 @@ export class StackNetwork implements AsyncDisposable {
     this.#savedHosts = savedHosts;
   }
 
-  /** @throws outside of the namespaces of `npm run test:stack` */
+  /** @throws outside of the namespaces that the test runner makes */
   static async create(): Promise<StackNetwork> {
     assertPrivate();
     const directory = await mkdtemp(join(tmpdir(), "blixard-stack-"));
@@ -179,7 +179,7 @@ function linkOf(index: number): string {
 function assertPrivate(): void {
   const machine = process.env["BLIXARD_STACK_MACHINE_NETWORK"];
   if (machine !== undefined && machine !== readlinkSync("/proc/self/ns/net")) return;
-  throw new Error("the tests of the stack need namespaces of their own: run them by `npm run test:stack`");
+  throw new Error("the tests of the stack need namespaces of their own: run them with `npm test -- FILE`");
 }
 
 async function ip(...args: readonly string[]): Promise<void> {

@@ -4,7 +4,7 @@ import { lstat, mkdir, readdir, readFile, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Code, ConnectError } from "@connectrpc/connect";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { FakeNode } from "#test/support/fake-node.ts";
 import { runOn } from "#test/support/fake-vm.ts";
@@ -212,7 +212,7 @@ test("nodes that save a snapshot to the same file at the same time leave a compl
 });
 
 test("a snapshot that fills the disk is reported, and leaves no file", async (context) => {
-  if (!hasCapability(context, "root", process.getuid?.() === 0)) return;
+  if (!hasRoot(context)) return;
   await using node = await FakeNode.start({
     cluster: {
       async *saveSnapshot() {

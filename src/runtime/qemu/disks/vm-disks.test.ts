@@ -20,11 +20,10 @@ import { findCacheDir } from "#config/paths.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { ensureDisks, type EnsureDisksOptions } from "./vm-disks.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot, isRoot } from "#test/support/capability.ts";
 
 const MEBIBYTE = 1024 * 1024;
 const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
-const isRoot = process.getuid?.() === 0;
 
 describe("a VM's disks", () => {
   let root: string;
@@ -154,7 +153,7 @@ describe("a VM's disks", () => {
   });
 
   it("report a full disk", async (test) => {
-    if (!hasCapability(test, "root", isRoot)) return;
+    if (!hasRoot(test)) return;
     const small = join(root, "small");
     await mkdir(small);
     await run("mount", "-t", "tmpfs", "-o", "size=64k", "none", small);

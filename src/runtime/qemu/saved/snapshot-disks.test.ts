@@ -8,7 +8,7 @@ import { findCacheDir } from "#config/paths.ts";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot, isRoot } from "#test/support/capability.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { changeSnapshots } from "../../change-snapshots.ts";
 import { createConfinement } from "../host/confinement.ts";
@@ -16,7 +16,6 @@ import { openSnapshotDisks } from "./snapshot-disks.ts";
 import { type VmDirectory, vmDirectoryOf } from "../host/vm-directory.ts";
 
 const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
-const isRoot = process.getuid?.() === 0;
 const files = ["root.qcow2", "disk-data.qcow2"];
 let timeMs = 1_000;
 const clock = { now: () => timeMs++ };
@@ -83,7 +82,7 @@ describe("snapshots of a stopped VM", () => {
   });
 
   it("leave nothing behind if the node's disk is full, and none is lost", async (test) => {
-    if (!hasCapability(test, "root", isRoot)) return;
+    if (!hasRoot(test)) return;
     await run("mount", "-t", "tmpfs", "-o", "size=2m", "none", root);
     try {
       await createDisks();

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import { hasCapability } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import type { LaunchHost } from "../machine/launch-host.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { forgetSuspension, readSuspension, suspendGuest } from "./suspended-guest.ts";
@@ -38,7 +38,7 @@ test("a VM whose saved memory has a damaged record can be restarted without it",
 });
 
 test("a guest is not halted if there is no room for its memory", async (context) => {
-  if (!hasCapability(context, "root", process.getuid?.() === 0)) return;
+  if (!hasRoot(context)) return;
   const vmsDir = await mkdtemp(join(tmpdir(), "blixard-suspended-"));
   const run = (command: string, ...args: string[]) => runCommandOrThrow({ command, args, timeoutMs: 10_000 });
   await run("/bin/mount", "-t", "tmpfs", "-o", "size=1m", "none", vmsDir);

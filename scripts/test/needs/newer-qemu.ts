@@ -1,58 +1,27 @@
-// `npm run test:qemu`: runs the tests with guests with the QEMU of another Debian release. Its packages are unpacked with
-// all their libraries; the system's packages do not change.
-//
-//   npm run test:qemu                                          QEMU of Debian 13, all tests with guests
-//   npm run test:qemu -- --release=sid                         QEMU of another release
-//   npm run test:qemu -- test/e2e/runtime-migration.test.ts    only some tests
+/**
+ * The QEMU of Debian 13, or of the release in `BLIXARD_TEST_QEMU_RELEASE`. Its packages are unpacked with all their
+ * libraries; the system's packages do not change.
+ */
+import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { isRoot } from "#test/support/capability.ts";
+import { findCacheDir } from "../../setup/cache-dir.mjs";
+import { findExecutable, splitPath } from "../../setup/host.mjs";
+import { runCommand } from "../../setup/run-command.mjs";
+import type { Provision } from "./need.ts";
 
-import { chmodSync, existsSync, globSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
-import { run } from "node:test";
-import { spec } from "node:test/reporters";
-import { parseArgs } from "node:util";
-import { findCacheDir } from "./setup/cache-dir.mjs";
-import { findExecutable, splitPath } from "./setup/host.mjs";
-import { runCommand } from "./setup/run-command.mjs";
-
-const TESTS = [
-  "test/e2e/{guest,runtime}*.test.ts",
-  "test/integration/{backup-disks,disk-copy}.test.ts",
-  "test/e2e/{container-image,start-errors,templates,vm-ssh}.test.ts",
-  "test/cluster/{migration,templates}.test.ts",
-  "test/qemu/*.test.ts",
-];
 const PACKAGES = ["qemu-system-x86", "qemu-utils"];
 const LIBRARIES = "usr/lib/x86_64-linux-gnu";
 /** Firmware is looked up in these folders. */
 const DATA = ["usr/share/qemu", "usr/share/seabios", "usr/lib/ipxe/qemu"];
 
-process.chdir(join(import.meta.dirname, ".."));
-process.exitCode = (await main()) ? 0 : 1;
-
-async function main(): Promise<boolean> {
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: { release: { type: "string", default: "trixie" } },
-  });
+export async function provideNewerQemu(): Promise<Provision> {
+  const release = process.env["BLIXARD_TEST_QEMU_RELEASE"] ?? "trixie";
   // Guests of a node that runs as root have users of their own, who cannot read root's home directory.
-  const cacheDir = process.getuid?.() === 0 ? "/var/cache/blixard" : findCacheDir(process.env);
-  const directory = join(cacheDir, "qemu", values.release);
-  if (!existsSync(directory)) await unpackQemu(values.release, directory);
-  console.log(await runCommand([join(directory, "bin", "qemu-system-x86_64"), "--version"]));
-  const path = process.env["PATH"] ?? "";
-  const stream = run({
-    files: positionals.length > 0 ? positionals : TESTS.flatMap((pattern) => globSync(pattern).toSorted()),
-    concurrency: 1,
-    env: {
-      ...process.env,
-      PATH: [join(directory, "bin"), path].join(delimiter),
-      BLIXARD_TEST_INSTALLED_QEMU: findExecutable("qemu-system-x86_64", splitPath(path)),
-    },
-  });
-  let succeeded = true;
-  stream.on("test:fail", () => (succeeded = false));
-  for await (const text of stream.compose(spec)) process.stdout.write(text);
-  return succeeded;
+  const directory = join(isRoot ? "/var/cache/blixard" : findCacheDir(process.env), "qemu", release);
+  if (!existsSync(directory)) await unpackQemu(release, directory);
+  const installed = findExecutable("qemu-system-x86_64", splitPath(process.env["PATH"] ?? "")) ?? "";
+  return { programsDir: join(directory, "bin"), environment: { BLIXARD_TEST_INSTALLED_QEMU: installed } };
 }
 
 /** To get a newer build of the same release, delete the directory. */
@@ -80,7 +49,7 @@ async function unpackQemu(release: string, directory: string): Promise<void> {
     "Dir::State::status": "/dev/null",
   };
   const apt = ["apt-get", ...Object.entries(settings).flatMap(([key, value]) => ["-o", `${key}=${value}`])];
-  console.log(`downloading QEMU from Debian ${release}`);
+  console.log(`Downloading QEMU from Debian ${release}.`);
   await runCommand([...apt, "update"]);
   await runCommand([...apt, "install", "--download-only", "--no-install-recommends", "-y", ...PACKAGES]);
   const archives = join(state, "cache", "archives");

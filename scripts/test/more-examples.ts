@@ -1,12 +1,11 @@
 /**
- * `npm run test:properties` loads this module into test files in place of `fast-check`. Its `assert` tries many times
- * as many examples. It ignores fixed seeds, so that every run tries new examples. fast-check prints the seed of
- * failures.
+ * With `BLIXARD_TEST_EXAMPLE_FACTOR=100`, property tests try a hundred times as many examples. This module then takes the
+ * place of `fast-check` in test files. It also ignores their fixed seeds, so that they get the seed of the run.
  */
 import { registerHooks } from "node:module";
 
-const MARK = "?longer";
-const times = Number(process.env["BLIXARD_TEST_PROPERTY_TIMES"]);
+const MARK = "?more";
+const factor = Number(process.env["BLIXARD_TEST_EXAMPLE_FACTOR"]);
 
 registerHooks({
   resolve(specifier, context, nextResolve) {
@@ -20,7 +19,7 @@ registerHooks({
       import * as original from ${original};
       export * from ${original};
       export function assert(property, { seed, numRuns = 100, ...others } = {}) {
-        return original.assert(property, { ...others, numRuns: numRuns * ${times} });
+        return original.assert(property, { ...others, numRuns: numRuns * ${factor} });
       }
       export default { ...original, assert };
     `;

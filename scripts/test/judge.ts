@@ -1,0 +1,90 @@
+/** Decides from the end of a process whether its jobs have passed, and whether one of them gets a second run. Pure. */
+import { WAIVED } from "#test/support/capability.ts";
+import { type Job, NO_TESTS, type Outcome } from "./job.ts";
+import type { TimedLine } from "./test-lines.ts";
+
+export interface ProcessEnd {
+  /** A number or the name of a signal. */
+  readonly exit: number | string;
+  readonly hasTimedOut: boolean;
+  readonly durationMs: number;
+  readonly lines: readonly TimedLine[];
+  /** The end of what it printed. */
+  readonly output: string;
+  /** Commands of the processes that it left running. */
+  readonly survivors: readonly string[];
+}
+
+/** More failures than this are not bad luck. */
+const MAXIMUM_SECOND_RUNS = 3;
+/** `test/support/daemon-watch.ts` reports these. */
+const DAEMON_FAULTS = ["a daemon ended by itself", "a daemon logged an unexpected error"];
+
+/** @param jobs those that shared the process */
+export function judge(jobs: readonly Job[], end: ProcessEnd): Outcome[] {
+  const linesOfFile = splitByFile(end.lines);
+  // A fault of the process cannot be assigned to one of its files.
+  const faults = findProcessFaults(
+    end,
+    jobs.every(({ command }) => command === undefined),
+  );
+  return jobs.map((job) => {
+    if (job.command !== undefined) {
+      const result = faults.length > 0 ? "failed" : "passed";
+      return { job, result, durationMs: end.durationMs, tests: NO_TESTS, details: faults };
+    }
+    const lines = linesOfFile.get(job.file) ?? [];
+    const spanMs = (lines.at(-1)?.timeMs ?? 0) - (lines[0]?.timeMs ?? 0);
+    return judgeTests(job, lines, faults, jobs.length === 1 ? end.durationMs : spanMs);
+  });
+}
+
+function splitByFile(lines: readonly TimedLine[]): Map<string | undefined, TimedLine[]> {
+  let file: string | undefined;
+  return Map.groupBy(lines, (line) => (file = line.kind === "file" ? line.file : file));
+}
+
+function findProcessFaults(end: ProcessEnd, hasTests: boolean): string[] {
+  const { exit, hasTimedOut, durationMs, lines, output, survivors } = end;
+  if (hasTimedOut) {
+    const last = lines.findLast((line) => line.kind === "began");
+    const where = last === undefined ? "" : ` The last test that began is "${last.name}".`;
+    return [`It was ended after its limit of ${Math.round(durationMs / 60_000)} minutes.${where}\n${output}`];
+  }
+  if (hasTests && lines.at(-1)?.kind !== "end") return [`It ended with ${exit} before its last test:\n${output}`];
+  // Failed tests give the code 1, and have their own messages.
+  const isExplained = exit === 0 || (exit === 1 && lines.some(({ kind }) => kind === "failed"));
+  return [
+    ...(isExplained ? [] : [`It ended with ${exit}:\n${output}`]),
+    ...survivors.map((command) => `It left a process running: ${command}`),
+  ];
+}
+
+function judgeTests(job: Job, lines: readonly TimedLine[], faults: readonly string[], durationMs: number): Outcome {
+  const passed = lines.filter(({ kind }) => kind === "passed").length;
+  const skipped = lines.filter((line) => line.kind === "skipped");
+  const waived = skipped.filter(({ reason }) => reason.startsWith(WAIVED));
+  const failures = [
+    ...lines.filter((line) => line.kind === "failed").map(({ name, error }) => `✖ ${name}\n${error}`),
+    ...skipped
+      .filter((line) => !waived.includes(line))
+      .map(({ name, reason }) => `✖ ${name}\nIt was skipped (${reason}), but nobody has waived what it needs.`),
+  ];
+  const tests = { passed, failed: failures.length, waived: waived.length };
+  const details = [...failures, ...faults];
+  if (details.length === 0 && passed + waived.length === 0) details.push("It ran no test.");
+  if (details.length > 0) return { job, result: "failed", durationMs, tests, details };
+  const reasons = [...new Set(waived.map(({ reason }) => reason))];
+  return { job, result: waived.length > 0 ? "waived" : "passed", durationMs, tests, details: reasons };
+}
+
+/**
+ * Without KVM, a guest can miss a time limit on a busy machine. So CI repeats a few files with real guests, with the same
+ * seed. Any other failure is a bug, and then nothing is repeated.
+ */
+export function planSecondRun(outcomes: readonly Outcome[]): Job[] {
+  const failed = outcomes.filter(({ result }) => result === "failed");
+  const isForgivable = ({ job, details }: Outcome): boolean =>
+    job.mayRunAgain && !details.some((detail) => DAEMON_FAULTS.some((fault) => detail.includes(fault)));
+  return failed.length <= MAXIMUM_SECOND_RUNS && failed.every(isForgivable) ? failed.map(({ job }) => job) : [];
+}

@@ -1,0 +1,84 @@
+/** Installs what jobs need: from Debian where it has the program, otherwise from conda-forge or from Go modules. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { backendVariable } from "#test/stack/support/backends.ts";
+import { findCacheDir } from "../../setup/cache-dir.mjs";
+import { installPackages } from "../../setup/install-packages.mjs";
+import { runCommand, tryCommand } from "../../setup/run-command.mjs";
+import { ensureProgram, findProgram } from "../../stack/ensure-program.ts";
+import { findGo } from "../../stack/find-go.ts";
+import type { ProgramName } from "../../stack/programs.ts";
+import type { Need, Provision } from "./need.ts";
+
+type Provider = (cleanup: AsyncDisposableStack) => Promise<Provision>;
+
+const PROVIDERS: Readonly<Record<Need, Provider>> = {
+  browser: fromDebian("chromium"),
+  compiler: fromDebian("gcc", "libc6-dev", "binutils"),
+  "disk-tools": fromDebian("grub-pc-bin", "grub-efi-amd64-bin", "btrfs-progs", "lvm2", "mtools", "ovmf", "fdisk"),
+  lintian: fromDebian("lintian"),
+  mmdebstrap: fromDebian("mmdebstrap"),
+  pip: fromDebian("python3-pip"),
+  shells: fromDebian("zsh", "fish"),
+  systemd: fromDebian("systemd"),
+  go: provideGo,
+  "s3-servers": () => fromConda("s3-servers", "seaweedfs", "rclone"),
+  collector: fromGo("collector"),
+  "collector-oldest": fromGo("collector-oldest"),
+  "collector-datadog": fromGo("collector-datadog"),
+  jaeger: fromGo("jaeger"),
+  prometheus: fromGo("prometheus"),
+  promtool: fromGo("promtool"),
+  victorialogs: fromGo("victorialogs"),
+  // These load much code, which other runs do not need.
+  "kvm-hosts": async (cleanup) => (await import("./kvm-hosts.ts")).provideKvmHosts(cleanup),
+  "newer-qemu": async () => (await import("./newer-qemu.ts")).provideNewerQemu(),
+  "stack-namespaces": async (cleanup) => (await import("./stack-namespaces.ts")).provideStackNamespaces(cleanup),
+};
+
+/**
+ * @param cleanup ends after the last job
+ * @throws Error that says how to go without it
+ */
+export async function provide(need: Need, cleanup: AsyncDisposableStack): Promise<Provision> {
+  try {
+    return await PROVIDERS[need](cleanup);
+  } catch (cause) {
+    throw new Error(`It needs ${need}, which cannot be installed. BLIXARD_TEST_WAIVE=${need} skips it`, { cause });
+  }
+}
+
+function fromDebian(...packages: readonly string[]): Provider {
+  return async () => {
+    const { stdout } = await tryCommand(["dpkg-query", "--show", "--showformat=${db:Status-Status}\n", ...packages]);
+    const installedCount = stdout.split("\n").filter((status) => status === "installed").length;
+    if (installedCount < packages.length) await installPackages(packages, console.log);
+    return {};
+  };
+}
+
+async function fromConda(name: string, ...packages: readonly string[]): Promise<Provision> {
+  const folder = join(findCacheDir(process.env), "conda", name);
+  const programsDir = join(folder, "bin");
+  if (existsSync(programsDir)) return { programsDir };
+  console.log(`Installing ${packages.join(" and ")} from conda-forge with micromamba.`);
+  const channel = ["--override-channels", "--channel", "conda-forge"];
+  await runCommand(["micromamba", "create", "--yes", "--prefix", folder, ...channel, ...packages]);
+  return { programsDir };
+}
+
+async function provideGo(): Promise<Provision> {
+  const go = await findGo({ path: process.env["PATH"] ?? "" }).catch(() => undefined);
+  return go === undefined ? fromConda("go", "go-nocgo") : { programsDir: join(go.path, "..") };
+}
+
+function fromGo(name: ProgramName): Provider {
+  async function build(): ReturnType<typeof ensureProgram> {
+    const { programsDir } = await provideGo();
+    return ensureProgram(name, { environment: { ...process.env, PATH: `${programsDir}:${process.env["PATH"]}` } });
+  }
+  return async () => {
+    const { path } = (await findProgram(name)) ?? (await build());
+    return { environment: { [backendVariable(name)]: path } };
+  };
+}

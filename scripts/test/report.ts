@@ -1,0 +1,47 @@
+/** What the runner prints. */
+import { testSeed } from "#test/support/seeded-random.ts";
+import type { Outcome } from "./job.ts";
+import { logPathOf } from "./run-process.ts";
+
+const MARKS: Readonly<Record<Outcome["result"], string>> = { passed: "✔", failed: "✖", waived: "–" };
+
+/** Prints one line for a process, and what has failed in it. */
+export function printOutcomes(outcomes: readonly Outcome[], progress: string): void {
+  const [first] = outcomes;
+  if (first === undefined) return;
+  const unusual = outcomes.filter(({ result }) => result !== "passed");
+  const { result } = unusual.find((outcome) => outcome.result === "failed") ?? unusual[0] ?? first;
+  const name = outcomes.length === 1 ? first.job.name : `${first.job.sharedProcess}: ${outcomes.length} files`;
+  const testCount = sum(outcomes, ({ tests }) => tests.passed + tests.failed);
+  const duration = formatDuration(sum(outcomes, ({ durationMs }) => durationMs));
+  console.log(`${MARKS[result]} ${name} (${testCount > 0 ? `${testCount} tests, ` : ""}${duration}) [${progress}]`);
+  // A fault of a shared process is a detail of each of its files.
+  for (const detail of new Set(unusual.flatMap(({ details }) => details)))
+    console.log(detail.replaceAll(/^/gm, "    "));
+}
+
+/** Names what did not pass, and counts the tests. A job without tests of its own counts as one. */
+export function printSummary(outcomes: readonly Outcome[], durationMs: number): void {
+  console.log(`\nThe run took ${formatDuration(durationMs)}, with BLIXARD_TEST_SEED=${testSeed()}.`);
+  for (const { job, result, details } of outcomes) {
+    if (result === "failed") console.log(`✖ ${job.name} failed. Its output is in ${logPathOf(job)}.`);
+    if (result === "waived") console.log(`– ${job.name} (${details.join("; ")})`);
+  }
+  const count = (kind: Outcome["result"]): number =>
+    sum(outcomes, ({ tests, result }) => Math.max(tests[kind], result === kind ? 1 : 0));
+  console.log(`${count("passed")} passed, ${count("failed")} failed, ${count("waived")} skipped`);
+}
+
+export function formatDuration(durationMs: number): string {
+  return durationMs < 120_000 ? `${(durationMs / 1000).toFixed(1)} s` : `${(durationMs / 60_000).toFixed(1)} min`;
+}
+
+export function sum<T>(items: readonly T[], valueOf: (item: T) => number): number {
+  return items.reduce((total, item) => total + valueOf(item), 0);
+}
+
+/** Includes the causes. */
+export function explain(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  return error.cause === undefined ? error.message : `${error.message}: ${explain(error.cause)}`;
+}

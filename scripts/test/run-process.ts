@@ -1,0 +1,111 @@
+/** Runs one job, or several that share a process, and ends whatever they leave running. */
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { COMPILER_GUARD } from "#process/node-flags.ts";
+import { isRoot, isWaived } from "#test/support/capability.ts";
+import { testSeed } from "#test/support/seeded-random.ts";
+import type { Job } from "./job.ts";
+import type { ProcessEnd } from "./judge.ts";
+import { endMarkedProcesses, MARK_VARIABLE } from "./marked-processes.ts";
+import type { Provision } from "./needs/need.ts";
+import { repositoryDir } from "./repository.ts";
+import type { TimedLine } from "./test-lines.ts";
+
+const LOG_FOLDER = ".cache/test-logs";
+const SURVIVOR_GRACE_MS = 15_000;
+const SHOWN_LINES = 80;
+
+/**
+ * Tests get their own nodes for the devices that guests need, closed as on a new machine without udev. So they do not
+ * depend on the modes on this machine, and cannot change them.
+ */
+const CLOSED_DEVICES = `set -e
+for device in /dev/net/tun /dev/kvm /dev/vhost-net; do
+  [ -c "$device" ] || continue
+  mount -t tmpfs devices "$0"
+  cp -a "$device" "$0/node"
+  chown 0:0 "$0/node"
+  chmod 0600 "$0/node"
+  mount --bind "$0/node" "$device"
+  umount "$0"
+done
+exec "$@"`;
+
+/** Has the whole output of the job's last run, also while it runs. */
+export function logPathOf(job: Job): string {
+  return join(LOG_FOLDER, `${(job.sharedProcess ?? job.name).replaceAll(/[/:]/g, "-")}.log`);
+}
+
+/** An abort of `signal` ends the process and all that it has started. */
+export async function runProcess(
+  jobs: readonly [Job, ...Job[]],
+  provisions: readonly Provision[],
+  signal: AbortSignal,
+): Promise<ProcessEnd> {
+  const [job] = jobs;
+  const logPath = join(repositoryDir, logPathOf(job));
+  const resultsPath = `${logPath}.jsonl`;
+  mkdirSync(join(repositoryDir, LOG_FOLDER), { recursive: true });
+  writeFileSync(resultsPath, "");
+  const mark = randomUUID();
+  const [program = "", ...args] = [
+    ...(isRoot && !isWaived("root") ? ["unshare", "--mount", "sh", "-c", CLOSED_DEVICES, LOG_FOLDER] : []),
+    ...provisions.flatMap(({ prefix = [] }) => prefix),
+    ...commandOf(jobs, resultsPath),
+  ];
+  const startMs = performance.now();
+  const limit = AbortSignal.timeout(job.limitMs);
+  const log = openSync(logPath, "w");
+  const child = spawn(program, args, {
+    cwd: repositoryDir,
+    env: { ...environmentOf(job, provisions), [MARK_VARIABLE]: mark },
+    stdio: ["ignore", log, log],
+  });
+  closeSync(log);
+  const stop = AbortSignal.any([signal, limit]);
+  stop.addEventListener("abort", () => child.kill("SIGKILL"));
+  await once(child, "exit");
+  const durationMs = performance.now() - startMs;
+  const hasTimedOut = limit.aborted;
+  const isKept = !stop.aborted && provisions.some(({ keepsProcesses }) => keepsProcesses === true);
+  const survivors = isKept ? [] : await endMarkedProcesses(mark, stop.aborted ? 0 : SURVIVOR_GRACE_MS);
+  // The last line is empty, or incomplete after a kill.
+  const lines = readFileSync(resultsPath, "utf8").split("\n").slice(0, -1);
+  rmSync(resultsPath);
+  return {
+    exit: child.exitCode ?? child.signalCode ?? "no code",
+    hasTimedOut,
+    durationMs,
+    lines: lines.map((line) => JSON.parse(line) as TimedLine),
+    output: readFileSync(logPath, "utf8").trimEnd().split("\n").slice(-SHOWN_LINES).join("\n"),
+    survivors,
+  };
+}
+
+function commandOf(jobs: readonly [Job, ...Job[]], resultsPath: string): string[] {
+  const [program, ...args] = jobs[0].command ?? [
+    "node",
+    COMPILER_GUARD,
+    `--import=${import.meta.resolve("./untracked-promises.ts")}`,
+    join(import.meta.dirname, "run-files.ts"),
+    resultsPath,
+    ...jobs.flatMap(({ file }) => file ?? []),
+  ];
+  return [join(repositoryDir, "node_modules", ".bin", program ?? ""), ...args];
+}
+
+/** Variables of the user win over those of the job, so that a long run can be shortened. */
+function environmentOf(job: Job, provisions: readonly Provision[]): NodeJS.ProcessEnv {
+  return {
+    BLIXARD_TEST_SEED: String(testSeed()),
+    // Without it, each file would spend half a second on the same TypeScript.
+    NODE_COMPILE_CACHE: join(repositoryDir, "node_modules", ".cache", "compile-cache"),
+    ...job.environment,
+    ...process.env,
+    ...Object.fromEntries(provisions.flatMap(({ environment = {} }) => Object.entries(environment))),
+    PATH: [...provisions.flatMap(({ programsDir }) => programsDir ?? []), process.env["PATH"]].join(":"),
+  };
+}

@@ -1,0 +1,155 @@
+/**
+ * Which command runs which test file, and what the file needs. A file belongs to the first suite that matches it.
+ *
+ *   level "quick"  `npm test`       what every change needs
+ *   level "ci"     `.ci/run`        also the most valuable of the long tests; all of it must end within 55 minutes
+ *   level "gate"   `npm run gate`   everything
+ */
+import type { Level } from "./job.ts";
+import type { Need } from "./needs/need.ts";
+
+/** `Job` describes most of these fields. */
+export interface Suite {
+  readonly files: readonly string[];
+  readonly level: Level;
+  readonly limitMinutes: number;
+  readonly reads: readonly string[];
+  readonly needs?: readonly Need[];
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly sharedProcess?: string | undefined;
+  readonly slots?: number;
+  readonly hasGuests?: boolean;
+}
+
+/** These tests check that data is kept, so they never get a second run. */
+export const GUARDS_DATA = /backup|copy|disk|kill|lost-store|migration|recovery|snapshot|suspend|tutorial|volume/;
+
+const EVERYTHING = ["**"];
+const LIBRARIES = ["package-lock.json"];
+/** For tests that start processes of Blixard, and so use more than they import. */
+const PROGRAM = [...LIBRARIES, "{bin,images,src}/**", "scripts/{build.ts,setup/**}", "test/**/*.{c,go,jsonl,py,txt}"];
+const DOCUMENTS = [...PROGRAM, "*.md", "docs/**"];
+const DEPLOYMENT = [...PROGRAM, "{deploy,telemetry}/**", "docs/how-to/**", "scripts/{package,stack}/**"];
+
+const UNITS = { level: "quick", limitMinutes: 30, reads: LIBRARIES } as const;
+const PROCESSES = { limitMinutes: 20, reads: PROGRAM } as const;
+const GUESTS = { ...PROCESSES, hasGuests: true } as const;
+const CLUSTERS = { ...GUESTS, limitMinutes: 40, slots: 2 } as const;
+/** Without KVM, a distribution needs minutes to boot. */
+const DISTRIBUTIONS = {
+  level: "gate",
+  limitMinutes: 120,
+  reads: DEPLOYMENT,
+  slots: 2,
+  environment: { BLIXARD_TEST_DEADLINE_MINUTES: "20" },
+} as const;
+const STACK = { level: "gate", limitMinutes: 40, reads: DEPLOYMENT, slots: 2 } as const;
+const KVM = { ...DISTRIBUTIONS, slots: Infinity, needs: ["mmdebstrap", "compiler", "kvm-hosts"] } as const;
+
+const filesIn = (folder: string, ...names: readonly string[]): string[] =>
+  names.map((name) => `${folder}/${name}.test.ts`);
+
+const stack = (names: readonly string[], ...backends: readonly Need[]): Suite => ({
+  ...STACK,
+  files: filesIn("test/stack", ...names),
+  needs: [...backends, "stack-namespaces"],
+});
+
+export const SUITES: readonly Suite[] = [
+  { ...UNITS, files: ["images/{agent,kvm-probe}/build.test.ts"], level: "ci", reads: PROGRAM, needs: ["compiler"] },
+  { ...UNITS, files: ["src/**"], sharedProcess: "units" },
+  { ...UNITS, files: ["test/simulation/**"], sharedProcess: "simulations" },
+  { ...UNITS, files: ["test/*"], sharedProcess: "tools", reads: EVERYTHING },
+  { ...UNITS, files: ["{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools", reads: DEPLOYMENT },
+  { ...PROCESSES, files: ["test/integration/**"], level: "quick" },
+
+  { ...GUESTS, files: filesIn("test/docs", "guides"), level: "ci", limitMinutes: 40, reads: DOCUMENTS },
+  { ...GUESTS, files: filesIn("test/docs", "draw-trace"), level: "ci", reads: DOCUMENTS },
+  { ...PROCESSES, files: ["test/docs/**"], level: "quick", limitMinutes: 30, reads: DOCUMENTS },
+  { ...PROCESSES, files: filesIn("test/e2e", "cli-process"), level: "ci", needs: ["shells"] },
+  { ...GUESTS, files: filesIn("test/e2e", "demo"), level: "ci", reads: [...PROGRAM, "scripts/demo{.ts,/**}"] },
+  { ...GUESTS, files: ["test/e2e/**"], level: "ci" },
+
+  { ...CLUSTERS, files: filesIn("test/cluster", "forming"), level: "ci" },
+  { ...CLUSTERS, files: ["test/cluster/**"], level: "gate" },
+  { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
+  { ...PROCESSES, files: filesIn("test/deploy", "systemd"), level: "ci", reads: DEPLOYMENT, needs: ["systemd"] },
+  { ...PROCESSES, files: ["test/deploy/**"], level: "ci", reads: DEPLOYMENT },
+  { ...PROCESSES, files: ["test/setup/**"], level: "ci" },
+
+  stack(["collector-configurations"], "collector", "collector-oldest", "collector-datadog"),
+  stack(["rules"], "promtool"),
+  stack(["systemd"], "systemd"),
+  stack(["*"], "collector", "jaeger", "prometheus", "victorialogs"),
+  { ...PROCESSES, files: ["test/s3/**"], level: "gate", needs: ["s3-servers"] },
+  { ...GUESTS, files: ["test/qemu/**"], level: "gate", needs: ["newer-qemu"] },
+  { ...DISTRIBUTIONS, files: ["test/package/**"], needs: ["mmdebstrap", "lintian", "compiler"] },
+  {
+    ...DISTRIBUTIONS,
+    files: filesIn("test/images", "sdks"),
+    reads: [...DEPLOYMENT, "test/images/sdk-programs/**"],
+    needs: ["mmdebstrap", "pip", "go", "collector", "jaeger", "prometheus"],
+  },
+  { ...DISTRIBUTIONS, files: ["test/images/**"], needs: ["mmdebstrap", "disk-tools"] },
+  { ...DISTRIBUTIONS, files: ["test/fresh/**"], reads: EVERYTHING, slots: Infinity, needs: ["mmdebstrap"] },
+  // A host cannot leave its cluster, so these two come in this order.
+  { ...KVM, files: ["test/kvm/*"] },
+  { ...KVM, files: ["test/kvm/cluster/*"] },
+];
+
+/** Further runs of some files, which only the gate makes. The name of such a job is `FILE@VARIANT`. */
+export const VARIANTS: Readonly<Record<string, Pick<Suite, "files" | "level"> & Partial<Suite>>> = {
+  long: {
+    files: [
+      ...filesIn("test/cluster", "faults", "kills", "private-networks"),
+      ...filesIn("test/e2e", "kill"),
+      ...filesIn("test/integration", "backup-faults"),
+      ...filesIn("test/simulation", "volume-faults"),
+    ],
+    level: "gate",
+    limitMinutes: 120,
+    environment: {
+      BLIXARD_TEST_BACKUP_FAULTS: "200",
+      BLIXARD_TEST_FAULTS: "18",
+      BLIXARD_TEST_KILLS: "50",
+      BLIXARD_TEST_MOVES: "30",
+      BLIXARD_TEST_OPERATIONS: "200",
+      BLIXARD_TEST_RUNS: "50",
+    },
+  },
+  "many-faults": {
+    files: filesIn("test/integration", "disk-copy"),
+    level: "gate",
+    limitMinutes: 120,
+    environment: { BLIXARD_TEST_FAULTS: "200" },
+  },
+  "five-nodes": {
+    files: filesIn("test/cluster", "elections", "faults", "guests", "kills", "maintenance"),
+    level: "gate",
+    slots: 3,
+    environment: { BLIXARD_TEST_NODES: "5", BLIXARD_TEST_FAULTS: "9" },
+  },
+  "newer-qemu": {
+    files: [
+      ...filesIn("test/e2e", "guest*", "runtime-*", "container-image", "start-errors", "templates", "vm-ssh"),
+      ...filesIn("test/integration", "backup-disks", "disk-copy"),
+      ...filesIn("test/cluster", "migration", "templates"),
+    ],
+    level: "gate",
+    needs: ["newer-qemu"],
+  },
+};
+
+export const CHECKS: Readonly<Record<string, readonly string[]>> = {
+  types: ["tsc", "--noEmit"],
+  "types-of-pages": ["tsc", "--noEmit", "--project", "src/web/pages"],
+  lint: ["oxlint", "--type-aware", "--deny-warnings"],
+  format: ["oxfmt", "--check"],
+  "dead-code": ["knip"],
+  "generated-code": ["node", "scripts/generate.ts", "--check"],
+};
+
+/** Types and lint are checked by Go programs, whose garbage collector would take a third of the time. */
+export const CHECK = { level: "quick", limitMinutes: 20, reads: EVERYTHING, environment: { GOGC: "400" } } as const;
+
+export const BENCHMARK = { level: "gate", limitMinutes: 60, reads: [...PROGRAM, "bench/**"], slots: Infinity } as const;
