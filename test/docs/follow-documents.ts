@@ -45,7 +45,7 @@ export const documents = [
 /** A new user follows these first, so `npm test` runs them. */
 export const FIRST_DOCUMENTS = ["README.md", "docs/tutorials/run-a-service.md"];
 
-function readSnippets(document: string): Snippet[] {
+function readSnippets(document: string): readonly Snippet[] {
   return parseSnippets(readFileSync(join(repositoryDir, document), "utf8"));
 }
 
