@@ -1,6 +1,5 @@
 /** Runs one job, or several that share a process, and ends whatever they leave running. */
 import { spawn } from "node:child_process";
-import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +8,7 @@ import { isRoot, isWaived } from "#test/support/capability.ts";
 import { testSeed } from "#test/support/seeded-random.ts";
 import type { Job } from "./job.ts";
 import type { ProcessEnd } from "./judge.ts";
-import { endMarkedProcesses, MARK_VARIABLE } from "./marked-processes.ts";
+import { createMark, endMarkedProcesses } from "./marked-processes.ts";
 import type { Provision } from "./needs/need.ts";
 import { repositoryDir } from "./repository.ts";
 import type { TimedLine } from "./test-lines.ts";
@@ -50,8 +49,9 @@ export async function runProcess(
   const resultsPath = `${logPath}.jsonl`;
   mkdirSync(join(repositoryDir, LOG_FOLDER), { recursive: true });
   writeFileSync(resultsPath, "");
-  const mark = randomUUID();
+  const { mark, prefix: marking } = createMark();
   const [program = "", ...args] = [
+    ...marking,
     ...(isRoot && !isWaived("root") ? ["unshare", "--mount", "sh", "-c", CLOSED_DEVICES, LOG_FOLDER] : []),
     ...provisions.flatMap(({ prefix = [] }) => prefix),
     ...commandOf(jobs, resultsPath),
@@ -61,7 +61,7 @@ export async function runProcess(
   const log = openSync(logPath, "w");
   const child = spawn(program, args, {
     cwd: repositoryDir,
-    env: { ...environmentOf(job, provisions), [MARK_VARIABLE]: mark },
+    env: environmentOf(job, provisions),
     stdio: ["ignore", log, log],
   });
   closeSync(log);

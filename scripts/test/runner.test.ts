@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +9,7 @@ import { hasRoot } from "#test/support/capability.ts";
 import { type Job, NO_TESTS, type Outcome } from "./job.ts";
 import { judge, planSecondRun } from "./judge.ts";
 import { listJobs, matchesAny, selectJobs } from "./list-jobs.ts";
+import { createMark, endMarkedProcesses } from "./marked-processes.ts";
 import { planGate } from "./plan-gate.ts";
 import { listFiles } from "./repository.ts";
 import { runProcess } from "./run-process.ts";
@@ -89,6 +92,16 @@ describe("a run of test files", () => {
     const [outcome] = await run(context, [`test("waits", () => new Promise(() => setInterval(() => {}, 100)));`], 500);
     assert.equal(outcome?.result, "failed");
     assert.match(outcome.details.join(""), /ended after its limit/);
+  });
+
+  it("ends a detached process with an empty environment, like a guardian", async () => {
+    const { mark, prefix } = createMark();
+    const [program = "", ...args] = [...prefix, "env", "-i", "setsid", "--fork", "sh", "-c", "echo; exec sleep 1000"];
+    const child = spawn(program, args);
+    const ended = once(child, "close");
+    await once(child.stdout, "data");
+    assert.match((await endMarkedProcesses(mark, 0)).join(), /sleep 1000/);
+    await ended;
   });
 
   it("has closed devices, and cannot change those of the machine", async (context) => {
