@@ -4,6 +4,7 @@
  * itself.
  */
 import { findTool, type FindToolOptions } from "./find-tool.ts";
+import { type Device, grantDevices } from "./own-devices.ts";
 
 export interface UnprivilegedUser {
   readonly uid: number;
@@ -18,6 +19,8 @@ export interface DropRightsOptions {
   readonly user: UnprivilegedUser | undefined;
   /** The only additional groups of that user. */
   readonly groups?: readonly number[];
+  /** That user may open these devices. Without a user, the modes on the host decide. */
+  readonly devices?: readonly Device[];
   readonly hasNetwork: boolean;
   /** It keeps the one capability to listen on ports below 1024. */
   readonly hasLowPorts?: boolean;
@@ -30,6 +33,7 @@ export interface DropRightsOptions {
 export function dropRights({
   user,
   groups = [],
+  devices = [],
   hasNetwork,
   hasLowPorts = false,
   outlivesParent = false,
@@ -38,7 +42,10 @@ export function dropRights({
   const setpriv = findTool("setpriv", tools);
   if (user === undefined) return [setpriv, "--no-new-privs", "--"];
   const kept = hasLowPorts ? ",+net_bind_service" : "";
+  const grant = grantDevices(devices, tools);
+  const allGroups = [...groups, ...grant.groups];
   return [
+    ...grant.wrapper,
     findTool("unshare", tools),
     "--ipc",
     "--uts",
@@ -47,7 +54,7 @@ export function dropRights({
     setpriv,
     `--reuid=${user.uid}`,
     `--regid=${user.gid}`,
-    groups.length === 0 ? "--clear-groups" : `--groups=${groups.join(",")}`,
+    allGroups.length === 0 ? "--clear-groups" : `--groups=${allGroups.join(",")}`,
     "--no-new-privs",
     `--bounding-set=-all${kept}`,
     `--inh-caps=-all${kept}`,

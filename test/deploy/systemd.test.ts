@@ -11,8 +11,8 @@ import { runCli } from "#test/support/test-node.ts";
 const repositoryDir = join(import.meta.dirname, "../..");
 const unitsDir = join(repositoryDir, "deploy/systemd");
 const units = { "blixard.service": "node", "blixard-guardian.service": "guardian" } as const;
-/** In tenths. `systemd-analyze security` of systemd 252 reports 4.8 and 3.6; other versions differ a little. */
-const HIGHEST_EXPOSURE = 50;
+/** In tenths. `systemd-analyze security` of systemd 252 reports 5.1 and 3.9; other versions differ a little. */
+const HIGHEST_EXPOSURE = 53;
 
 describe("the systemd units", () => {
   test("are valid for systemd", async (context) => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { chmod, stat, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { networkInterfaces } from "node:os";
@@ -86,10 +86,6 @@ describe("a guest's network", () => {
     await writeFile(config, [...settings, `lease_file ${leases}`, `pidfile ${leases}.pid`, ""].join("\n"));
     const dhcp = spawn(findTool("busybox", testTools), ["udhcpd", "-f", config], { stdio: "ignore" });
     test.after(() => dhcp.kill());
-    // As set by udev. Without udev, only root may use the device.
-    const { mode } = await stat("/dev/net/tun");
-    await chmod("/dev/net/tun", 0o666);
-    test.after(() => chmod("/dev/net/tun", mode));
     const { runtime } = await bench.scene.startRuntime();
     const network = { kind: "bridge" as const, bridge, macAddress: undefined };
     // With several vCPUs, its tap has several queues.

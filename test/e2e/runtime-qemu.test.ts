@@ -281,8 +281,7 @@ async function assertConfined(context: TestContext, machine: Machine, vmDir: str
   assert.match(status, new RegExp(`Uid:\t${disk.uid}\t${disk.uid}\t${disk.uid}\t`));
   assert.ok(disk.uid >= 0x70000000 || disk.uid === 65534);
   assert.match(status, /CapEff:\t0+\n/);
-  const kvmGroup = String((await stat("/dev/kvm").catch(() => undefined))?.gid);
-  assert.ok(["", kvmGroup].includes(/^Groups:(.*)$/m.exec(status)?.[1]?.trim() ?? "unknown"), status);
+  assert.match(status, /^Groups:\s*$/m);
   assert.equal((await stat(vmDir)).uid, 0);
   assert.equal((await stat(vmDir)).mode & 0o777, 0o700);
 }

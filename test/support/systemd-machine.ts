@@ -49,12 +49,10 @@ for device in null zero full random urandom tty kmsg; do
   : > "$root/dev/$device"
   mount --bind "/dev/$device" "$root/dev/$device"
 done
-# As udev makes them; the group is any other than root.
-[ ! -e /dev/net/tun ] || mknod -m 666 "$root/dev/net/tun" c 10 200
-if [ -e /dev/kvm ]; then
-  mknod -m 660 "$root/dev/kvm" c 10 232
-  chgrp 993 "$root/dev/kvm"
-fi
+# Closed, as on a new machine without udev.
+[ ! -e /dev/net/tun ] || mknod -m 600 "$root/dev/net/tun" c 10 200
+[ ! -e /dev/kvm ] || mknod -m 600 "$root/dev/kvm" c 10 232
+[ ! -e /dev/vhost-net ] || mknod -m 600 "$root/dev/vhost-net" c 10 238
 mount -t devpts -o newinstance,ptmxmode=0666 devpts "$root/dev/pts"
 ln -s pts/ptmx "$root/dev/ptmx"
 ln -s /proc/self/fd "$root/dev/fd"

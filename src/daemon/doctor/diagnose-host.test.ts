@@ -54,7 +54,7 @@ const cases: readonly (readonly [what: string, facts: Partial<HostFacts>, result
   ["no virtualisation", withoutKvm("missing", { module: undefined }), "warning virtualisation_off", /firmware/],
   ["no KVM, which it requires", withoutKvm("emulated", { configured: "kvm" }), "failed kvm_broken", /nested/],
   ["a KVM that does not answer", withoutKvm("no_answer"), "warning kvm_no_answer", /Repeat/],
-  ["a closed tun device", { devices: { tun: "closed", vhostNet: "usable" } }, "warning tun_closed", /chmod 0666/],
+  ["a closed tun device", { devices: { tun: "closed", vhostNet: "usable" } }, "warning tun_closed", /user namespace/],
   [
     "a unit that hides vhost",
     { devices: { tun: "usable", vhostNet: "sandboxed" } },

@@ -27,6 +27,8 @@ const failed = (finding: string, message: string, fix: string): Verdict => ({
 
 const AS_ROOT =
   "Run the node as root, as the package does. `sudo blixard node doctor` checks the host for such a node.";
+const IN_USER_NAMESPACE =
+  "In a user namespace, the node cannot make device nodes. Pass the device in with a group other than root's that may read and write it.";
 /** Other sources need a system call and a slow device for each reading. */
 const SLOW_CLOCK_SOURCES = ["hpet", "acpi_pm", "jiffies", "refined-jiffies"];
 /** Enough for a few images and their VMs. */
@@ -78,7 +80,7 @@ function judgeKvm({ kvm: { configured, module, verdict }, isRoot }: HostFacts): 
   if (verdict.problem === "no_answer") return found("kvm_no_answer", "Repeat this check when the host is less busy.");
   if (verdict.problem === "refused") {
     const fix = isRoot
-      ? "Give the device to the group kvm, as udev does: `chgrp kvm /dev/kvm && chmod 0660 /dev/kvm`. In a container, pass it with `--device /dev/kvm`."
+      ? `Allow the device in the node's service, or pass it to its container with \`--device /dev/kvm\`. ${IN_USER_NAMESPACE}`
       : "Add your user to the group of /dev/kvm with `sudo usermod --append --groups kvm $USER`, and log in again.";
     return found("kvm_refused", fix);
   }
@@ -104,18 +106,14 @@ function judgeTun(state: DeviceState): Verdict {
   const effect = "so bridges and private networks do not work";
   return state === "missing"
     ? warning("tun_missing", `/dev/net/tun is missing, ${effect}`, "Load the module with `modprobe tun`.")
-    : warning(
-        "tun_closed",
-        `guests cannot open /dev/net/tun, ${effect}`,
-        "Run `chmod 0666 /dev/net/tun`, as udev does.",
-      );
+    : warning("tun_closed", `guests cannot open /dev/net/tun, ${effect}`, IN_USER_NAMESPACE);
 }
 
 function judgeVhost(state: DeviceState): Verdict {
   if (state === "usable") return ok("guests can open /dev/vhost-net");
   const fixes = {
     missing: "Load the module with `modprobe vhost_net`.",
-    closed: "Give it the group of /dev/kvm, as udev does: `chgrp kvm /dev/vhost-net && chmod 0660 /dev/vhost-net`.",
+    closed: IN_USER_NAMESPACE,
     sandboxed: "Add `DeviceAllow=/dev/char/10:238 rw` with `systemctl edit blixard-guardian`.",
   };
   const problem = state === "missing" ? "/dev/vhost-net is missing" : "guests cannot open /dev/vhost-net";

@@ -3,7 +3,7 @@
  * none: it only writes to temporary directories, and makes interfaces and rules in a namespace of its own.
  */
 import { createSocket } from "node:dgram";
-import { accessSync, constants, existsSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync } from "node:fs";
 import { chmod, mkdtempDisposable, readdir, readFile, realpath, statfs } from "node:fs/promises";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -22,10 +22,11 @@ import type { HelloReply } from "#guardian/protocol.ts";
 import { readGuardianState } from "#guardian/state-file.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { readIdentity } from "#process/identity.ts";
+import { readDeviceState } from "#process/own-devices.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import { judgeProbe, runProbeGuest } from "#runtime/qemu/host/accelerator-probe.ts";
 import { createConfinement } from "#runtime/qemu/host/confinement.ts";
-import { mayGuestsOpenVhost, probeDiskAccess, VHOST_DEVICE } from "#runtime/qemu/host/host-io.ts";
+import { probeDiskAccess } from "#runtime/qemu/host/host-io.ts";
 import { createVersionReader } from "#runtime/qemu/host/qemu-version.ts";
 import { findUefiFirmware } from "#runtime/qemu/host/uefi-firmware.ts";
 import { groupSupportOf } from "#runtime/qemu/plan/group-limits.ts";
@@ -67,7 +68,7 @@ export async function probeHost(options: ProbeHostOptions): Promise<HostFacts> {
     disk,
     runningNode: await findRunningNode(options),
     tools,
-    devices: { tun: probeTun(), vhostNet: await probeVhost(guardian) },
+    devices: { tun: readDeviceState("net/tun"), vhostNet: probeVhost(guardian) },
     groups: {
       controllers: await readControllers(CGROUP_ROOT).catch(() => undefined),
       isWritable: isWritable(CGROUP_ROOT),
@@ -144,7 +145,7 @@ async function probeTools({ config: { runtime, store }, tools, signal }: ProbeHo
     ...(store.endpoints === undefined
       ? [probe("etcd", undefined, () => withVersion(store.etcdBinary, etcdVersion))]
       : []),
-    ...["setpriv", "unshare"].map((name) => probe(name, undefined, () => ({ path: findTool(name, tools) }))),
+    ...["setpriv", "unshare", "mount"].map((name) => probe(name, undefined, () => ({ path: findTool(name, tools) }))),
     ...Object.entries(optionalTools).map(([name, neededFor]) =>
       probe(name, neededFor, () => ({ path: findTool(name, tools) })),
     ),
@@ -155,7 +156,7 @@ async function probeTools({ config: { runtime, store }, tools, signal }: ProbeHo
 function findConfinedQemu({ config: { runtime }, tools, isRoot }: ProbeHostOptions): ConfinedQemu | undefined {
   try {
     const confinement = createConfinement({ tools, isRoot, user: runtime.user });
-    const wrapper = confinement.wrapperFor("probe", { needsHostNetwork: false });
+    const wrapper = confinement.wrapperFor("probe", { needsHostNetwork: false, devices: ["kvm"] });
     return { qemuPath: findTool(runtime.qemuBinary, tools), wrapper };
   } catch (error) {
     // `probeTools` reports it.
@@ -184,16 +185,9 @@ async function probeKvm({ config, clock, signal }: ProbeHostOptions, qemu: Confi
   return { configured, module, verdict: judgeProbe(run) };
 }
 
-function probeTun(): DeviceState {
-  const mode = statSync("/dev/net/tun", { throwIfNoEntry: false })?.mode;
-  if (mode === undefined) return "missing";
-  return (mode & 0o006) === 0o006 ? "usable" : "closed";
-}
-
-async function probeVhost(guardian: HelloReply | undefined): Promise<DeviceState> {
-  if (!existsSync(VHOST_DEVICE)) return "missing";
-  if (!(await mayGuestsOpenVhost())) return "closed";
-  return guardian?.opensVhostNet === false ? "sandboxed" : "usable";
+function probeVhost(guardian: HelloReply | undefined): DeviceState {
+  const state = readDeviceState("vhost-net");
+  return state === "usable" && guardian?.opensVhostNet === false ? "sandboxed" : state;
 }
 
 async function probeClock(options: ProbeHostOptions): Promise<HostFacts["clock"]> {

@@ -46,7 +46,7 @@ export async function startEgressLink(options: EgressLinkOptions, start: StartPr
   const [host, inside] = [options.toolsIn(undefined), options.toolsIn(namespacePath)];
   const command = [
     ...[findTool("prlimit", tools), `--nofile=${MAXIMUM_SOCKETS}`, "--"],
-    ...dropRights({ user, hasNetwork: true, outlivesParent: true, tools }),
+    ...dropRights({ user, devices: ["net/tun"], hasNetwork: true, outlivesParent: true, tools }),
     findTool(options.qemuBinary, tools),
     ...["-name", options.dir.replaceAll(",", ",,")],
     ...["-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"],

@@ -1,16 +1,17 @@
 /**
  * Limits what QEMU may do on the host.
  *
- * If the node runs as root, each VM gets its own user, no capabilities, its own System V IPC and, unless QEMU needs the
- * host's network, a network without connections. Each program of the wrapper replaces itself with the next one, so QEMU
- * is a direct child of the guardian. A PID namespace would need another process between them, and is not necessary: QEMU
- * cannot send signals to processes of other users.
+ * If the node runs as root, each VM gets its own user, no capabilities, its own System V IPC, its own nodes of the
+ * devices that it needs and, unless QEMU needs the host's network, a network without connections. Each program of the
+ * wrapper replaces itself with the next one, so QEMU is a direct child of the guardian. A PID namespace would need another
+ * process between them, and is not necessary: QEMU cannot send signals to processes of other users.
  */
-import { readFileSync, statSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { egressUserOf } from "#network/egress-users.ts";
 import { dropRights, NOBODY, type UnprivilegedUser } from "#process/drop-rights.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import type { Device } from "#process/own-devices.ts";
 import { vmDigest } from "#process/vm-digest.ts";
 
 export type GuestUser = UnprivilegedUser;
@@ -26,6 +27,8 @@ export interface Confinement {
 
 export interface WrapperOptions {
   readonly needsHostNetwork: boolean;
+  /** The devices that it opens. */
+  readonly devices?: readonly Device[];
   /** It runs in a group whose connections the egress guard checks. */
   readonly isKeptFromHost?: boolean;
   /** It publishes ports below 1024. */
@@ -84,6 +87,7 @@ export function createConfinement(options: ConfinementOptions): Confinement {
       vmId,
       {
         needsHostNetwork,
+        devices = [],
         networkNamespace,
         isKeptFromHost = false,
         hasLowPorts = false,
@@ -93,13 +97,19 @@ export function createConfinement(options: ConfinementOptions): Confinement {
     ) {
       const own = userOf(vmId);
       const user = isKeptFromHost ? { ...own, gid: egressUserOf(vmId).gid } : own;
-      const groups = [readKvmGroup(), templateGroup, isKeptFromHost ? own.gid : undefined].filter(
-        (group) => group !== undefined,
-      );
+      const groups = [templateGroup, isKeptFromHost ? own.gid : undefined].filter((group) => group !== undefined);
       const enter =
         networkNamespace === undefined ? [] : [findTool("nsenter", tools), `--net=${networkNamespace}`, "--"];
       const hasNetwork = needsHostNetwork || networkNamespace !== undefined;
-      const rights = dropRights({ user, groups, hasNetwork, hasLowPorts, outlivesParent: outlivesDaemon, tools });
+      const rights = dropRights({
+        user,
+        groups,
+        devices,
+        hasNetwork,
+        hasLowPorts,
+        outlivesParent: outlivesDaemon,
+        tools,
+      });
       return [...enter, ...rights, ...nice];
     },
   };
@@ -116,12 +126,6 @@ export function coversUids(uidMap: string): boolean {
     const [first = Number.NaN, , count = 0] = line.trim().split(/\s+/).map(Number);
     return first <= FIRST_UID && first + count >= FIRST_TEMPLATE_GID + 2 ** UID_BITS;
   });
-}
-
-/** The group that may open /dev/kvm, unless it is root's. */
-function readKvmGroup(): number | undefined {
-  const found = statSync("/dev/kvm", { throwIfNoEntry: false });
-  return found === undefined || found.gid === 0 || (found.mode & 0o060) !== 0o060 ? undefined : found.gid;
 }
 
 function readUser(name: string): GuestUser {

@@ -1,5 +1,5 @@
-/** Finds out how QEMU can reach disks and taps on this host. docs/decisions.md has the reasons. */
-import { constants, open, rm, statfs, stat } from "node:fs/promises";
+/** Finds out how QEMU can reach disks on this host. docs/decisions.md has the reasons. */
+import { constants, open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { runCommand } from "#process/run.ts";
 
@@ -16,7 +16,6 @@ const TMPFS = 0x01021994;
 /** Their checksums become wrong if a guest changes a page while it is written directly. */
 const ZFS_AND_BTRFS = [0x2fc12fc1, 0x9123683e];
 const PROBE_TIMEOUT_MS = 20_000;
-export const VHOST_DEVICE = "/dev/vhost-net";
 
 /**
  * Never rejects: what fails is not used.
@@ -53,12 +52,4 @@ async function hasIoUring([command = "", ...args]: readonly string[]): Promise<b
     timeoutMs: PROBE_TIMEOUT_MS,
   }).catch(() => undefined);
   return result?.code === 0;
-}
-
-/** Guests have their own users, and the group of /dev/kvm. */
-export async function mayGuestsOpenVhost(): Promise<boolean> {
-  const [vhost, kvm] = await Promise.all([VHOST_DEVICE, "/dev/kvm"].map((path) => stat(path).catch(() => undefined)));
-  if (vhost === undefined) return false;
-  const hasGroup = vhost.gid !== 0 && vhost.gid === kvm?.gid && (vhost.mode & kvm.mode & 0o060) === 0o060;
-  return hasGroup || (vhost.mode & 0o006) === 0o006;
 }

@@ -10,6 +10,7 @@ import { unlessAborted } from "#base/waiting.ts";
 import { vmAttributes } from "#model/telemetry/vm-attributes.ts";
 import { planWaitSpan } from "#model/telemetry/vm-wait.ts";
 import { replaceDurableFile } from "#process/durable-file.ts";
+import { readDeviceState } from "#process/own-devices.ts";
 import { findTool } from "#process/find-tool.ts";
 import type { LaunchRequest } from "../../runtime.ts";
 import { startWithCopy } from "../copy/mirror-state.ts";
@@ -26,7 +27,6 @@ import { findResumeSource } from "../saved/resume-source.ts";
 import { planStartError } from "./start-error.ts";
 import { forgetSuspension } from "../saved/suspended-guest.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
-import { mayGuestsOpenVhost } from "../host/host-io.ts";
 import { networkQueuesOf } from "../plan/guest-devices.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import { ensureDisks, ensureUefiVariables, OVERLAY_NAME, withStorageErrors } from "../disks/vm-disks.ts";
@@ -239,7 +239,8 @@ async function beginInTurn(request: LaunchRequest, machine: QemuMachine, host: O
 
 /** Without KVM, QEMU would have to pass on every interrupt of vhost. */
 async function hasVhost({ capabilities, client }: OfferingHost): Promise<boolean> {
-  return capabilities.accelerator === "kvm" && (await client()).hello.opensVhostNet === true && mayGuestsOpenVhost();
+  if (capabilities.accelerator !== "kvm" || readDeviceState("vhost-net") !== "usable") return false;
+  return (await client()).hello.opensVhostNet === true;
 }
 
 /** Files for the guest, which only the user of its hypervisor may read. */

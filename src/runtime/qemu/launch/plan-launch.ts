@@ -18,7 +18,14 @@ import { planKernelCommandLine } from "../plan/kernel-command-line.ts";
 import type { OfferingHost } from "../machine/launch-host.ts";
 import { guestDiskWord, nodeOfDisk } from "../plan/disk-arguments.ts";
 import { machineTypeFor, planQemuArguments } from "../plan/qemu-arguments.ts";
-import { AGENT_CHANNEL, planChannels, planOpenedFiles, type QemuDisk, type QemuPlan } from "../plan/qemu-plan.ts";
+import {
+  AGENT_CHANNEL,
+  planChannels,
+  planHostDevices,
+  planOpenedFiles,
+  type QemuDisk,
+  type QemuPlan,
+} from "../plan/qemu-plan.ts";
 import { cpuOf, planBootMachine, planContinuation, planContinuedMachine } from "../plan/machine-compatibility.ts";
 import type { ResumeSource } from "../saved/resume-source.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
@@ -177,6 +184,7 @@ function planCommand(
   };
   const wrapper = host.confinement.wrapperFor(vmId, {
     needsHostNetwork: network.needsHostNetwork,
+    devices: planHostDevices(plan),
     isKeptFromHost: note.isKeptFromHost,
     hasLowPorts: note.isKeptFromHost && network.publishedPorts.some(({ hostPort }) => hostPort < 1024),
     networkNamespace: network.networkNamespace,

@@ -14,6 +14,7 @@ import { planMachineType, readHostTscKhz } from "../host/host-tsc.ts";
 import { processorQueryArguments, readProcessor } from "../host/read-processor.ts";
 import { connectQmp } from "../monitor/qmp-client.ts";
 import { describeMissingLimits, groupSupportOf } from "../plan/group-limits.ts";
+import { planHostDevices } from "../plan/qemu-plan.ts";
 import type { HostOffer, HostOptions, LaunchHost } from "./launch-host.ts";
 
 export interface HostOffers {
@@ -43,11 +44,15 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
   let background: Promise<unknown> | undefined;
   let missingLimits = "";
 
-  /** The group of the device may change when it appears. */
-  const wrapper = (): readonly string[] => confinement.wrapperFor("probe", { needsHostNetwork: false });
+  const wrapperFor = (accelerator: "kvm" | "tcg"): readonly string[] =>
+    confinement.wrapperFor("probe", { needsHostNetwork: false, devices: planHostDevices({ accelerator }) });
 
   async function askQemu(accelerator: "kvm" | "tcg"): Promise<Processor> {
-    const [command = qemuPath, ...args] = [...wrapper(), qemuPath, ...processorQueryArguments(accelerator)];
+    const [command = qemuPath, ...args] = [
+      ...wrapperFor(accelerator),
+      qemuPath,
+      ...processorQueryArguments(accelerator),
+    ];
     let answer: Promise<Processor> | undefined;
     const { stderr } = await run({
       command,
@@ -74,7 +79,7 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
 
   async function probe(timeoutMs: number): Promise<KvmVerdict> {
     try {
-      const guest = { qemuPath, directory: options.runDir, wrapper: wrapper(), run, timeoutMs, clock, signal };
+      const guest = { qemuPath, directory: options.runDir, wrapper: wrapperFor("kvm"), run, timeoutMs, clock, signal };
       return judgeProbe(await runProbeGuest("kvm", guest));
     } catch (error) {
       return {

@@ -1,6 +1,6 @@
 /** Prepares a VM's network on the host: published ports, and its tap interface. */
 import { createSocket } from "node:dgram";
-import { existsSync, statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
@@ -14,6 +14,7 @@ import {
   tapNameOf,
 } from "#network/guest-interface.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
+import { readDeviceState } from "#process/own-devices.ts";
 import { runCommand } from "#process/run.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import type { GuestUser } from "../host/confinement.ts";
@@ -50,7 +51,6 @@ export interface EnsureNetworkOptions {
 
 // What QEMU's user network gives every guest.
 export const userNetworkAddresses = { guest: "10.0.2.15", gateway: "10.0.2.2", nameServer: "10.0.2.3" };
-const TUN_DEVICE = "/dev/net/tun";
 const IP_TIMEOUT_MS = 10_000;
 
 const none = { tapName: undefined, publishedPorts: [] };
@@ -160,7 +160,7 @@ async function ensureTap(name: string, bridge: string, options: EnsureNetworkOpt
       hint: "Run the node as root, or use the user network.",
     });
   }
-  requireOpenTunDevice();
+  requireTunDevice();
   const commands = [
     commandForTap(name, options),
     `link set dev ${name} address ${TAP_ADDRESS}`,
@@ -184,7 +184,7 @@ async function ensureTap(name: string, bridge: string, options: EnsureNetworkOpt
 async function ensurePrivateTap(name: string, options: EnsureNetworkOptions): Promise<PreparedInterface> {
   const { vmId, privateNetworks, tools, signal = new AbortController().signal } = options;
   if (privateNetworks === undefined) throw new BlixardError("NETWORK_UNAVAILABLE", "this node has no private networks");
-  requireOpenTunDevice();
+  requireTunDevice();
   const prepared = await privateNetworks.prepare(vmId, signal);
   try {
     await runCommandOrThrow({
@@ -220,15 +220,11 @@ function commandForTap(name: string, { user, queues = 1 }: Pick<EnsureNetworkOpt
   return `tuntap add dev ${name} mode tap${owner}${queues > 1 ? " multi_queue" : ""}`;
 }
 
-/** Each guest has its own user, who may only use the guest's own tap interface, but needs access to the device. */
-function requireOpenTunDevice(): void {
-  const mode = statSync(TUN_DEVICE, { throwIfNoEntry: false })?.mode;
-  if (mode !== undefined && (mode & 0o006) === 0o006) return;
-  throw new BlixardError("HYPERVISOR_FAILED", `guests cannot open ${TUN_DEVICE}, which their network needs`, {
-    hint:
-      mode === undefined
-        ? "Load the kernel module with `modprobe tun`."
-        : `Change its permissions, as udev does: \`chmod 0666 ${TUN_DEVICE}\`.`,
+function requireTunDevice(): void {
+  const state = readDeviceState("net/tun");
+  if (state === "usable") return;
+  throw new BlixardError("HYPERVISOR_FAILED", `/dev/net/tun is ${state}, and the guest's network needs it`, {
+    hint: "Run `blixard node doctor` on this node. It shows the fix.",
   });
 }
 

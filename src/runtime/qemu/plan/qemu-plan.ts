@@ -1,4 +1,5 @@
 /** What QEMU is started with for a VM, and the descriptors that the guardian opens for it. Pure. */
+import type { Device } from "#process/own-devices.ts";
 import type { DiskFirmware, DiskFormat, GuestDevices } from "#model/image/image.ts";
 import type { GuestLease } from "#network/guest-interface.ts";
 import type { DiskAccess } from "../host/host-io.ts";
@@ -148,4 +149,11 @@ export function openedFile(plan: QemuPlan, file: OpenedFile): string {
 /** Refers to one of the opened files. */
 export function descriptorOf(plan: QemuPlan, file: OpenedFile): number {
   return FIRST_DESCRIPTOR + planChannels(plan).length + planOpenedFiles(plan).indexOf(file);
+}
+
+/** The devices of the host that QEMU opens. */
+export function planHostDevices(plan: Pick<QemuPlan, "accelerator"> & Partial<QemuPlan>): Device[] {
+  const devices: Device[] = plan.accelerator === "kvm" ? ["kvm"] : [];
+  if (plan.network?.kind !== "tap") return devices;
+  return plan.devices?.vhost === true ? [...devices, "net/tun", "vhost-net"] : [...devices, "net/tun"];
 }

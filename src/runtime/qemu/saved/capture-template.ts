@@ -29,7 +29,7 @@ import type { OfferingHost } from "../machine/launch-host.ts";
 import { readCpuSeconds } from "../machine/machine-usage.ts";
 import { diskNode } from "../plan/disk-arguments.ts";
 import { planQemuArguments, stateAddress } from "../plan/qemu-arguments.ts";
-import { planChannels, planOpenedFiles, type QemuPlan } from "../plan/qemu-plan.ts";
+import { planChannels, planHostDevices, planOpenedFiles, type QemuPlan } from "../plan/qemu-plan.ts";
 import type { QemuMachine } from "../machine/qemu-machine.ts";
 import { connectQmp, type Execute } from "../monitor/qmp-client.ts";
 import { untilQuiet } from "../guest/quiet-guest.ts";
@@ -232,7 +232,10 @@ async function shareMemory(
     descriptors.push(files.use(await open(paths[name as keyof typeof paths], "r")).fd);
   }
   const [command = "", ...args] = [
-    ...host.confinement.wrapperFor(machine.vmId, { needsHostNetwork: tap !== undefined }),
+    ...host.confinement.wrapperFor(machine.vmId, {
+      needsHostNetwork: tap !== undefined,
+      devices: planHostDevices(copy),
+    }),
     host.qemuPath,
     ...planQemuArguments(copy),
   ];
