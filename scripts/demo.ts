@@ -9,12 +9,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { DemoNode } from "./demo/demo-node.ts";
+import { ANSWER_LIMIT_MS, BOOT_TIMEOUT, STEP_LIMIT_MS } from "./demo/limits.ts";
 import { createDemoMachines, type DemoMachines } from "./demo/machines.ts";
+import { runStep } from "./demo/steps.ts";
 import { visit, visitDuring } from "./demo/visitor.ts";
 
-/** These timeouts only end a demo that hangs. Slow machines need much longer than fast ones. */
-const PATIENCE = "15m";
-const PATIENCE_MS = 15 * 60_000;
+const SLOW_STEP_MS = 30_000;
+/** The node starts a VM again that has failed, and on a busy machine this may help. */
+const TOLERATED_RESTARTS = 2;
 const POLL_MS = 300;
 
 /** The most interesting metrics come first. The others replace those without a value. */
@@ -35,50 +37,60 @@ const METRIC_LINES = 8;
 
 interface Vm {
   readonly name: string;
-  readonly status?: { readonly state?: string; readonly nodeId?: string; readonly stateTime?: string };
+  readonly status?: {
+    readonly state?: string;
+    readonly nodeId?: string;
+    readonly stateTime?: string;
+    readonly restarts?: number;
+    readonly checks?: readonly { readonly passing?: boolean }[];
+  };
   readonly lastMove?: { readonly time: string };
 }
 
+/** Ends all work of the demo. Its reason is `INTERRUPTED`, or says which node has died. */
 const stopping = new AbortController();
+const INTERRUPTED = new Error("interrupted");
+const nodes: DemoNode[] = [];
 const endsAfterTour = process.argv.includes("--once");
 process.once("SIGINT", () => {
-  stopping.abort();
+  stopping.abort(INTERRUPTED);
   process.once("SIGINT", () => process.exit(130));
 });
-process.once("SIGTERM", () => stopping.abort());
+process.once("SIGTERM", () => stopping.abort(INTERRUPTED));
 process.exitCode = await demo();
 
 async function demo(): Promise<number> {
   const directory = await mkdtemp(join(tmpdir(), "blixard-demo-"));
-  const nodes: DemoNode[] = [];
   await using resources = new AsyncDisposableStack();
   try {
     const machines = resources.use(await createDemoMachines());
-    nodes.push(
-      ...machines.machines.map(
-        (machine, index) => new DemoNode({ name: `node-${index + 1}`, directory, machine, signal: stopping.signal }),
-      ),
-    );
-    console.log(`Three nodes on this machine, with their data in ${directory}\n`);
-    await tour(nodes, machines);
-    if (!endsAfterTour) {
-      console.log("\nCtrl-C ends all of it.");
-      await once(stopping.signal, "abort");
+    const shared = { directory, signal: stopping.signal, onDeath: (error: Error) => stopping.abort(error) };
+    for (const machine of machines.machines) {
+      nodes.push(new DemoNode({ ...shared, name: `node-${nodes.length + 1}`, machine }));
     }
-    return 0;
+    console.log(`Three nodes on this machine, with their data in ${directory}\n`);
+    await tour(machines);
+    if (endsAfterTour) return 0;
+    console.log("\nCtrl-C ends all of it.");
+    if (!stopping.signal.aborted) await once(stopping.signal, "abort");
+    if (stopping.signal.reason === INTERRUPTED) return 0;
+    throw stopping.signal.reason;
   } catch (error) {
-    if (stopping.signal.aborted) return 130;
-    console.error(`demo: ${error instanceof Error ? error.message : String(error)}`);
+    const reason: unknown = stopping.signal.reason ?? error;
+    if (reason === INTERRUPTED) return 130;
+    if (!stopping.signal.aborted) process.stderr.write(await explainVms());
+    console.error(`demo: ${reason instanceof Error ? reason.message : String(reason)}`);
     return 1;
   } finally {
     // Otherwise, commands that wait for a node would never end.
     stopping.abort();
-    await step("ending all nodes and their guests", () => Promise.all(nodes.map((node) => node.remove())));
+    const removeAll = () => Promise.all(nodes.map((node) => node.remove()));
+    await step("ending all nodes and their guests", removeAll, new AbortController().signal);
     await rm(directory, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
-async function tour(nodes: readonly DemoNode[], machines: DemoMachines): Promise<void> {
+async function tour(machines: DemoMachines): Promise<void> {
   const [first, ...others] = nodes;
   if (first === undefined) throw new TypeError("the demo has nodes");
   await formCluster(first, others);
@@ -90,7 +102,7 @@ async function tour(nodes: readonly DemoNode[], machines: DemoMachines): Promise
   await show(first, "vm", "list");
   const serviceUrl = freeAddress && (await openService(first, `${await machines.urlOf(freeAddress, 80)}/?db`));
 
-  const { witness, lost } = await pickNodeToLose(nodes);
+  const { witness, lost } = await pickNodeToLose();
   const lose = () => loseNode(witness, lost);
   const [failover, visits] = serviceUrl === undefined ? [await lose()] : await visitDuring(serviceUrl, lose);
   await show(witness, "vm", "list");
@@ -122,7 +134,6 @@ async function formCluster(first: DemoNode, others: readonly DemoNode[]): Promis
     until(async () => {
       // The store may be busy for a moment while members join.
       const status = await first.blixard("cluster", "status").catch(() => "");
-      for (const node of [first, ...others]) node.assertRunning();
       return /^Tolerates +the loss of 1 /m.test(status) || undefined;
     }),
   );
@@ -135,8 +146,7 @@ async function createVms(node: DemoNode, address: string | undefined): Promise<v
     `vm create db --image demo${network} --label app=db`,
     `vm create web --image demo${network} --label app=web --count 2`,
   ];
-  if (address === undefined) console.log("  Without root, the VMs have no private network and no service.");
-  else {
+  if (address !== undefined) {
     commands.unshift("network create shop");
     commands.push(
       "network allow shop --from app=web --to app=db --port 80",
@@ -144,11 +154,11 @@ async function createVms(node: DemoNode, address: string | undefined): Promise<v
     );
   }
   for (const command of commands) {
-    const more = command.startsWith("vm") ? ["--memory", "128MiB", "--boot-timeout", PATIENCE] : [];
+    const more = command.startsWith("vm") ? ["--memory", "128MiB", "--boot-timeout", BOOT_TIMEOUT] : [];
     await step(`blixard ${command}`, () => node.blixard(...command.split(" "), ...more));
   }
   await step("waiting until their guests say that they are ready", () =>
-    until(async () => (await listVms(node)).every(isRunning) || undefined),
+    until(async () => areRunning(await listVms(node)) || undefined),
   );
 }
 
@@ -167,12 +177,32 @@ async function openService(node: DemoNode, url: string): Promise<string> {
   return url;
 }
 
-function isRunning({ status }: Vm): boolean {
-  return status?.state === "VM_STATE_RUNNING";
+/** @throws Error if one of them keeps failing */
+function areRunning(vms: readonly Vm[]): boolean {
+  const failed = vms.find(
+    ({ status }) => status?.state === "VM_STATE_FAILED" && (status.restarts ?? 0) >= TOLERATED_RESTARTS,
+  );
+  if (failed !== undefined) throw new Error(`${failed.name} does not start; the reason is above`);
+  return vms.every(({ status }) => status?.state === "VM_STATE_RUNNING");
+}
+
+/** What `vm get` says about each VM that does not run, or that fails a health check. */
+async function explainVms(): Promise<string> {
+  const node = nodes.find(({ isReady }) => isReady);
+  if (node === undefined) return "";
+  try {
+    const waiting = (await listVms(node)).filter(
+      ({ status }) => status?.state !== "VM_STATE_RUNNING" || status.checks?.some(({ passing }) => passing !== true),
+    );
+    const explain = async ({ name }: Vm) => `── blixard vm get ${name}\n${await node.blixard("vm", "get", name)}`;
+    return (await Promise.all(waiting.map(explain))).join("");
+  } catch (error) {
+    return `${node.name} cannot describe its VMs: ${error instanceof Error ? error.message : String(error)}\n`;
+  }
 }
 
 /** The service has only one db, so the node of a web VM dies. */
-async function pickNodeToLose(nodes: readonly DemoNode[]): Promise<{ witness: DemoNode; lost: DemoNode }> {
+async function pickNodeToLose(): Promise<{ witness: DemoNode; lost: DemoNode }> {
   const vms = nodes[0] === undefined ? [] : await listVms(nodes[0]);
   const has = (node: DemoNode, prefix: string): boolean =>
     vms.some(({ name, status }) => name.startsWith(prefix) && status?.nodeId === node.name);
@@ -196,10 +226,7 @@ async function loseNode(witness: DemoNode, lost: DemoNode): Promise<Failover> {
   const after = await step("waiting until its VMs run elsewhere", () =>
     until(async () => {
       const vms = (await listVms(witness)).filter(({ name }) => before.some((vm) => vm.name === name));
-      const areBack = vms.every(
-        ({ status, lastMove }) => lastMove !== undefined && status?.state === "VM_STATE_RUNNING",
-      );
-      return areBack ? vms : undefined;
+      return areRunning(vms) && vms.every(({ lastMove }) => lastMove !== undefined) ? vms : undefined;
     }),
   );
   const secondsUntil = (time = ""): number => (Date.parse(time) - killedAt) / 1000;
@@ -222,7 +249,8 @@ async function listVms(node: DemoNode): Promise<readonly Vm[]> {
 
 async function showMetrics(url: string): Promise<void> {
   title(`curl ${url}`);
-  const lines = (await (await fetch(url, { signal: stopping.signal })).text()).split("\n");
+  const signal = AbortSignal.any([stopping.signal, AbortSignal.timeout(ANSWER_LIMIT_MS)]);
+  const lines = (await (await fetch(url, { signal })).text()).split("\n");
   const shown = shownMetrics.flatMap((start) => lines.find((line) => line.startsWith(start)) ?? []);
   console.log(shown.slice(0, METRIC_LINES).join("\n"));
 }
@@ -233,27 +261,18 @@ async function show(node: DemoNode, ...args: string[]): Promise<void> {
   process.stdout.write(output);
 }
 
+/** The step that calls it has the limit. */
 async function until<T>(look: () => Promise<T | undefined>): Promise<T> {
-  const start = performance.now();
   for (;;) {
     const found = await look();
     if (found !== undefined) return found;
-    if (performance.now() - start > PATIENCE_MS) throw new Error(`it has not happened within ${PATIENCE}`);
     await delay(POLL_MS, undefined, { signal: stopping.signal });
   }
 }
 
-async function step<T>(what: string, fn: () => Promise<T>): Promise<T> {
-  const start = performance.now();
-  process.stdout.write(`· ${what} …`);
-  try {
-    const result = await fn();
-    process.stdout.write(` ${((performance.now() - start) / 1000).toFixed(1)} s\n`);
-    return result;
-  } catch (error) {
-    process.stdout.write("\n");
-    throw error;
-  }
+function step<T>(what: string, work: () => Promise<T>, signal = stopping.signal): Promise<T> {
+  const write = (text: string): void => void process.stdout.write(text);
+  return runStep(what, work, { write, explain: explainVms, signal, slowMs: SLOW_STEP_MS, limitMs: STEP_LIMIT_MS });
 }
 
 function title(text: string): void {

@@ -8,6 +8,7 @@ import { join, resolve } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { currentUserId, resolveRunDirectory } from "../../src/config/paths.ts";
+import { ANSWER_LIMIT_MS } from "./limits.ts";
 import type { DemoMachine } from "./machines.ts";
 import { killNode } from "./process-tree.ts";
 
@@ -23,6 +24,8 @@ export interface DemoNodeOptions {
   readonly directory: string;
   readonly machine: DemoMachine;
   readonly signal: AbortSignal;
+  /** The node has ended by itself. The error has its output. */
+  readonly onDeath: (error: Error) => void;
 }
 
 export class DemoNode {
@@ -34,6 +37,7 @@ export class DemoNode {
   readonly #options: DemoNodeOptions;
   #daemon: ChildProcess | undefined;
   #output = "";
+  #state: "starting" | "ready" | "ended" = "starting";
 
   constructor(options: DemoNodeOptions) {
     this.name = options.name;
@@ -46,7 +50,7 @@ export class DemoNode {
 
   /** Returns when the node is ready. */
   async start(...args: string[]): Promise<void> {
-    const { machine, name, signal } = this.#options;
+    const { machine, name, signal, onDeath } = this.#options;
     await writeFile(
       this.#configFile,
       `[node]\nid = "${name}"\nbind = "${machine.host}:${machine.apiPort}"\ndata_dir = "${this.dataDirectory}"\n\n` +
@@ -64,16 +68,17 @@ export class DemoNode {
     for (const stream of [daemon.stdout, daemon.stderr]) {
       stream.on("data", (chunk: Buffer) => (this.#output = (this.#output + chunk.toString()).slice(-KEPT_OUTPUT)));
     }
-    while (!this.#output.includes(" ready in ")) {
-      this.assertRunning();
-      await delay(50, undefined, { signal });
-    }
+    daemon.once("error", onDeath);
+    daemon.once("close", (code, signalName) => {
+      if (this.#state !== "ended") onDeath(new Error(`${name} ended with ${code ?? signalName}:\n${this.#output}`));
+      this.#state = "ended";
+    });
+    while (!this.#output.includes(" ready in ")) await delay(50, undefined, { signal });
+    if (this.#state === "starting") this.#state = "ready";
   }
 
-  /** @throws Error with the node's output if it has ended by itself */
-  assertRunning(): void {
-    if (this.#daemon?.exitCode === null && this.#daemon.signalCode === null) return;
-    throw new Error(`${this.name} ended:\n${this.#output}`);
+  get isReady(): boolean {
+    return this.#state === "ready";
   }
 
   async blixard(...args: string[]): Promise<string> {
@@ -85,6 +90,7 @@ export class DemoNode {
     const socketPath = join(this.#runDirectory, "api.sock");
     const options = { socketPath, path: `/blixard.v1.${method}`, method: "POST", signal: this.#options.signal };
     const call = request({ ...options, headers: { "content-type": "application/json" } }).end("{}");
+    call.setTimeout(ANSWER_LIMIT_MS, () => call.destroy(new Error(`${this.name} does not answer ${method}`)));
     const [response] = (await once(call, "response")) as [IncomingMessage];
     const body = await text(response);
     if (response.statusCode !== 200) throw new Error(`${method}: ${body}`);
@@ -93,6 +99,7 @@ export class DemoNode {
 
   /** Ends the node like a power failure. Its data remains. */
   async kill(): Promise<number> {
+    this.#state = "ended";
     const pid = this.#daemon?.pid;
     return pid === undefined ? 0 : killNode(pid, [this.dataDirectory, this.#runDirectory]);
   }
@@ -105,12 +112,22 @@ export class DemoNode {
 }
 
 async function runBlixard(args: readonly string[], signal: AbortSignal): Promise<string> {
-  const child = spawn(LAUNCHER, args, { stdio: ["ignore", "pipe", "pipe"], detached: true, env: environment, signal });
+  const child = spawn(LAUNCHER, args, {
+    stdio: ["ignore", "pipe", "pipe"],
+    detached: true,
+    env: environment,
+    signal,
+    timeout: ANSWER_LIMIT_MS,
+    killSignal: "SIGKILL",
+  });
   let stdout = "";
   let stderr = "";
   child.stdout.on("data", (chunk: Buffer) => (stdout += chunk.toString()));
   child.stderr.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
   await once(child, "close");
   if (child.exitCode === 0) return stdout;
-  throw new Error(`blixard ${args.join(" ")} ended with ${child.exitCode ?? child.signalCode}:\n${stderr}`);
+  const end = child.killed
+    ? `took more than ${ANSWER_LIMIT_MS / 1000} s`
+    : `ended with ${child.exitCode ?? child.signalCode}`;
+  throw new Error(`blixard ${args.join(" ")} ${end}:\n${stderr}`);
 }

@@ -5,7 +5,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
-import { createMachineNetwork } from "#test/cluster/support/machine-network.ts";
+import { createMachineNetwork, type MachineNetwork } from "#test/cluster/support/machine-network.ts";
+import { ANSWER_LIMIT_MS } from "./limits.ts";
 import { findNodeAddresses, type NodeAddress } from "./loopback.ts";
 
 export interface DemoMachine extends NodeAddress {
@@ -27,7 +28,7 @@ const NODE_COUNT = 3;
 const CLIENT = NODE_COUNT + 1;
 
 export async function createDemoMachines(): Promise<DemoMachines> {
-  const lan = process.getuid?.() === 0 ? await createMachineNetwork(CLIENT).catch(() => undefined) : undefined;
+  const lan = await createLan();
   if (lan === undefined) {
     return {
       machines: (await findNodeAddresses()).map((address) => ({
@@ -56,7 +57,7 @@ export async function createDemoMachines(): Promise<DemoMachines> {
       await once(server, "listening");
       const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
       relay.send({ host, port }, server);
-      await once(relay, "message");
+      await once(relay, "message", { signal: AbortSignal.timeout(ANSWER_LIMIT_MS) });
       server.close();
       return url;
     },
@@ -65,4 +66,16 @@ export async function createDemoMachines(): Promise<DemoMachines> {
       await lan[Symbol.asyncDispose]();
     },
   };
+}
+
+/** Says why if this machine cannot have one. */
+async function createLan(): Promise<MachineNetwork | undefined> {
+  try {
+    if (process.getuid?.() === 0) return await createMachineNetwork(CLIENT);
+    console.log("Without root, the VMs have no private network and no service.");
+  } catch (error) {
+    const reason = error instanceof Error ? error.message.trim() : String(error);
+    console.log(`The VMs have no private network and no service, because the demo cannot make a LAN: ${reason}`);
+  }
+  return undefined;
 }

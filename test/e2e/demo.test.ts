@@ -3,9 +3,13 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { chmod, mkdtempDisposable, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
 import { test } from "node:test";
 import { resolveRunDirectory } from "#config/paths.ts";
+import { findTool } from "#process/find-tool.ts";
+import { testTools } from "#test/support/qemu-scene.ts";
 import { pidsMentioning } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
@@ -16,25 +20,36 @@ interface DemoRun {
   readonly output: string;
 }
 
-/** Runs the demo. When it prints `interruptAt`, it gets the signal of Ctrl-C. */
-async function runDemo(args: readonly string[], interruptAt?: string): Promise<DemoRun> {
-  const demo = spawn(process.execPath, [DEMO, ...args], { stdio: ["ignore", "pipe", "pipe"] });
+interface RunningDemo {
+  readonly ended: Promise<DemoRun>;
+  /** Resolves with the output so far. */
+  prints(text: string): Promise<string>;
+  interrupt(): void;
+}
+
+function startDemo(args: readonly string[], env = process.env): RunningDemo {
+  const demo = spawn(process.execPath, [DEMO, ...args], { stdio: ["ignore", "pipe", "pipe"], env });
   let output = "";
-  let interrupted = false;
-  const collect = (chunk: Buffer): void => {
-    output += chunk.toString();
-    if (interruptAt === undefined || interrupted || !output.includes(interruptAt)) return;
-    interrupted = true;
-    demo.kill("SIGINT");
+  for (const stream of [demo.stdout, demo.stderr]) {
+    stream.setEncoding("utf8").on("data", (text: string) => (output += text));
+  }
+  return {
+    ended: once(demo, "close").then(() => ({ exitCode: demo.exitCode, output })),
+    prints: (text) =>
+      waitFor(`the demo to print ${text}`, () => {
+        assert.equal(demo.exitCode, null, output);
+        return output.includes(text) && output;
+      }),
+    interrupt: () => void demo.kill("SIGINT"),
   };
-  demo.stdout.on("data", collect);
-  demo.stderr.on("data", collect);
-  await once(demo, "close");
-  return { exitCode: demo.exitCode, output };
+}
+
+function directoryOf(output: string): string {
+  return /with their data in (\S+)/.exec(output)?.[1] ?? "";
 }
 
 async function leavesNothing(output: string): Promise<void> {
-  const directory = /with their data in (\S+)/.exec(output)?.[1] ?? "";
+  const directory = directoryOf(output);
   assert.match(directory, /blixard-demo-/);
   assert.equal(existsSync(directory), false, "its directory is gone");
   // The kernel may still clean up after a process that was ended.
@@ -45,7 +60,7 @@ async function leavesNothing(output: string): Promise<void> {
 }
 
 test("the demo loses a node, keeps its service, shows how the VM restarts on another node, and ends by itself", async () => {
-  const { exitCode, output } = await runDemo(["--once"]);
+  const { exitCode, output } = await startDemo(["--once"]).ended;
   assert.equal(exitCode, 0, output);
   const [before = "", after = ""] = output.split("kill -9");
   const lost = /unplug (node-\d)/.exec(before)?.[1] ?? "";
@@ -69,7 +84,39 @@ test("the demo loses a node, keeps its service, shows how the VM restarts on ano
 });
 
 test("Ctrl-C ends all processes of the demo at any time", async () => {
-  const { exitCode, output } = await runDemo([], "--join TOKEN");
+  const demo = startDemo([]);
+  await demo.prints("--join TOKEN");
+  demo.interrupt();
+  const { exitCode, output } = await demo.ended;
   assert.equal(exitCode, 130, output);
+  await leavesNothing(output);
+});
+
+test("a VM that cannot start ends the demo with the reason and the hint of `vm get`", async () => {
+  await using tools = await mkdtempDisposable(join(tmpdir(), "blixard-tools-"));
+  const qemu = join(tools.path, "qemu-system-x86_64");
+  const script = `#!/bin/sh
+case "$*" in *-kernel*) echo "qemu: this host refuses all guests" >&2; exit 1 ;; esac
+exec ${findTool("qemu-system-x86_64", testTools)} "$@"
+`;
+  await writeFile(qemu, script);
+  // Guests have users of their own.
+  await Promise.all([chmod(qemu, 0o755), chmod(tools.path, 0o755)]);
+  const env = { ...process.env, PATH: [tools.path, testTools.path].join(delimiter) };
+  const { exitCode, output } = await startDemo(["--once"], env).ended;
+  assert.equal(exitCode, 1, output);
+  assert.match(output, /── blixard vm get (\S+)\n[^]*this host refuses all guests[^]*^demo: \S+ does not start/m);
+  console.log(output);
+  await leavesNothing(output);
+});
+
+test("a node that dies ends the demo with its output", async () => {
+  const demo = startDemo(["--once"]);
+  const directory = directoryOf(await demo.prints("--join TOKEN"));
+  const [daemon = assert.fail("node-1 runs")] = await pidsMentioning(join(directory, "node-1.toml"));
+  process.kill(daemon, "SIGKILL");
+  const { exitCode, output } = await demo.ended;
+  assert.equal(exitCode, 1, output);
+  assert.match(output, /^demo: node-1 ended with SIGKILL:\n[^]* ready in /m);
   await leavesNothing(output);
 });
