@@ -10,7 +10,6 @@ import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-
 import { ipIn, runIn } from "#test/support/network-lab.ts";
 import { aMember, aNetwork, aService, type SceneGuest, TUNNEL_PORT } from "#test/support/network-scene.ts";
 import { isRoot } from "#test/support/qemu-scene.ts";
-import { waitFor } from "#test/support/wait-for.ts";
 
 const GATEWAY = "10.9.0.1";
 
@@ -22,7 +21,7 @@ describe("a private network", { skip: !isRoot }, () => {
   let db: SceneGuest;
   const lookUp = (name: string, guest = web): Promise<string> => guest.call("lookUp", { name, server: GATEWAY });
   const resolves = (name: string, wanted: string) =>
-    waitFor(`${name} is ${wanted}`, async () => (await lookUp(name)) === wanted);
+    scene.waitFor(`${name} is ${wanted}`, async () => (await lookUp(name)) === wanted);
 
   before(async () => {
     scene = await createEdgeScene(1);
@@ -93,7 +92,7 @@ describe("a private network", { skip: !isRoot }, () => {
     await node.restart(async () => assert.equal(await lookUp("db"), db.address));
     assert.deepEqual(programsOf(node, "responder"), [first]);
     signalProcess(first, "SIGKILL");
-    await waitFor("its end", () => !isAlive(first));
+    await scene.waitFor("its end", () => !isAlive(first));
     await resolves("db", db.address);
     assert.equal(await scene.count(node, "networkProgramRestarts", "responder"), 1);
     await node.reconnect();
@@ -122,7 +121,7 @@ describe("a private network", { skip: !isRoot }, () => {
       scene.checks.map(
         ({ vmId, results }) => `${vmId}: ${results.map((one) => (one.isPassing ? "passes" : one.message)).join()}`,
       );
-    const reported = (text: string) => waitFor(text, () => reports().at(-1) === text);
+    const reported = (text: string) => scene.waitFor(text, () => reports().at(-1) === text);
     await scene.change({
       services: { sql: aService("sql", { address: "10.9.255.2", selector, targetPort: 90, check }) },
     });
@@ -134,7 +133,7 @@ describe("a private network", { skip: !isRoot }, () => {
     const [old = assert.fail()] = programsOf(node, "responder");
     scene.codeVersion = "2";
     await node.restart();
-    await waitFor(
+    await scene.waitFor(
       "the new program",
       async () =>
         !isAlive(old) && scene.checks.length > count && (await scene.count(node, "networkCheckRuns", "passed")) > 0,
@@ -161,9 +160,9 @@ describe("a private network", { skip: !isRoot }, () => {
     assert.notEqual(await ask("tcp", outside.address), greeting);
 
     await scene.change({ networks: { shop: aNetwork({ egress: true }) } });
-    await waitFor("egress", async () => (await ask("tcp", outside.address)) === greeting);
+    await scene.waitFor("egress", async () => (await ask("tcp", outside.address)) === greeting);
     await node.restart(async () => {
-      await waitFor("UDP without a daemon", async () => (await ask("udp", outside.address)) === greeting);
+      await scene.waitFor("UDP without a daemon", async () => (await ask("udp", outside.address)) === greeting);
     });
     const closed = [
       ...[node.machine.address, "192.0.0.2", "169.254.169.254"].flatMap((address) => [
@@ -187,19 +186,22 @@ describe("a private network", { skip: !isRoot }, () => {
     await db.call("scatter", { address: outside.address, port: 2_000, count: 3_000 });
     const flows = await runIn(db.routerPath, ["conntrack", "--dump", "--src", db.address, "--dst", outside.address]);
     assert.ok(flows.split("\n").length < 2_000, "a guest's flood of flows is limited");
-    await waitFor("the other guest's egress", async () => (await ask("udp", outside.address)) === greeting);
+    await scene.waitFor("the other guest's egress", async () => (await ask("udp", outside.address)) === greeting);
 
     signalProcess(first, "SIGKILL");
-    await waitFor("egress again", async () => !isAlive(first) && (await ask("tcp", outside.address)) === greeting);
+    await scene.waitFor(
+      "egress again",
+      async () => !isAlive(first) && (await ask("tcp", outside.address)) === greeting,
+    );
     await scene.change({ networks: { shop: aNetwork() } });
     await resolves("example.org", "ENOTFOUND");
-    await waitFor("no egress", async () => programsOf(node, "egress").length === 0);
+    await scene.waitFor("no egress", async () => programsOf(node, "egress").length === 0);
     assert.notEqual(await ask("tcp", outside.address), greeting);
   });
 
   test("leaves no process when it is deleted", async () => {
     const [responder = assert.fail()] = programsOf(scene.node(1), "responder");
     await scene.change({ networks: { shop: undefined } });
-    await waitFor("its end", () => !isAlive(responder));
+    await scene.waitFor("its end", () => !isAlive(responder));
   });
 });

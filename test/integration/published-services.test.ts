@@ -8,7 +8,6 @@ import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-
 import { ipIn, type LabNamespace, runIn } from "#test/support/network-lab.ts";
 import { aNetwork, aService, type SceneNode } from "#test/support/network-scene.ts";
 import { isRoot } from "#test/support/qemu-scene.ts";
-import { waitFor } from "#test/support/wait-for.ts";
 
 const FLOATING = "192.0.2.50";
 const published = { hostAddress: "0.0.0.0", hostPort: 8080 };
@@ -26,7 +25,7 @@ describe("a published service", { skip: !isRoot }, () => {
     { protocol = "tcp" as "tcp" | "udp", from = client, port = 8080, timeoutMs = 10_000 } = {},
   ) => (await from.call(protocol, { address, port, timeoutMs })).replace(/ sees .*/, "");
   const answers = (address: string, options: Parameters<typeof ask>[1] = {}) =>
-    waitFor(`an answer at ${address}`, async () =>
+    scene.waitFor(`an answer at ${address}`, async () =>
       (await ask(address, { ...options, timeoutMs: 1_000 })).startsWith("web-"),
     );
   const setLink = (node: SceneNode, state: string) =>
@@ -50,7 +49,7 @@ describe("a published service", { skip: !isRoot }, () => {
     for (const { machine } of scene.nodes) {
       for (const protocol of ["tcp", "udp"] as const) {
         const seen = new Set<string>();
-        await waitFor("both VMs", async () =>
+        await scene.waitFor("both VMs", async () =>
           seen
             .add(await ask(machine.address, { protocol, timeoutMs: 1_000 }))
             .isSupersetOf(new Set(["web-1", "web-2"])),
@@ -68,7 +67,7 @@ describe("a published service", { skip: !isRoot }, () => {
     const old = programsOf(node, "proxy");
     scene.codeVersion = "2";
     await node.restart();
-    await waitFor("new proxies", () =>
+    await scene.waitFor("new proxies", () =>
       programsOf(node, "proxy").every(({ pid }) => old.every((one) => one.pid !== pid)),
     );
     await runIn(path, [
@@ -102,18 +101,18 @@ describe("a published service", { skip: !isRoot }, () => {
       aService(id, { address, published: { hostAddress: "127.0.0.1", hostPort: 90 } });
     const problems = async (): Promise<string> => (await node.plane.inspect("shop"))?.problems.join() ?? "";
     await scene.change({ services: { first: at("first", "10.9.255.3") } });
-    await waitFor(
+    await scene.waitFor(
       "the first service",
       async () => (await ask("127.0.0.1", { from: node.machine, port: 90, timeoutMs: 500 })) !== "ECONNREFUSED",
     );
     await scene.changeMember("web-1", { serviceIds: ["web", "echo", "second"] });
     await scene.change({ services: { second: at("second", "10.9.255.4") } });
-    await waitFor("the problem", async () =>
+    await scene.waitFor("the problem", async () =>
       /service second does not run: cannot listen on 127.0.0.1:90\/tcp/.test(await problems()),
     );
     await scene.change({ services: { first: undefined } });
     await answers("127.0.0.1", { from: node.machine, port: 90 });
-    await waitFor("no problem", async () => (await problems()) === "");
+    await scene.waitFor("no problem", async () => (await problems()) === "");
     await scene.change({ services: { second: undefined } });
   });
 
@@ -122,9 +121,12 @@ describe("a published service", { skip: !isRoot }, () => {
       (await ipIn(machine.path, "address show dev lan")).includes(`${FLOATING}/`);
     const otherThan = (node: SceneNode): SceneNode => scene.nodes.find((other) => other !== node) ?? assert.fail();
     const settlesOn = (node: SceneNode) =>
-      waitFor(`only ${node.id} has it`, async () => (await hasAddress(node)) && !(await hasAddress(otherThan(node))));
+      scene.waitFor(
+        `only ${node.id} has it`,
+        async () => (await hasAddress(node)) && !(await hasAddress(otherThan(node))),
+      );
     const oneHolder = () =>
-      waitFor("one node to have it, and to report that", async () => {
+      scene.waitFor("one node to have it, and to report that", async () => {
         const [first, second] = await Promise.all(scene.nodes.map(hasAddress));
         const node = scene.node(first === true ? 1 : 2);
         return first !== second && (await node.plane.inspect("shop"))?.floatingServiceIds.join() === "web" && node;
@@ -171,7 +173,7 @@ describe("a published service", { skip: !isRoot }, () => {
       await answers(FLOATING);
       const [program = assert.fail()] = programsOf(holder, "floating");
       await scene.change({ services: { web } });
-      await waitFor("its end", () => !isAlive(program));
+      await scene.waitFor("its end", () => !isAlive(program));
       assert.equal(await hasAddress(holder), false);
     });
   });

@@ -28,10 +28,14 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
     else if (reply.error === undefined) calls[reply.id]?.resolve(reply.result as never);
     else calls[reply.id]?.reject(reply.error);
   });
+  const ended = once(child, "exit").then(() => {
+    throw new Error(`the edge of ${settings.nodeId} has ended with ${child.exitCode ?? child.signalCode}`);
+  });
+  ended.catch(() => undefined);
   function call(method: string, ...args: readonly unknown[]): Promise<never> {
     const reply = Promise.withResolvers<never>();
     child.send({ id: calls.push(reply) - 1, method, args });
-    return reply.promise;
+    return Promise.race([reply.promise, ended]);
   }
   return {
     update: (change) => void call("update", change),

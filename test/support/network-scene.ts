@@ -20,8 +20,11 @@ import { dropRoute, setRoute } from "#network/plan/plan-members.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { createNetworkLab, ipIn, type LabNamespace, labTools, type NetworkLab, plugGuest } from "./network-lab.ts";
+import { waitFor } from "./wait-for.ts";
 
 export const TUNNEL_PORT = 7001;
+/** A node solves a passing problem within this time. */
+const PROBLEM_PATIENCE_MS = 45_000;
 
 export interface SceneNode {
   readonly id: string;
@@ -53,6 +56,8 @@ export interface NetworkScene extends AsyncDisposable {
   readonly nodes: readonly SceneNode[];
   /** Resolves when every node that is not cut off has applied it. */
   change(change: SceneChange): Promise<void>;
+  /** For what needs working networks. @throws with the problems that nodes report, if these last */
+  waitFor<T>(what: string, condition: () => T | Promise<T>): Promise<Exclude<T, false | undefined>>;
   changeMember(id: string, values: Partial<NetworkMember>): Promise<void>;
   setHealthy(node: SceneNode, isHealthy: boolean): Promise<void>;
   /** A running guest, which serves TCP and UDP at port 80. Its ID is its name. */
@@ -211,6 +216,7 @@ export async function createNetworkScene(
   const kept = all.move();
   return {
     ...{ lab, nodes, change, changeMember, plug, move },
+    waitFor: (what, condition) => waitUnlessBroken(what, condition, () => readProblems(nodes, state.networks)),
     async setHealthy({ id }, isHealthy) {
       state.peers.set(id, { ...(state.peers.get(id) ?? assert.fail()), isHealthy });
       await Promise.all(nodes.filter(({ isCutOff }) => !isCutOff).map((node) => node.reconnect()));
@@ -230,4 +236,29 @@ function changeOf({ networks, members, rules, services }: SceneChange): NetworkC
   const mapOf = <Value>(values: Readonly<Record<string, Value>> = {}) => new Map(Object.entries(values));
   const tables = { networks: mapOf(networks), members: mapOf(members), rules: mapOf(rules), services: mapOf(services) };
   return { ...tables, peers: new Map(), isComplete: false };
+}
+
+async function readProblems(nodes: readonly SceneNode[], networks: ReadonlyMap<string, unknown>): Promise<string[]> {
+  const problems: string[] = [];
+  for (const node of nodes) {
+    for (const id of networks.keys()) {
+      for (const problem of (await node.plane.inspect(id))?.problems ?? []) problems.push(`${node.id}: ${problem}`);
+    }
+  }
+  return problems;
+}
+
+function waitUnlessBroken<T>(
+  what: string,
+  condition: () => T | Promise<T>,
+  problemsNow: () => Promise<readonly string[]>,
+): Promise<Exclude<T, false | undefined>> {
+  const patientUntilMs = performance.now() + PROBLEM_PATIENCE_MS;
+  return waitFor<T>(what, async () => {
+    const value = await condition();
+    if ((value !== false && value !== undefined) || performance.now() < patientUntilMs) return value;
+    const problems = await problemsNow();
+    assert.ok(problems.length === 0, `waited in vain for ${what}:\n${problems.join("\n")}`);
+    return value;
+  });
 }
