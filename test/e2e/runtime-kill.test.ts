@@ -11,6 +11,8 @@ import { createSeededRandom, testSeed } from "#test/support/seeded-random.ts";
 import { createQemuScene, launchRequest, type QemuScene, testImage } from "#test/support/qemu-scene.ts";
 
 const ROUNDS = 12;
+/** With "auto", a runtime without KVM tests it again in the background. That guest would count as a second copy. */
+const ACCELERATOR = "tcg";
 const SUPPORT = import.meta.resolve("../support/qemu-scene.ts");
 
 describe("a runtime that is killed at any moment", () => {
@@ -30,7 +32,7 @@ describe("a runtime that is killed at any moment", () => {
     const script = `
       import { createQemuScene, never } from ${JSON.stringify(SUPPORT)};
       const scene = await createQemuScene(${JSON.stringify(scene.root)});
-      const { runtime } = await scene.startRuntime();
+      const { runtime } = await scene.startRuntime(undefined, "${ACCELERATOR}");
       console.log("started");
       const recovered = await runtime.recover();
       if (recovered.length > 1) throw new Error("two copies: " + JSON.stringify(recovered));
@@ -63,7 +65,7 @@ describe("a runtime that is killed at any moment", () => {
       const processes = await guestProcessesOf(join(scene.root, "data", "guardian"));
       assert.ok(processes.length <= 1, `${processes.length} guest processes: ${processes.join(" ")}`);
     }
-    const { runtime } = await scene.startRuntime();
+    const { runtime } = await scene.startRuntime(undefined, ACCELERATOR);
     for (const found of await runtime.recover()) {
       if (found.kind === "running") await found.machine.shutdown({ timeoutMs: 0, force: true });
     }
