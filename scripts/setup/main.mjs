@@ -4,7 +4,7 @@
 // whether it is done, describes what it would do, and does it:
 //
 //   node_modules   the locked packages, with the pinned Node.js      (npm ci, no install scripts)
-//   packages       QEMU, and what a minimal system lacks             (apt-get install)
+//   system         QEMU, and what a minimal system lacks             (apt-get install)
 //   tool cache     etcd, busybox, prometheus, python, kernel  (apt-get download, unpacked, not installed)
 //   demo image     built from the tool cache                         (images/demo/build.ts)
 //   bundle         the program as it is shipped                      (scripts/build.ts)
@@ -22,7 +22,7 @@ import { createBundleStep } from "./bundle-step.mjs";
 import { findCacheDir } from "./cache-dir.mjs";
 import { createDemoImageStep } from "./demo-image-step.mjs";
 import { findDistribution, readOsRelease } from "./host.mjs";
-import { createPackagesStep } from "./packages-step.mjs";
+import { createSystemStep } from "./system-step.mjs";
 import { createReport } from "./report.mjs";
 import { createToolCacheStep } from "./tool-cache-step.mjs";
 import { SetupError } from "./setup-error.mjs";
@@ -47,7 +47,7 @@ const pinnedNode = join(repositoryDir, "node_modules", ".bin", "node");
 /** @type {Step[]} */
 const steps = [
   createNodeModulesStep({ repositoryDir, pinnedNode }),
-  createPackagesStep({ path }),
+  createSystemStep({ path }),
   createToolCacheStep({
     cacheDir,
     path,

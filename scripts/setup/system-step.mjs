@@ -30,7 +30,7 @@ const UPDATE = [...APT, "update"];
  * @param {{ path: string }} options
  * @returns {import('./main.mjs').Step}
  */
-export function createPackagesStep({ path }) {
+export function createSystemStep({ path }) {
   const folders = [...splitPath(path), ...SYSTEM_FOLDERS];
   const findMissing = () =>
     Object.entries(PACKAGES).flatMap(([command, names]) =>
@@ -38,7 +38,7 @@ export function createPackagesStep({ path }) {
     );
   const planInstall = () => [...APT, "install", "--no-install-recommends", "-y", ...findMissing(), LIBRARY];
   return {
-    name: "packages",
+    name: "system",
     findMissing,
     describe: () => [`${planInstall().join(" ")}   (as root)`],
     run: async (say) => {
