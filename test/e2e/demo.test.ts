@@ -105,8 +105,8 @@ exec ${findTool("qemu-system-x86_64", testTools)} "$@"
   const env = { ...process.env, PATH: [tools.path, testTools.path].join(delimiter) };
   const { exitCode, output } = await startDemo(["--once"], env).ended;
   assert.equal(exitCode, 1, output);
-  assert.match(output, /── blixard vm get (\S+)\n[^]*this host refuses all guests[^]*^demo: \S+ does not start/m);
-  console.log(output);
+  assert.match(output, /── blixard vm get \S+\n[^]*this host refuses all guests[^]*^demo: \S+ does not start/m);
+  assert.match(output, /shows all of QEMU's output/, "the hint");
   await leavesNothing(output);
 });
 

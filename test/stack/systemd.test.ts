@@ -192,6 +192,18 @@ describe("under systemd", { skip: missing ?? false }, () => {
     await blixard("vm", "delete", "bridged", "--force", "--wait");
   });
 
+  test("a private network has egress and templates although the devices are closed", async () => {
+    await blixard("network", "create", "shop", "--egress");
+    await blixard("vm", "create", "member", "--image", "demo", "--network", "shop", "--vcpus", "2", "--wait");
+    await waitFor("the program for egress", () => pidOf(NODE, /^\S*qemu-system.*egress-/));
+    await blixard("template", "create", "member-ready", "--vm", "member");
+    assert.doesNotMatch(await blixard("network", "get", "shop"), /does not run/);
+    assert.equal(await machine.run("stat", "--format=%a", "/dev/net/tun"), "600\n");
+    await blixard("vm", "delete", "member", "--force", "--wait");
+    await blixard("template", "delete", "member-ready");
+    await blixard("network", "delete", "shop");
+  });
+
   test("compressed disks and container images can be imported, and run", async () => {
     const directory = machine.path("/srv/images");
     await mkdir(directory);
@@ -282,7 +294,7 @@ async function install(machine: SystemdMachine): Promise<void> {
   await cp(nodePackage, join(modules, `node-linux-${process.arch}`), { recursive: true });
   await symlink("../local/lib/node_modules/blixard/bin/blixard", machine.path("/usr/bin/blixard"));
   const debian = join(findCacheDir(process.env), "root/usr");
-  for (const tool of ["bin/etcd", "bin/umoci", "sbin/nft"])
+  for (const tool of ["bin/etcd", "bin/umoci", "sbin/nft", "sbin/conntrack"])
     await copyFile(join(debian, tool), machine.path(`/usr/local/${tool}`));
   for (const libraries of globSync("lib/*-linux-gnu", { cwd: debian }))
     await cp(join(debian, libraries), machine.path(`/usr/${libraries}`), { recursive: true, verbatimSymlinks: true });
