@@ -26,7 +26,7 @@ const SYSTEM_FOLDERS = ["/usr/sbin", "/sbin"];
  * @param {{ path: string }} options
  * @returns {import('./main.mjs').Step}
  */
-export function createPackagesStep({ path }) {
+export function createSystemStep({ path }) {
   const folders = [...splitPath(path), ...SYSTEM_FOLDERS];
   const findMissing = () =>
     Object.entries(PACKAGES).flatMap(([command, names]) =>
@@ -34,7 +34,7 @@ export function createPackagesStep({ path }) {
     );
   const planInstall = () => [...findMissing(), LIBRARY];
   return {
-    name: "packages",
+    name: "system",
     findMissing,
     describe: () => [`${installCommand(planInstall()).join(" ")}   (as root)`],
     run: async (say) => {
