@@ -96,7 +96,7 @@ describe("a run of test files", () => {
 
   it("ends a detached process with an empty environment, like a guardian", async () => {
     const { mark, prefix } = createMark();
-    const [program = "", ...args] = [...prefix, "env", "-i", "setsid", "--fork", "sh", "-c", "echo; exec sleep 1000"];
+    const [program, ...args] = [...prefix, "env", "-i", "setsid", "--fork", "sh", "-c", "echo; exec sleep 1000"];
     const child = spawn(program, args);
     const ended = once(child, "close");
     await once(child.stdout, "data");

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, test, type TestContext } from "node:test";
+import { describe, test } from "node:test";
 import { runCli } from "#test/support/test-node.ts";
 
 const repositoryDir = join(import.meta.dirname, "../..");
@@ -14,7 +14,7 @@ const units = { "blixard.service": "node", "blixard-guardian.service": "guardian
 const HIGHEST_EXPOSURE = 53;
 
 describe("the systemd units", () => {
-  test("are valid for systemd", async (context) => {
+  test("are valid for systemd", async () => {
     const directory = await mkdtemp(join(tmpdir(), "blixard-units-"));
     try {
       await cp(unitsDir, directory, { recursive: true });
@@ -34,7 +34,7 @@ describe("the systemd units", () => {
     }
   });
 
-  test("are no less restricted than documented", (context) => {
+  test("are no less restricted than documented", () => {
     for (const unit of Object.keys(units)) {
       const limits = ["--offline=yes", `--threshold=${HIGHEST_EXPOSURE}`];
       const { status, stdout } = spawnSync("systemd-analyze", ["security", ...limits, join(unitsDir, unit)], {

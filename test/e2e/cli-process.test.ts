@@ -1,6 +1,6 @@
 /** The CLI as a process, started by its launcher: pipes, signals, terminals, shells. */
 import assert from "node:assert/strict";
-import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http2";
 import { join, resolve } from "node:path";

@@ -8,7 +8,6 @@ import { test } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
 import { pushLayout, writeContainerImage } from "#test/support/container-image.ts";
 import { startDockerRegistry } from "#test/support/docker-registry.ts";
-import { imageTools } from "#test/support/image-files.ts";
 import { tarOf } from "#test/support/layer-image.ts";
 import { type CliResult, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";

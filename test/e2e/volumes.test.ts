@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
-import { imageTools } from "#test/support/image-files.ts";
 import { TestNode } from "#test/support/test-node.ts";
 
 test("a container gets its volumes empty and as its own, also while it runs", async (context) => {

@@ -35,7 +35,7 @@ import {
 } from "#test/support/archive-scene.ts";
 import { startBareQemu } from "#test/support/bare-qemu.ts";
 import { hasRoot } from "#test/support/capability.ts";
-import { isRoot, never, testTools } from "#test/support/qemu-scene.ts";
+import { never, testTools } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const run = promisify(execFile);

@@ -16,7 +16,7 @@ import { download } from "#cli/download/download.ts";
 import { BlixardError } from "#base/errors.ts";
 import { measureDiskUsage } from "#process/disk-usage.ts";
 import { hasRoot } from "#test/support/capability.ts";
-import { aRawDisk, imageTools, openImageStore } from "#test/support/image-files.ts";
+import { aRawDisk, openImageStore } from "#test/support/image-files.ts";
 import { archiveOfLayers, tarOf } from "#test/support/layer-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 

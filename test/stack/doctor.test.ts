@@ -7,7 +7,7 @@ import { execFile } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, before, test, type TestContext } from "node:test";
+import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import { freePort } from "#test/support/free-port.ts";
 import { loopbackCertificate, loopbackKey } from "#test/support/loopback-certificate.ts";
@@ -105,7 +105,7 @@ function backends({ jaeger, prometheus }: Pick<Scene, "jaeger" | "prometheus">):
   return `[observability.doctor]\njaeger_url = "${jaeger.url}"\nprometheus_url = "${prometheus.url}"\n`;
 }
 
-test("no findings: Jaeger and Prometheus have the test data", async (context) => {
+test("no findings: Jaeger and Prometheus have the test data", async () => {
   const set = await sharedScene();
   for (const [endpoint, protocol] of [
     [set.collector.grpc, "grpc"],
@@ -187,7 +187,7 @@ async function assertWell(
   await waitFor("the end of the canary", async () => (await prometheus.query(selector)).length === 0, SERIES_END_MS);
 }
 
-test("mistake 1: gRPC to an HTTP gateway", async (context) => {
+test("mistake 1: gRPC to an HTTP gateway", async () => {
   const set = await sharedScene();
   for (const endpoint of [set.collector.http, set.jaeger.http]) {
     const word = await askDoctor(tracing(endpoint, "grpc"));
@@ -199,12 +199,12 @@ test("mistake 1: gRPC to an HTTP gateway", async (context) => {
   assertOnlyFinding(direct, "grpc_to_http_gateway", new RegExp(RegExp.escape(receiver)));
 });
 
-test("with gRPC to Jaeger's web interface, the fix names the OTLP port", async (context) => {
+test("with gRPC to Jaeger's web interface, the fix names the OTLP port", async () => {
   const set = await sharedScene();
   assertOnlyFinding(await askDoctor(tracing(set.jaeger.url, "grpc")), "not_otlp", /usually 4317/);
 });
 
-test("mistake 1 reversed: HTTP to a gRPC port", async (context) => {
+test("mistake 1 reversed: HTTP to a gRPC port", async () => {
   const set = await sharedScene();
   for (const endpoint of [set.collector.grpc, set.jaeger.grpc]) {
     assertOnlyFinding(await askDoctor(tracing(endpoint, "http/protobuf")), "http_to_grpc_port", /protocol = "grpc"/);
@@ -276,7 +276,7 @@ test("mistakes 3 and 6: a header is not encoded as it should be, the token is wr
   assertOnlyFinding(await ask(right, "/v1/metrics"), "signal_path_twice", /api\/v1\/otlp" in/);
 });
 
-test("mistake 4: TLS to a plain-text port", async (context) => {
+test("mistake 4: TLS to a plain-text port", async () => {
   const set = await sharedScene();
   for (const [endpoint, protocol] of [
     [set.collector.grpc, "grpc"],
@@ -311,7 +311,7 @@ test("mistake 5: the collector's certificate is self-signed; and plain text to i
   }
 });
 
-test("mistake 7: the clocks of the node and the backend differ", async (context) => {
+test("mistake 7: the clocks of the node and the backend differ", async () => {
   const set = await sharedScene();
   const { grpc, http } = set.collector;
   // Prometheus accepts old samples, but none from more than ten minutes in the future.
@@ -336,7 +336,7 @@ function clockShiftedBy(minutes: number): string {
   return `data:text/javascript,${encodeURIComponent(code)}`;
 }
 
-test("mistake 9: Jaeger only accepts traces", async (context) => {
+test("mistake 9: Jaeger only accepts traces", async () => {
   const set = await sharedScene();
   for (const [endpoint, protocol] of [
     [set.jaeger.grpc, "grpc"],
@@ -372,7 +372,7 @@ test("mistake 9, others: Prometheus only accepts metrics, and a Collector only s
   }
 });
 
-test("mistake 8: egress is blocked, so that packets vanish or are refused", async (context) => {
+test("mistake 8: egress is blocked, so that packets vanish or are refused", async () => {
   const path = backendPath("collector");
   await using network = await StackNetwork.create();
   const address = await network.add("otel-collector");

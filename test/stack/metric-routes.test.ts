@@ -3,7 +3,7 @@
  * and values, and the series of a deleted VM end in each case, long before Prometheus would end them by itself.
  */
 import assert from "node:assert/strict";
-import { test, type TestContext } from "node:test";
+import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { DEADLINE_MS } from "#test/support/wait-for.ts";
@@ -115,7 +115,7 @@ async function assertEnds({ routes, cluster }: Scene): Promise<void> {
   }
 }
 
-test("every series has the same name, labels and value in each case, and those of a deleted VM end", async (context) => {
+test("every series has the same name, labels and value in each case, and those of a deleted VM end", async () => {
   await using scene = await setScene({ prometheus: "prometheus" }, "");
   await live(scene.cluster);
   const series = await assertEqual(scene.routes, [
@@ -146,7 +146,7 @@ test("every series has the same name, labels and value in each case, and those o
   await assertEnds(scene);
 });
 
-test("native histograms by scrape and by OTLP have equal buckets", async (context) => {
+test("native histograms by scrape and by OTLP have equal buckets", async () => {
   const native = { scrape_native_histograms: true };
   await using scene = await setScene(
     { prometheus: "prometheus3", scrape: native },

@@ -8,7 +8,7 @@ import { findCacheDir } from "#config/paths.ts";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
-import { hasRoot, isRoot } from "#test/support/capability.ts";
+import { hasRoot } from "#test/support/capability.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { changeSnapshots } from "../../change-snapshots.ts";
 import { createConfinement } from "../host/confinement.ts";
