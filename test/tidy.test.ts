@@ -116,9 +116,20 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "process/durable-file.ts",
     "process/journal.ts",
     "process/storage-error.ts",
+    "telemetry/system-clock.ts",
+    "gen/api",
+    "gen/grpc",
+  ],
+  sdk: [
+    "trace",
+    "wire",
+    "view",
+    "peer/call-pool.ts",
+    "telemetry/system-clock.ts",
+    "cli/client",
+    "cli/vm/judge-state.ts",
     "gen/api",
   ],
-  sdk: ["trace", "wire", "view", "peer/call-pool.ts", "cli/client", "cli/vm/judge-state.ts", "gen/api"],
 };
 
 /** These commands load the daemon, and only when they run. */

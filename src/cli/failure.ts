@@ -18,7 +18,7 @@ export const exitCodes = {
   outputClosed: 141,
 } as const;
 
-/** `--wait` exceeded `--timeout`. The operation continues. */
+/** `--wait` exceeded `--timeout`. The work continues. */
 export class WaitTimeoutError extends BlixardError {
   constructor(message: string, hint: string) {
     super("DEADLINE_EXCEEDED", message, { hint });

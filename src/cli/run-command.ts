@@ -2,6 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { findNode, type NodeTarget } from "./client/find-node.ts";
+import { readSilenceLimitMs } from "./client/follow-states.ts";
 import { NodeConnection } from "./client/node-connection.ts";
 import type { Command } from "./command.ts";
 import { exitCodeOf, exitCodes, failureAsJson, InterruptedError, OutputClosedError, renderFailure } from "./failure.ts";
@@ -76,6 +77,8 @@ async function execute(
     },
   };
   try {
+    // A wrong value must end the command before its request is stored.
+    if (options["wait"] === true) readSilenceLimitMs(io.environment);
     const result = await command.run(context, requireArguments(argumentValues), options);
     // It may have taken the signal for the end of its input.
     if (command.runsUntilSignal !== true) io.interrupted.throwIfAborted();

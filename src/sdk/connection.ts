@@ -8,7 +8,7 @@ import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-no
 import { createClient, type Transport } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
-import { connectToCluster } from "#cli/client/cluster-socket.ts";
+import { avoidServer, connectToCluster } from "#cli/client/cluster-socket.ts";
 import { findNode, type NodeAddress } from "#cli/client/find-node.ts";
 import { renewLogin } from "#cli/client/renew-login.ts";
 import type { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
@@ -25,6 +25,8 @@ export interface Connection {
   once<T>(options: CallOptions, work: (call: Call) => Promise<T>): Promise<T>;
   /** The same for work that can be repeated, while a node restarts or the servers choose a leader. */
   repeating<T>(options: CallOptions, work: (call: Call) => Promise<T>): Promise<T>;
+  /** The next call begins on a new connection, to another server if the login has one that answers. */
+  changeServer(): void;
   close(): void;
 }
 
@@ -65,6 +67,9 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
   const calls = new Set<AbortController>();
   let route: Promise<Route> | undefined;
   let renewalTimeMs = 0;
+  /** Servers of a login, as `host:port`. */
+  let connected: string | undefined;
+  let avoided: string | undefined;
 
   async function findRoute(): Promise<Route> {
     if (first.kind === "unix") return routeTo("http://localhost", () => connect(first.path));
@@ -74,7 +79,9 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
         connect({ host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || 80), noDelay: true });
       return routeTo(first.url, open);
     }
-    const { baseUrl, socket, open } = await connectToCluster(await findAgain(first), Date.now, closed.signal);
+    const cluster = avoidServer(await findAgain(first), avoided);
+    const { baseUrl, server, socket, open } = await connectToCluster(cluster, Date.now, closed.signal);
+    connected = server;
     socket.destroy();
     return routeTo(baseUrl, () => open("h2").setNoDelay());
   }
@@ -162,6 +169,10 @@ export async function openConnection(settings: ConnectOptions): Promise<Connecti
           await unlessAborted(delay(backoffMs(failures, RETRY, Math.random)), options.signal);
         }
       }
+    },
+    changeServer() {
+      avoided = connected;
+      route = undefined;
     },
     close() {
       closed.abort(new BlixardError("CANCELLED", "the client was closed", { hint: "Call `connect` again." }));

@@ -2,12 +2,14 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { durationFromMs } from "@bufbuild/protobuf/wkt";
-import { createClient } from "@connectrpc/connect";
+import { type CallOptions as RpcOptions, createClient } from "@connectrpc/connect";
 import { BlixardError } from "#base/errors.ts";
 import { formatDuration } from "#base/quantity.ts";
-import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
+import { followStates, readSilenceLimitMs } from "#cli/client/follow-states.ts";
+import { readVmStates } from "#cli/client/read-vm-states.ts";
 import { judgeState } from "#cli/vm/judge-state.ts";
 import { type Vm as VmMessage, VmService, type VmSpecSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { runCommand, startCommand } from "./commands.ts";
 import type { Connection } from "./connection.ts";
 import { listFiles, makeDirectory, readFile, writeFile } from "./files.ts";
@@ -60,28 +62,35 @@ function specOf(options: SandboxOptions): MessageInitShape<typeof VmSpecSchema> 
 }
 
 async function waitUntilRunning(connection: Connection, asked: VmMessage, options: SandboxOptions): Promise<void> {
-  const { timeoutMs = DEFAULT_TIMEOUT_MS, traceparent } = options;
-  // Not Connect's timeout, whose timer would outlive a watch that is left, and keep the program alive.
-  const late = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs), MAXIMUM_TIMER_MS));
-  const signal = options.signal === undefined ? late : AbortSignal.any([late, options.signal]);
+  const { timeoutMs = DEFAULT_TIMEOUT_MS, traceparent, signal } = options;
+  async function* read(given: RpcOptions) {
+    const call = await connection.begin({ signal: given.signal, traceparent });
+    try {
+      yield* readVmStates(createClient(VmService, call.transport), asked.id, { ...given, ...call.options });
+    } catch (error) {
+      throw call.explain(error);
+    }
+  }
+  const states = followStates(read, {
+    clock: createSystemClock({ keepsAlive: true }),
+    signal,
+    timeoutMs,
+    silenceLimitMs: readSilenceLimitMs(process.env),
+    question: `${asked.name} is ready`,
+    hint: "Check whether the node runs. The sandbox may exist until its lifetime ends.",
+    onFailure: () => connection.changeServer(),
+  });
   const hint = "The sandbox was deleted. To look into it, create one with `blixard vm create --wait`.";
   let detail = "";
-  try {
-    await connection.repeating({ signal, traceparent }, async (call) => {
-      for await (const { event } of createClient(VmService, call.transport).watchVms({ vm: asked.id }, call.options)) {
-        if (event.case !== "changed") continue;
-        const verdict = judgeState("running", event.value, asked);
-        if (verdict.kind === "reached") return;
-        if (verdict.kind === "failed") throw new BlixardError(verdict.error.code, verdict.error.message, { hint });
-        ({ detail } = verdict);
-      }
-      throw new BlixardError("VM_NOT_FOUND", `${asked.name} was deleted before it was ready`);
-    });
-  } catch (error) {
-    if (!late.aborted) throw error;
-    const message = `${asked.name} was not ready within ${formatDuration(timeoutMs)}${detail && `: ${detail}`}`;
-    throw new BlixardError("DEADLINE_EXCEEDED", message, { hint });
+  for await (const vm of states) {
+    if (vm === undefined) throw new BlixardError("VM_NOT_FOUND", `${asked.name} was deleted before it was ready`);
+    const verdict = judgeState("running", vm, asked);
+    if (verdict.kind === "reached") return;
+    if (verdict.kind === "failed") throw new BlixardError(verdict.error.code, verdict.error.message, { hint });
+    ({ detail } = verdict);
   }
+  const message = `${asked.name} was not ready within ${formatDuration(timeoutMs)}${detail && `: ${detail}`}`;
+  throw new BlixardError("DEADLINE_EXCEEDED", message, { hint });
 }
 
 function toVm(connection: Connection, { id, name }: VmMessage): Vm {

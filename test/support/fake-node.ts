@@ -11,6 +11,8 @@ import type { ConnectRouter, Interceptor, ServiceImpl } from "@connectrpc/connec
 import { connectNodeAdapter } from "@connectrpc/connect-node";
 import { createHttpFront, type HttpFront } from "../../src/api/transport/http-front.ts";
 import { ENDPOINTS_FILE, resolveRunDirectory } from "#config/paths.ts";
+import { ApplyService } from "#gen/api/blixard/v1/apply_pb.ts";
+import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { ClusterService } from "#gen/api/blixard/v1/cluster_pb.ts";
 import { ExplainService } from "#gen/api/blixard/v1/explain_pb.ts";
 import { ImageService } from "#gen/api/blixard/v1/image_pb.ts";
@@ -20,6 +22,8 @@ import { ProjectService } from "#gen/api/blixard/v1/project_pb.ts";
 import { type Span, TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
 import { TemplateService } from "#gen/api/blixard/v1/template_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
+import { Health } from "#gen/grpc/grpc/health/v1/health_pb.ts";
 
 export interface FakeServices {
   readonly vms?: Partial<ServiceImpl<typeof VmService>>;
@@ -29,6 +33,10 @@ export interface FakeServices {
   readonly explain?: Partial<ServiceImpl<typeof ExplainService>>;
   readonly cluster?: Partial<ServiceImpl<typeof ClusterService>>;
   readonly templates?: Partial<ServiceImpl<typeof TemplateService>>;
+  readonly apply?: Partial<ServiceImpl<typeof ApplyService>>;
+  readonly backups?: Partial<ServiceImpl<typeof BackupService>>;
+  readonly volumes?: Partial<ServiceImpl<typeof VolumeService>>;
+  readonly health?: Partial<ServiceImpl<typeof Health>>;
   readonly telemetry?: Partial<ServiceImpl<typeof TelemetryService>>;
 }
 
@@ -112,6 +120,10 @@ export class FakeNode implements AsyncDisposable {
     router.service(NodeService, services.nodes ?? {}, options);
     router.service(OrphanService, services.orphans ?? {}, options);
     router.service(ClusterService, services.cluster ?? {}, options);
+    router.service(ApplyService, services.apply ?? {}, options);
+    router.service(BackupService, services.backups ?? {}, options);
+    router.service(VolumeService, services.volumes ?? {}, options);
+    router.service(Health, services.health ?? {}, options);
     const recordSpans: ServiceImpl<typeof TelemetryService>["recordSpans"] = ({ spans }) => {
       this.spans.push(...spans);
       return { accepted: spans.length };

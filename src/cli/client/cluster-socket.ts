@@ -44,7 +44,7 @@ export async function connectToCluster(cluster: ClusterServers, now: () => numbe
     try {
       const socket = await secured(open("http/1.1"), until);
       connected.abort();
-      return { baseUrl: `https://${COMMON_SERVER_NAME}`, address, socket, open };
+      return { baseUrl: `https://${COMMON_SERVER_NAME}`, server, address, socket, open };
     } catch (error) {
       failures.push(`${server}: ${error instanceof Error ? error.message : String(error)}`);
       return undefined;
@@ -63,6 +63,12 @@ export async function connectToCluster(cluster: ClusterServers, now: () => numbe
     cause: new Error(failures.join("; ")),
     hint: "Check the network. To log in at another server: `blixard login TOKEN@HOST:PORT`.",
   });
+}
+
+/** The same cluster, with this server as the last one to try. */
+export function avoidServer<C extends ClusterServers>(cluster: C, avoided: string | undefined): C {
+  const servers = cluster.servers.toSorted((a, b) => Number(a === avoided) - Number(b === avoided));
+  return { ...cluster, servers };
 }
 
 /** Neither a lost server nor a laptop that was asleep may leave a command waiting. */

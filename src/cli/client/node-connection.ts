@@ -12,6 +12,7 @@ export class NodeConnection implements AsyncDisposable {
   readonly #onOutdated: (timeMs: number) => void;
   #address: NodeAddress | undefined;
   #opened: Promise<OpenConnection> | undefined;
+  #connection: OpenConnection | undefined;
 
   /**
    * @param find where the node is; asked once, before the first call
@@ -38,9 +39,14 @@ export class NodeConnection implements AsyncDisposable {
   /** @throws BlixardError NODE_UNREACHABLE if the node cannot be found */
   async client<S extends DescService>(service: S): Promise<Client<S>> {
     this.#opened ??= this.#open();
-    const { client } = await this.#opened;
+    this.#connection = await this.#opened;
     this.#trace.endStart();
-    return client(service);
+    return this.#connection.client(service);
+  }
+
+  /** The next call begins on a new connection, to another server if the login has one that answers. */
+  changeServer(): void {
+    this.#connection?.changeServer();
   }
 
   /** Another connection to the same node, whose requests are about this project. */

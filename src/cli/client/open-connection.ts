@@ -16,6 +16,7 @@ import {
 } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { NOT_NEEDED } from "#base/waiting.ts";
 import { formatServerAddress } from "#trust/invitation.ts";
 import { fillProject } from "#view/project-field.ts";
 import { readDataTime } from "#wire/data-time.ts";
@@ -32,6 +33,7 @@ const UNARY_TIMEOUT_MS = 30_000;
 
 export interface OpenConnection extends Disposable {
   client<S extends DescService>(service: S): Client<S>;
+  changeServer(): void;
 }
 
 /** @param interrupted aborted when the user does not want to wait for the connection any longer */
@@ -51,6 +53,9 @@ export async function openConnection(
   let address = first;
   /** The list that the last response has led to. */
   let followed = "";
+  /** Servers of a login, as `host:port`. */
+  let connected: string | undefined;
+  let avoided: string | undefined;
 
   /** The server that answers comes first, so that later commands do not wait for a lost one. */
   async function followServers(called: CalledServer, present: readonly string[]): Promise<void> {
@@ -67,6 +72,7 @@ export async function openConnection(
 
   function connectTo(opened: OpenAddress): Reconnectable {
     const { baseUrl, server, socket } = opened;
+    connected = opened.listedAs;
     const interceptors = [
       newsInterceptor(onOutdated, (servers) => followServers(server, servers)),
       tracingInterceptor(trace, server),
@@ -80,7 +86,7 @@ export async function openConnection(
   }
 
   async function reconnect(signal: AbortSignal): Promise<Reconnectable | undefined> {
-    const next = await openAddress(address, signal).catch((error: unknown) => {
+    const next = await openAddress(address, signal, avoided).catch((error: unknown) => {
       if (signal.aborted || error instanceof BlixardError) return undefined;
       throw error;
     });
@@ -96,6 +102,10 @@ export async function openConnection(
   });
   return {
     client: (service) => createClient(service, transport),
+    changeServer() {
+      avoided = connected;
+      transport.abandon();
+    },
     [Symbol.dispose]: () => connections.dispose(),
   };
 }
@@ -124,13 +134,15 @@ function tokenInterceptor(token: string): Interceptor {
 interface OpenAddress {
   readonly baseUrl: string;
   readonly server: CalledServer;
+  /** Its entry among the servers of a login. */
+  readonly listedAs?: string;
   /** Open already, for the first call. Undefined if nobody has tried whether the node answers. */
   readonly socket: Socket | undefined;
   /** Opens another connection. */
   readonly open: (protocol: HttpProtocol) => Socket;
 }
 
-async function openAddress(address: NodeAddress, signal: AbortSignal): Promise<OpenAddress> {
+async function openAddress(address: NodeAddress, signal: AbortSignal, avoided?: string): Promise<OpenAddress> {
   switch (address.kind) {
     case "unix": {
       const { path } = address;
@@ -148,9 +160,13 @@ async function openAddress(address: NodeAddress, signal: AbortSignal): Promise<O
       return { baseUrl: address.url, server, socket: undefined, open };
     }
     case "cluster": {
-      const { connectToCluster } = await import("./cluster-socket.ts");
-      const { address: server, ...opened } = await connectToCluster(address, Date.now, signal);
-      return { server: { transport: "tcp", address: server.host, port: server.port }, ...opened };
+      const { avoidServer, connectToCluster } = await import("./cluster-socket.ts");
+      const {
+        address: server,
+        server: listedAs,
+        ...opened
+      } = await connectToCluster(avoidServer(address, avoided), Date.now, signal);
+      return { server: { transport: "tcp", address: server.host, port: server.port }, listedAs, ...opened };
     }
   }
 }
@@ -192,7 +208,7 @@ function serverOf(url: string) {
 
 function tracingInterceptor(trace: CommandTrace, server: CalledServer): Interceptor {
   return (next) => async (request) => {
-    if (getOption(request.method, rules).untraced) return next(request);
+    if (getOption(request.method, rules).untraced || request.service.name === "Health") return next(request);
     const method = `${request.service.typeName}/${request.method.name}`;
     const span = (request.contextValues.get(traceOfCall) ?? trace).startCall(method, {
       ...server,
@@ -202,7 +218,7 @@ function tracingInterceptor(trace: CommandTrace, server: CalledServer): Intercep
     try {
       const response = await next(request);
       if (!response.stream) span.end({ status: "OK" });
-      return response.stream ? endedWithStream(response, span) : response;
+      return response.stream ? endedWithStream(response, span, request.signal) : response;
     } catch (error) {
       endWithError(span, error);
       throw error;
@@ -211,13 +227,17 @@ function tracingInterceptor(trace: CommandTrace, server: CalledServer): Intercep
 }
 
 /** The span ends when the last message was read or the caller stops reading. */
-function endedWithStream(response: StreamResponse, span: CallSpan): UnaryResponse | StreamResponse {
+function endedWithStream(
+  response: StreamResponse,
+  span: CallSpan,
+  signal: AbortSignal,
+): UnaryResponse | StreamResponse {
   const messages = response.message;
   async function* observed(): typeof messages extends AsyncIterable<infer M> ? AsyncGenerator<M> : never {
     try {
       yield* messages;
     } catch (error) {
-      endWithError(span, error);
+      if (signal.reason !== NOT_NEEDED) endWithError(span, error);
       throw error;
     } finally {
       span.end({ status: "OK" });

@@ -24,15 +24,23 @@ export interface RepeatingOptions {
   readonly closed: AbortSignal;
 }
 
+/** After `abandon`, the next call begins on a new connection. */
 export function createRepeatingTransport(
   first: Reconnectable,
   { defaultTimeoutMs, closed }: RepeatingOptions,
-): Transport {
+): Transport & { abandon(): void } {
   let current = first;
-  /** Its last stream broke. */
+  /** Its last stream broke, or it was abandoned. */
   let broken: Reconnectable | undefined;
+  async function replaceBroken(signal: AbortSignal | undefined, timeoutMs = defaultTimeoutMs): Promise<void> {
+    if (broken === current) current = (await current.reconnect(endOfRepetitions(signal, timeoutMs, closed))) ?? current;
+  }
   return {
+    abandon() {
+      broken = current;
+    },
     async unary(method, signal, timeoutMs, header, input, contextValues) {
+      await replaceBroken(signal, timeoutMs);
       const request = toRepeatableRequest(method.input, input);
       let until: AbortSignal | undefined;
       for (let attempt = 1; ; attempt++) {
@@ -51,9 +59,7 @@ export function createRepeatingTransport(
       }
     },
     async stream(method, signal, ...call) {
-      if (broken === current) {
-        current = (await current.reconnect(endOfRepetitions(signal, defaultTimeoutMs, closed))) ?? current;
-      }
+      await replaceBroken(signal);
       const used = current;
       const noteEnd = (error: unknown): never => {
         if (isInterrupted(error)) broken = used;

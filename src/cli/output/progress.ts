@@ -4,13 +4,12 @@ import { chooseStyle, supportsUnicode } from "./style.ts";
 import { shortDuration } from "#view/time.ts";
 import { printable, truncate } from "./text.ts";
 
-export interface Progress {
+/** Disposing of it removes the redrawn line. */
+export interface Progress extends Disposable {
   /** `state` is one word, `detail` the reason. */
   update(state: string, detail: string): void;
   /** Prints a line that stays, for information that the user should act on. */
   note(text: string): void;
-  /** Removes the redrawn line. Idempotent. */
-  end(): void;
 }
 
 const REDRAW_INTERVAL_MS = 100;
@@ -32,7 +31,7 @@ function createLines(io: CliIo, subject: string): Progress {
       write(io, `${line}\n`);
     },
     note: (text) => write(io, `${printable(text)}\n`),
-    end: () => {},
+    [Symbol.dispose]: () => {},
   };
 }
 
@@ -56,7 +55,7 @@ function createSpinner(io: CliIo, subject: string): Progress {
       write(io, `\r\u001B[2K${printable(text)}\n`);
       draw();
     },
-    end: () => {
+    [Symbol.dispose]: () => {
       clearInterval(timer);
       write(io, "\r\u001B[2K");
     },

@@ -1,5 +1,7 @@
 /** Continues a stream that follows VMs through another server, when its server restarts or is lost. */
 import { setTimeout as delay } from "node:timers/promises";
+import { DesiredVmState, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { BlixardError } from "#base/errors.ts";
 import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 
@@ -37,4 +39,24 @@ export async function* resumeStream<T>(
       await delay(RETRY_MS, undefined, { signal });
     }
   }
+}
+
+/**
+ * A stream that follows VMs has ended. It is complete only if it was about one VM, and that VM is deleted.
+ * @throws BlixardError NODE_UNREACHABLE
+ */
+export async function requireDeleted(
+  { node, signal }: CommandContext,
+  vm: string | undefined,
+  stream: "log" | "watch",
+): Promise<void> {
+  if (vm !== undefined) {
+    const vms = await node.client(VmService);
+    const found = await vms.getVm({ vm }, { signal }).catch(fromRpcError);
+    if (
+      found instanceof BlixardError ? found.code === "VM_NOT_FOUND" : found.vm?.desiredState === DesiredVmState.DELETED
+    )
+      return;
+  }
+  throw new BlixardError("NODE_UNREACHABLE", `the node ended the ${stream} early`, { hint: "Run the command again." });
 }

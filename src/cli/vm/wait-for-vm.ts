@@ -1,19 +1,11 @@
-/**
- * Implements `--wait`: follows a VM with WatchVms until it reaches the requested state, with progress on stderr.
- * `judgeVm` decides whether it was reached or failed, and is pure. Broken connections are retried until the timeout.
- */
-import { setTimeout as delay } from "node:timers/promises";
-import { create } from "@bufbuild/protobuf";
-import { DesiredVmState, type Vm, VmService, VmState, WatchVmsRequestSchema } from "#gen/api/blixard/v1/vm_pb.ts";
+/** Waits until a VM has reached the requested state. `judgeVm` decides whether it was reached or failed, and is pure. */
+import { type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { BlixardError } from "#base/errors.ts";
-import { formatDuration } from "#base/quantity.ts";
-import { MAXIMUM_TIMER_MS } from "#base/waiting.ts";
-import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
 import { diskCopyText, scrubText, roomHint, stateName, waitsForRoom } from "#view/vm-texts.ts";
+import { readVmStates } from "../client/read-vm-states.ts";
 import type { CommandContext } from "../context.ts";
-import { InterruptedError, WaitTimeoutError } from "../failure.ts";
-import { createProgress } from "../output/progress.ts";
+import { type TimeLimit, type Unfinished, waitFor } from "../wait.ts";
 import { timestampMs } from "#view/time.ts";
 import { failed, GOAL_STATES, judgeState, type Verdict } from "./judge-state.ts";
 
@@ -29,119 +21,27 @@ export type WaitGoal =
   | "repaired"
   | "deleted";
 
-export interface WaitOptions {
-  readonly goal: WaitGoal;
-  /** The VM in the response of the call: ID, name, and the generation that must be applied. */
-  readonly vm: Vm;
-  /** As the user set it. */
-  readonly timeoutMs: number;
-  /** Less than `timeoutMs` if the command has waited for other VMs before. */
-  readonly leftMs?: number;
-}
-
-const RETRY_DELAY_MS = 500;
-const LAST_CHECK_MS = 2_000;
-
-/** Returns the VM's final state, or undefined after a deletion. @throws WaitTimeoutError, BlixardError VM_FAILED */
-export async function waitForVm(context: CommandContext, options: WaitOptions): Promise<Vm | undefined> {
-  const deadline = AbortSignal.timeout(Math.min(options.leftMs ?? options.timeoutMs, MAXIMUM_TIMER_MS));
-  // Leaving the loop over a stream does not end it, and a node serves only so many streams for one caller.
-  const finished = new AbortController();
-  const signal = AbortSignal.any([deadline, context.signal, finished.signal]);
-  const progress = createProgress(context.io, options.vm.name);
-  let latest = options.vm;
-  let hinted = false;
-  try {
-    for (;;) {
-      try {
-        const end = await followOnce(context, options, signal, (vm, detail) => {
-          latest = vm;
-          progress.update(stateName(vm.status?.state), detail);
-          if (hinted || !waitsForRoom(vm)) return;
-          hinted = true;
-          progress.note(`${roomHint(vm)} It starts by itself when there is room.`);
-        });
-        if (end !== undefined) return end.vm;
-      } catch (error) {
-        if (signal.aborted) throw error;
-        const failure = fromRpcError(error);
-        // The VM may be deleted before the watch starts.
-        if (failure.code === "VM_NOT_FOUND") {
-          if (options.goal === "deleted") return undefined;
-          throw deletedMeanwhile(options.vm);
-        }
-        if (!isPassing(failure)) throw error;
-        progress.update("waiting", `${failure.message}, trying again`);
-      }
-      await delay(RETRY_DELAY_MS, undefined, { signal });
-    }
-  } catch (error) {
-    if (context.signal.aborted) {
-      progress.note(`The operation continues: \`blixard vm get ${options.vm.name}\` shows its state.`);
-      throw new InterruptedError();
-    }
-    if (deadline.aborted) return await checkOnce(context, options, latest);
-    throw error;
-  } finally {
-    finished.abort();
-    progress.end();
-  }
-}
-
-/** The time is over, maybe while the command waited for another VM or for the node. So the present state counts. */
-async function checkOnce(context: CommandContext, options: WaitOptions, latest: Vm): Promise<Vm | undefined> {
-  const { goal, vm: asked } = options;
-  const vms = await context.node.client(VmService);
-  const found = await vms.getVm({ vm: asked.id }, { timeoutMs: LAST_CHECK_MS }).catch(fromRpcError);
-  if (found instanceof BlixardError && found.code === "VM_NOT_FOUND" && goal === "deleted") return undefined;
-  const vm = found instanceof BlixardError ? latest : (found.vm ?? latest);
-  const verdict = judgeVm(goal, vm, asked);
-  if (verdict.kind === "reached") return vm;
-  throw verdict.kind === "failed" ? verdict.error : timedOut(options, vm);
-}
-
-/** Follows one watch to its end. Undefined if the node ended it. */
-async function followOnce(
-  context: CommandContext,
-  { vm: { id }, vm: asked, goal }: WaitOptions,
-  signal: AbortSignal,
-  onChange: (vm: Vm, detail: string) => void,
-): Promise<{ readonly vm: Vm | undefined } | undefined> {
-  const vms = await context.node.client(VmService);
-  let seen = false;
-  for await (const { event } of vms.watchVms(create(WatchVmsRequestSchema, { vm: id }), { signal, timeoutMs: 0 })) {
-    if (event.case === "changed" && event.value.id === id) {
-      seen = true;
-      const verdict = judgeVm(goal, event.value, asked);
-      if (verdict.kind === "reached") return { vm: event.value };
-      if (verdict.kind === "failed") throw verdict.error;
-      onChange(event.value, verdict.detail);
-    } else if ((event.case === "deleted" && event.value === id) || (event.case === "synced" && !seen)) {
-      if (goal === "deleted") return { vm: undefined };
-      throw deletedMeanwhile(asked);
-    }
-  }
-  return undefined;
-}
-
 /**
- * A stream that follows VMs has ended. It is complete only if it was about one VM, and that VM is deleted.
- * @throws BlixardError NODE_UNREACHABLE
+ * Returns the VM's final state, or `asked` after a deletion.
+ * @param asked the VM in the response of the call: ID, name, and the generation that must be applied
+ * @throws as `waitFor`; BlixardError VM_FAILED
  */
-export async function requireDeleted(
-  { node, signal }: CommandContext,
-  vm: string | undefined,
-  stream: "log" | "watch",
-): Promise<void> {
-  if (vm !== undefined) {
-    const vms = await node.client(VmService);
-    const found = await vms.getVm({ vm }, { signal }).catch(fromRpcError);
-    if (
-      found instanceof BlixardError ? found.code === "VM_NOT_FOUND" : found.vm?.desiredState === DesiredVmState.DELETED
-    )
-      return;
-  }
-  throw new BlixardError("NODE_UNREACHABLE", `the node ended the ${stream} early`, { hint: "Run the command again." });
+export async function waitForVm(context: CommandContext, limit: TimeLimit, goal: WaitGoal, asked: Vm): Promise<Vm> {
+  const vms = await context.node.client(VmService);
+  const end = await waitFor(context, limit, {
+    name: asked.name,
+    goal,
+    hint: `\`blixard vm get ${asked.name}\` shows its state.`,
+    read: (call) => readVmStates(vms, asked.id, call),
+    judge(vm) {
+      if (vm === undefined && goal === "deleted") return undefined;
+      if (vm === undefined) throw deletedMeanwhile(asked);
+      const verdict = judgeVm(goal, vm, asked);
+      if (verdict.kind === "failed") throw verdict.error;
+      return verdict.kind === "reached" ? undefined : describeUnfinished(goal, vm, verdict.detail);
+    },
+  });
+  return end ?? asked;
 }
 
 function deletedMeanwhile({ name }: Vm): BlixardError {
@@ -211,8 +111,8 @@ function failureOfMigration({ status, migration, lastMove }: Vm, asked: Vm): str
   return hasEnded ? "its guest ended when it had arrived there" : undefined;
 }
 
-function timedOut({ goal, vm, timeoutMs }: WaitOptions, latest: Vm): WaitTimeoutError {
-  const { status } = latest;
+function describeUnfinished(goal: WaitGoal, vm: Vm, detail: string): Unfinished {
+  const { status } = vm;
   const why = status?.message || status?.reason || "";
   // If the VM seems to have the requested state, it has it from before the request.
   const isOld = Object.entries(GOAL_STATES).some(([name, state]) => name === goal && status?.state === state);
@@ -222,10 +122,7 @@ function timedOut({ goal, vm, timeoutMs }: WaitOptions, latest: Vm): WaitTimeout
   // The node repeats what it was asked for. The message belongs to the state that the VM still has.
   const isTrying = status?.state === VmState.RUNNING || status?.state === VmState.STOPPING;
   const failure = isTrying && status.errorCode !== "" ? `; the last attempt failed with ${status.errorCode}` : "";
-  return new WaitTimeoutError(
-    `${vm.name} is not ${goal} after ${formatDuration(timeoutMs)}: ${state}${failure}`,
-    waitsForRoom(latest)
-      ? roomHint(vm)
-      : `The operation continues: \`blixard vm get ${vm.name}\` shows its state. To wait longer, use --timeout.`,
-  );
+  const unfinished = { state: stateName(status?.state), detail, reason: `${state}${failure}` };
+  if (!waitsForRoom(vm)) return unfinished;
+  return { ...unfinished, hint: roomHint(vm), notes: [`${roomHint(vm)} It starts by itself when there is room.`] };
 }

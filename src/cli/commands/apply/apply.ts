@@ -15,10 +15,10 @@ import {
 } from "#gen/api/blixard/v1/apply_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
-import { defineCommand, flag, option } from "../../command.ts";
+import { defineCommand, flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
-import { durationMs } from "../../values.ts";
+import { VM_TIMEOUT_MS, waitForAnswer, waitOptions } from "../../wait.ts";
 import { changeLines, pendingLines, subjectOf, summaryLine } from "./plan-view.ts";
 import { type FileRequest, fileOptions, messagesOf, readRequest, throwProblems } from "./send-files.ts";
 
@@ -26,14 +26,13 @@ const AGAIN = "Run the same command again: it does only what is left.";
 
 export const apply = defineCommand({
   description:
-    "Everything is validated before anything is written. Missing images are imported. Most changes of a running VM are pending until its next start. If the command ends early, run it again: it does only what is left.",
+    "Everything is validated before anything is written. Missing images are imported. Most changes of a running VM are pending until its next start. With --wait, the command waits until all VMs of the file are ready, and prunes only then. If the command ends early, run it again: it does only what is left.",
   arguments: {},
   options: {
-    wait: flag("Wait until all VMs of the file are ready, and prune only then.", { short: "w" }),
+    ...waitOptions,
     restart: flag(
-      "Restart running VMs with pending changes, one at a time. Stop at the first that does not become ready.",
+      "Restart running VMs with pending changes, one at a time. Stop at the first that does not become ready. --timeout applies to each of them.",
     ),
-    timeout: option("DURATION", "Maximum time for --wait, and for each VM of --restart (default: 15m).", durationMs),
     replaceRootDisk: flag("Accept that the content of persistent root disks is lost, where VMs need new ones."),
     deleteDisks: flag(
       "Accept that --prune deletes volumes and VMs with persistent disks. Their data goes to the trash.",
@@ -46,7 +45,7 @@ export const apply = defineCommand({
     { command: "blixard apply -f shop/ --prune", explanation: "Apply a folder, and delete what was removed from it" },
   ],
   run: async (context, _arguments, options) => {
-    const { wait, restart, timeout, replaceRootDisk, deleteDisks } = options;
+    const { wait, restart, timeout = VM_TIMEOUT_MS, replaceRootDisk, deleteDisks } = options;
     const request = await readRequest(context, options);
     const header = { ...request.header, replaceRootDisk, deleteDisks, deferPruning: wait || restart };
     const run = createRun(context, request);
@@ -108,7 +107,8 @@ function isUnfinished({ changes }: ApplyPlan): boolean {
 }
 
 /** Prints each change when it is made, so that the user knows what was done before a failure. */
-function createRun({ node, printer, signal }: CommandContext, request: FileRequest) {
+function createRun(context: CommandContext, request: FileRequest) {
+  const { node, printer } = context;
   const done: PlannedChange[] = [];
 
   async function report(changes: readonly PlannedChange[]): Promise<void> {
@@ -122,7 +122,9 @@ function createRun({ node, printer, signal }: CommandContext, request: FileReque
     report,
     async apply(header: ApplyHeader): Promise<ApplyPlan> {
       const client = await node.client(ApplyService);
-      const { plan } = await client.apply(messagesOf(request, header), { signal, timeoutMs: 0 }).catch(explainLoss);
+      const { plan } = await waitForAnswer(context, header.name, (call) =>
+        client.apply(messagesOf(request, header), call),
+      ).catch(explainLoss);
       if (plan === undefined) throw new BlixardError("INTERNAL", "the node's response has no plan");
       await report(plan.changes.filter((change) => change.done));
       const isCertain = done.length === 0 && plan.changes.length === 0;

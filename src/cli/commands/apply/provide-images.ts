@@ -10,6 +10,7 @@ import type { LoadedFiles } from "../../file/read-file.ts";
 import { usageError } from "../../usage-error.ts";
 import { type ImageToSend, requireImportable, requireSources } from "../image/image-source.ts";
 import { findKnownImage } from "../image/known-image.ts";
+import { waitForAnswer } from "../../wait.ts";
 import { sendImage } from "../image/send-image.ts";
 import { withSourceVm } from "../template/source-vm.ts";
 import { problemText } from "./send-files.ts";
@@ -53,9 +54,8 @@ export async function provide(
     const draft = vmDraftOf(table.values);
     const source = { name, draft, after: draft.readyCommand, operationId: undefined, timeoutMs: undefined };
     await withSourceVm(context, source, (vm, operationId) =>
-      templates.createTemplate(
-        { name, vm, operationId, appliedFrom, fromImage: true },
-        { signal: context.signal, timeoutMs: 0 },
+      waitForAnswer(context, name, (call) =>
+        templates.createTemplate({ name, vm, operationId, appliedFrom, fromImage: true }, call),
       ),
     );
   } catch (error) {

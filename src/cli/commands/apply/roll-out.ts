@@ -1,22 +1,23 @@
 /** `blixard apply --wait` and `--restart` */
 import { DesiredVmState, type Vm, VmService, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { SilenceError } from "../../client/follow-states.ts";
 import type { CommandContext } from "../../context.ts";
 import { printable } from "../../output/text.ts";
 import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
-import { DEFAULT_WAIT_TIMEOUT_MS } from "../vm/vm-operation.ts";
+import { startLimit, waitForAnswer } from "../../wait.ts";
 
 export interface RollOut {
   readonly wait: boolean;
   readonly restart: boolean;
-  readonly timeoutMs: number | undefined;
+  readonly timeoutMs: number;
   /** Its name, for the history of the VMs. */
   readonly file: string;
 }
 
 /** Returns the VMs that are still unsettled. @throws BlixardError for the first VM that does not become ready */
 export async function rollOut(context: CommandContext, vms: readonly Vm[], options: RollOut): Promise<Vm[]> {
-  const { wait, restart, file, timeoutMs = DEFAULT_WAIT_TIMEOUT_MS } = options;
+  const { wait, restart, file, timeoutMs } = options;
   const isRunning = ({ status }: Vm): boolean => status?.state === VmState.RUNNING;
   // Those that are down come first, because their restart costs nothing.
   const outdated = restart
@@ -49,11 +50,7 @@ export async function rollOut(context: CommandContext, vms: readonly Vm[], optio
 }
 
 /** Returns whether any VM was being deleted. */
-export async function awaitDeletions(
-  context: CommandContext,
-  vms: readonly Vm[],
-  timeoutMs = DEFAULT_WAIT_TIMEOUT_MS,
-): Promise<boolean> {
+export async function awaitDeletions(context: CommandContext, vms: readonly Vm[], timeoutMs: number): Promise<boolean> {
   const deleted = vms.filter((vm) => goalOf(vm) === "deleted");
   await awaitAll(context, deleted, timeoutMs);
   return deleted.length > 0;
@@ -73,28 +70,34 @@ function goalOf({ desiredState, generation, status }: Vm): WaitGoal | undefined 
 
 async function awaitAll(context: CommandContext, vms: readonly Vm[], timeoutMs: number): Promise<void> {
   const client = await context.node.client(VmService);
-  const endMs = performance.now() + timeoutMs;
+  const limit = startLimit(timeoutMs);
   for (const vm of vms) {
-    const [goal, leftMs] = [goalOf(vm), Math.max(1, Math.round(endMs - performance.now()))];
+    const goal = goalOf(vm);
     if (goal === undefined) continue;
-    // Most have arrived while the command waited for others. A failure of this call shows in the wait.
-    const { vm: now = vm } = await client.getVm({ vm: vm.id }, { signal: context.signal }).catch(() => ({ vm }));
-    if (judgeVm(goal, now, vm).kind !== "reached") await waitForVm(context, { goal, vm, timeoutMs, leftMs });
+    // Most have arrived while the command waited for others, and this costs the server less than a watch.
+    const { vm: now = vm } = await waitForAnswer(context, vm.name, (call) => client.getVm({ vm: vm.id }, call)).catch(
+      (error: unknown) => (error instanceof SilenceError ? Promise.reject(error) : { vm }),
+    );
+    if (judgeVm(goal, now, vm).kind !== "reached") await waitForVm(context, limit, goal, vm);
   }
 }
 
-async function restartVm(context: CommandContext, { id }: Vm, file: string, timeoutMs: number): Promise<void> {
-  const { node, io, signal } = context;
-  const vms = await node.client(VmService);
-  const request = () => ({ vm: id, file, operationId: io.randomHex(16) });
-  const reach = async (goal: WaitGoal, { vm }: { readonly vm?: Vm | undefined }): Promise<void> => {
+async function restartVm(context: CommandContext, { id, name }: Vm, file: string, timeoutMs: number): Promise<void> {
+  const vms = await context.node.client(VmService);
+  const ask = async (method: "getVm" | "restartVm" | "stopVm" | "startVm"): Promise<Vm> => {
+    const request = { vm: id, file, operationId: context.io.randomHex(16) };
+    const { vm } = await waitForAnswer<{ readonly vm?: Vm | undefined }>(context, name, (call) =>
+      vms[method](request, call),
+    );
     if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
-    await waitForVm(context, { goal, vm, timeoutMs });
+    return vm;
   };
-  const current = await vms.getVm({ vm: id }, { signal });
+  const reach = (goal: WaitGoal, vm: Vm): Promise<Vm> => waitForVm(context, startLimit(timeoutMs), goal, vm);
+  const current = await ask("getVm");
   // Somebody else has restarted it in the meantime.
-  if (current.vm?.pending === undefined) return reach("running", current);
-  if (!current.vm.pending.needsStop) return reach("restarted", await vms.restartVm(request(), { signal }));
-  await reach("stopped", await vms.stopVm(request(), { signal }));
-  return reach("running", await vms.startVm(request(), { signal }));
+  if (current.pending === undefined) await reach("running", current);
+  else if (current.pending.needsStop) {
+    await reach("stopped", await ask("stopVm"));
+    await reach("running", await ask("startVm"));
+  } else await reach("restarted", await ask("restartVm"));
 }

@@ -1,9 +1,7 @@
 /** Arguments and options that several commands about backups have. */
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
-import { anyText, flag, option } from "../../command.ts";
-import { nodeOptions, operationIdOption } from "../../node-options.ts";
+import { anyText, option } from "../../command.ts";
 import { usageError } from "../../usage-error.ts";
-import { durationMs } from "../../values.ts";
 
 export const backupArgument = {
   description: "The name of a VM for its newest backup, or the ID of a backup.",
@@ -22,19 +20,6 @@ export const choiceOptions = {
     "Use the newest backup up to this time, such as 2026-12-24 or '2026-12-24 18:00'. Without Z or an offset, it is local time.",
     endOfTimeMs,
   ),
-};
-
-export const timeoutOption = option(
-  "DURATION",
-  "Maximum time to wait (default: no limit). After it the exit code is 4, and the job continues.",
-  durationMs,
-);
-
-export const jobOptions = {
-  wait: flag("Wait until the job is done, and show progress on stderr.", { short: "w" }),
-  timeout: timeoutOption,
-  operationId: operationIdOption,
-  ...nodeOptions,
 };
 
 export function referenceOf(name: string, { target = "", at }: { target: string | undefined; at: number | undefined }) {

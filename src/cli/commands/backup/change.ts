@@ -3,15 +3,16 @@ import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { secondText } from "#view/time.ts";
 import { defineCommand, flag } from "../../command.ts";
 import { confirm } from "../../confirm.ts";
-import { vmArgument } from "../vm/vm-operation.ts";
-import { backupArgument, choiceOptions, jobOptions, referenceOf, targetOption } from "./backup-options.ts";
+import { waitForAnswer } from "../../wait.ts";
+import { operationOptions, vmArgument } from "../vm/vm-operation.ts";
+import { backupArgument, choiceOptions, referenceOf, targetOption } from "./backup-options.ts";
 import { reportJob } from "./follow-job.ts";
 
 export const backupCreate = defineCommand({
   description:
     "A backup has the VM's settings, its image, and all its disks and volumes at one moment. No policy deletes it.",
   arguments: { vm: vmArgument },
-  options: { target: targetOption("Target of the backup (default: the project's only one)."), ...jobOptions },
+  options: { target: targetOption("Target of the backup (default: the project's only one)."), ...operationOptions },
   examples: [{ command: "blixard backup create db --target offsite --wait", explanation: "Back up a VM now" }],
   async run(context, { vm }, { target = "", operationId = "", ...options }) {
     const backups = await context.node.client(BackupService);
@@ -29,22 +30,30 @@ export const backupVerify = defineCommand({
   options: {
     boot: flag("Instead, restore it into a sealed network, wait until the guest is ready, and delete the copy."),
     ...choiceOptions,
-    ...jobOptions,
+    ...operationOptions,
   },
   examples: [{ command: "blixard backup verify db --boot --wait", explanation: "Prove that the newest backup boots" }],
-  async run(context, { backup }, { boot, operationId = "", ...options }) {
+  async run(context, { backup }, { boot, operationId = context.io.randomHex(16), ...options }) {
     const backups = await context.node.client(BackupService);
     const request = { backup: referenceOf(backup, options), boot, operationId };
-    await reportJob(context, await backups.verifyBackup(request, { signal: context.signal, timeoutMs: 0 }), options);
+    await reportJob(
+      context,
+      await waitForAnswer(context, backup, (call) => backups.verifyBackup(request, call)),
+      options,
+    );
   },
 });
 
 export const backupDelete = defineCommand({
   description: "This cannot be undone. Other backups keep the data that they share with it.",
   arguments: { id: { description: "ID of the backup." } },
-  options: { target: choiceOptions.target, yes: flag("Do not ask for a confirmation.", { short: "y" }), ...jobOptions },
+  options: {
+    target: choiceOptions.target,
+    yes: flag("Do not ask for a confirmation.", { short: "y" }),
+    ...operationOptions,
+  },
   examples: [{ command: "blixard backup delete 20261226-030000-1a2b3c4d --wait", explanation: "Delete one backup" }],
-  async run(context, { id: name }, { target = "", yes, operationId = "", ...options }) {
+  async run(context, { id: name }, { target = "", yes, operationId = context.io.randomHex(16), ...options }) {
     const { node, signal } = context;
     const backups = await node.client(BackupService);
     if (!yes) {
@@ -56,7 +65,7 @@ export const backupDelete = defineCommand({
     }
     await reportJob(
       context,
-      await backups.deleteBackup({ name, target, operationId }, { signal, timeoutMs: 0 }),
+      await waitForAnswer(context, name, (call) => backups.deleteBackup({ name, target, operationId }, call)),
       options,
     );
   },
@@ -66,7 +75,7 @@ export const backupPrune = defineCommand({
   description:
     "Policies do this after their backups. The last good backup of a VM, and backups that no policy of this project has made, always stay.",
   arguments: {},
-  options: { target: targetOption("Target to prune (default: the project's only one)."), ...jobOptions },
+  options: { target: targetOption("Target to prune (default: the project's only one)."), ...operationOptions },
   examples: [{ command: "blixard backup prune --target offsite --wait", explanation: "Free space now" }],
   async run(context, _arguments, { target: name = "", operationId = "", ...options }) {
     const backups = await context.node.client(BackupService);

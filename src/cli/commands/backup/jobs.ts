@@ -13,7 +13,7 @@ import { pagesOf } from "../../client/node-connection.ts";
 import { defineCommand } from "../../command.ts";
 import { allProjectsOption, nodeOptions, operationIdOption } from "../../node-options.ts";
 import { type Column, renderTable, withProjectColumn } from "../../output/table.ts";
-import { timeoutOption } from "./backup-options.ts";
+import { startLimit, waitOptions } from "../../wait.ts";
 import { followJob, printJob } from "./follow-job.ts";
 
 const jobArgument = { description: "ID of the job." };
@@ -50,11 +50,11 @@ export const backupJobList = defineCommand({
 export const backupJobWait = defineCommand({
   description: "Shows its progress on stderr, and fails if the job fails.",
   arguments: { id: jobArgument },
-  options: { timeout: timeoutOption, ...nodeOptions },
+  options: { timeout: waitOptions.timeout, ...nodeOptions },
   examples: [{ command: `blixard backup job wait ${EXAMPLE_ID}`, explanation: "Wait for a job" }],
   readOnly: true,
   run: async (context, { id }, { timeout }) =>
-    printJob(context, await followJob(context, create(BackupJobSchema, { id }), timeout)),
+    printJob(context, await followJob(context, startLimit(timeout), create(BackupJobSchema, { id }))),
 });
 
 export const backupJobCancel = defineCommand({

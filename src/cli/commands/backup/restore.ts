@@ -6,8 +6,9 @@ import { anyText, defineCommand, flag, option } from "../../command.ts";
 import { mergeNetworks } from "../../vm/vm-draft.ts";
 import { networkOf } from "../../vm/vm-options.ts";
 import { waitForVm } from "../../vm/wait-for-vm.ts";
-import { DEFAULT_WAIT_TIMEOUT_MS } from "../vm/vm-operation.ts";
-import { backupArgument, choiceOptions, jobOptions, referenceOf } from "./backup-options.ts";
+import { startLimit, VM_TIMEOUT_MS, waitForAnswer } from "../../wait.ts";
+import { operationOptions } from "../vm/vm-operation.ts";
+import { backupArgument, choiceOptions, referenceOf } from "./backup-options.ts";
 import { followJob, printJob } from "./follow-job.ts";
 
 export const backupRestore = defineCommand({
@@ -20,7 +21,7 @@ export const backupRestore = defineCommand({
     stopped: flag("Do not start the VM."),
     network: option("NETWORK", "Another network: the name of a private one, none, user or bridge=NAME.", networkOf),
     anywhere: flag("Leave out the VM's constraints, affinities and processor, which these nodes may not meet."),
-    ...jobOptions,
+    ...operationOptions,
   },
   examples: [
     {
@@ -32,21 +33,25 @@ export const backupRestore = defineCommand({
       explanation: "Look at earlier data, without disturbing anything",
     },
   ],
-  async run(context, { backup }, { as: name = "", stopped, anywhere, operationId = "", ...options }) {
-    const { node, io, signal } = context;
+  async run(
+    context,
+    { backup },
+    { as: name = "", stopped, anywhere, operationId = context.io.randomHex(16), ...options },
+  ) {
     const chosen = options.network && mergeNetworks(options.network, {});
     const network = chosen && networkToMessage(chosen);
     const request = { backup: referenceOf(backup, options), name, stopped, network, anywhere, operationId };
-    const begun = await (await node.client(BackupService)).restoreBackup(request, { signal, timeoutMs: 0 });
+    const backups = await context.node.client(BackupService);
+    const begun = await waitForAnswer(context, backup, (call) => backups.restoreBackup(request, call));
     if (!options.wait) return printJob(context, begun);
-    const startMs = io.now();
-    const job = await followJob(context, begun, options.timeout);
-    const { vm } = await (
-      await node.client(VmService)
-    ).getVm({ vm: job.restore?.name ?? "", project: job.project }, { signal });
-    const timeoutMs = options.timeout ?? DEFAULT_WAIT_TIMEOUT_MS;
-    const leftMs = options.timeout === undefined ? timeoutMs : Math.max(0, Math.round(startMs + timeoutMs - io.now()));
-    if (vm !== undefined && !stopped) await waitForVm(context, { goal: "running", vm, timeoutMs, leftMs });
+    const limit = startLimit(options.timeout);
+    const job = await followJob(context, limit, begun);
+    if (stopped) return printJob(context, job);
+    const vms = await context.node.client(VmService);
+    const restored = { vm: job.restore?.name ?? "", project: job.project };
+    const { vm } = await waitForAnswer(context, restored.vm, (call) => vms.getVm(restored, call));
+    const bootLimit = options.timeout === undefined ? startLimit(VM_TIMEOUT_MS) : limit;
+    if (vm !== undefined) await waitForVm(context, bootLimit, "running", vm);
     return printJob(context, job);
   },
 });

@@ -57,7 +57,7 @@ export const clusterSnapshot = defineCommand({
       await rm(temporary, { force: true });
       throw error;
     } finally {
-      progress.end();
+      progress[Symbol.dispose]();
     }
     if (printer.format === "table") await printer.lines([printable(`${file}: ${approximateSize(bytes)}`)]);
     else await printer.json({ file, sizeBytes: String(bytes) });

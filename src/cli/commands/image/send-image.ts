@@ -1,5 +1,6 @@
 /** Sends an image to the node: downloads files if necessary, then streams them, with progress on stderr. */
 import { create } from "@bufbuild/protobuf";
+import type { CallOptions } from "@connectrpc/connect";
 import {
   ImageService,
   type ImportImageRequest,
@@ -12,6 +13,7 @@ import { type ImageSource, withoutCredentials } from "#model/image/image-source.
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../../context.ts";
 import { createProgress, type Progress } from "../../output/progress.ts";
+import { waitForAnswer } from "../../wait.ts";
 import { isContainerImageName, resolveSource } from "../../registry/image-name.ts";
 import type { RegistryOptions } from "../../registry/registry-client.ts";
 import { hasImage } from "./has-image.ts";
@@ -43,41 +45,38 @@ export async function sendImage(
 ): Promise<ImportImageResponse> {
   const { name, image: given, digest: expected = "", registry = { authFile: undefined, plainHttp: false } } = request;
   const images = await node.client(ImageService);
-  const progress = createProgress(io, name);
+  using progress = createProgress(io, name);
   const { isTerminal } = io.stderr;
-  try {
-    // This also checks that the node responds before a long download.
-    if (needsDownload(given) && (await hasImage({ node, signal }, name))) {
-      await io.stderr.write(`warning: ${name} exists already, so the import fails unless the content is the same\n`);
-    }
-    const startTimeMs = io.now();
-    const onProgress = createByteProgress(progress, "downloading", isTerminal);
-    const options = { io, signal, onProgress, ...registry };
-    const disk = await findDisk(pinned(given, expected), options);
-    const image = disk?.isContainerImage === true ? withContainerKernel(given) : given;
-    const files = [...(await findKernel(image, options)), ...(disk === undefined ? [] : [disk])];
-    const own = given.kernel === undefined ? files.slice(-1) : files;
-    const digest = await digestOfFiles(own, signal);
-    trace.recordStep("cli.fetch", startTimeMs);
-    if (expected !== "" && digest !== expected) {
-      await removeDownloads(files);
-      throw new BlixardError("IMAGE_INVALID", `the source of ${name} has the digest ${digest}, not ${expected}`, {
-        field: "digest",
-        hint: "If you trust the source, write its digest into the file.",
-      });
-    }
-    const source = given.isBuiltIn === true ? undefined : sourceOf(given, digest, registry.plainHttp);
-    const pieces = readPieces(headerOf({ ...request, image }, files, source), files, progress, isTerminal);
-    const response = await images.importImage(pieces, { signal, timeoutMs: 0 }).catch(async (error: unknown) => {
-      // Downloading again only helps if the file itself was refused.
-      if (fromRpcError(error).code === "IMAGE_INVALID") await removeDownloads(files);
-      throw error;
-    });
-    await removeDownloads(files);
-    return response;
-  } finally {
-    progress.end();
+  // This also checks that the node responds before a long download.
+  if (needsDownload(given) && (await hasImage({ node, signal }, name))) {
+    await io.stderr.write(`warning: ${name} exists already, so the import fails unless the content is the same\n`);
   }
+  const startTimeMs = io.now();
+  const onProgress = createByteProgress(progress, "downloading", isTerminal);
+  const options = { io, signal, onProgress, ...registry };
+  const disk = await findDisk(pinned(given, expected), options);
+  const image = disk?.isContainerImage === true ? withContainerKernel(given) : given;
+  const files = [...(await findKernel(image, options)), ...(disk === undefined ? [] : [disk])];
+  const own = given.kernel === undefined ? files.slice(-1) : files;
+  const digest = await digestOfFiles(own, signal);
+  trace.recordStep("cli.fetch", startTimeMs);
+  if (expected !== "" && digest !== expected) {
+    await removeDownloads(files);
+    throw new BlixardError("IMAGE_INVALID", `the source of ${name} has the digest ${digest}, not ${expected}`, {
+      field: "digest",
+      hint: "If you trust the source, write its digest into the file.",
+    });
+  }
+  const source = given.isBuiltIn === true ? undefined : sourceOf(given, digest, registry.plainHttp);
+  const header = headerOf({ ...request, image }, files, source);
+  const send = (call: CallOptions) => images.importImage(readPieces(header, files, progress, isTerminal), call);
+  const response = await waitForAnswer({ node, io, signal }, name, send).catch(async (error: unknown) => {
+    // Downloading again only helps if the file itself was refused.
+    if (fromRpcError(error).code === "IMAGE_INVALID") await removeDownloads(files);
+    throw error;
+  });
+  await removeDownloads(files);
+  return response;
 }
 
 /** A tag may have moved on. The registry still has the image by its digest. */

@@ -152,7 +152,7 @@ test("node drain --wait says once what it waits for, and ends with 0 when the ma
   const waiting = { vms: [{ id: "2", name: "web" }], switchOff: { obstacles: [noRoom] } };
   const { exitCode, io } = await drain([waiting, waiting, { switchOff: { ...safe, warnings: ["db stays"] } }]);
   assert.equal(exitCode, 0, io.errors);
-  assert.equal(io.errors, "web cannot move yet: node-2 is full. Make room.\nweb has left node-1\n");
+  assert.equal(io.errors, "node-1: draining\nweb cannot move yet: node-2 is full. Make room.\nweb has left node-1\n");
   assert.equal(io.output, "node-1 can be switched off\n  db stays\n");
 });
 
@@ -176,6 +176,6 @@ test("node drain --wait goes on while the cluster chooses another leader", async
 test("node drain --wait --timeout ends with 4, and says what is in the way", async () => {
   const { exitCode, io } = await drain([{ switchOff: { obstacles: [noRoom] } }], "--timeout", "1ms");
   assert.equal(exitCode, 4);
-  assert.match(io.errors, /cannot be switched off after 1ms: web cannot move yet.*next: The drain continues/s);
-  assert.equal((await drain(["QUORUM_LOST"], "--timeout", "1ms")).exitCode, 4, "also if no server answers");
+  assert.match(io.errors, /node-1 is not drained after 1ms: web cannot move yet.*next: The work continues/s);
+  assert.equal((await drain(["QUORUM_LOST"], "--timeout", "1ms")).exitCode, 3, "nothing is known if no server answers");
 });

@@ -12,6 +12,7 @@ import { printable } from "../../output/text.ts";
 import { usageError } from "../../usage-error.ts";
 import { durationMs } from "../../values.ts";
 import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
+import { waitForAnswer } from "../../wait.ts";
 import { bootText } from "#view/image-texts.ts";
 
 /** Of `vm create`: what matters for a VM that only exists until it is saved. */
@@ -49,7 +50,7 @@ export const templateCreate = defineCommand({
     },
   ],
   run: async (context, { name, command }, { vm, after, timeout, ...options }) => {
-    const { io, node, printer, signal, trace } = context;
+    const { io, node, printer, trace } = context;
     const draft = vmDraftFromOptions({ ...options, command }, io.environment);
     const hasSettings =
       command.length > 0 || Object.entries(options).some(([key, value]) => key in sourceOptions && isGiven(value));
@@ -66,7 +67,7 @@ export const templateCreate = defineCommand({
         operationId,
         fromImage: vm === undefined,
       });
-      return templates.createTemplate(request, { signal, timeoutMs: 0 });
+      return waitForAnswer(context, name, (call) => templates.createTemplate(request, call));
     };
     const { operationId } = options;
     const response =

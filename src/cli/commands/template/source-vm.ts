@@ -10,6 +10,7 @@ import { WaitTimeoutError } from "../../failure.ts";
 import { printable } from "../../output/text.ts";
 import { mergeVmDrafts, type VmDraft, withoutAbsent } from "../../vm/vm-draft.ts";
 import { waitForVm } from "../../vm/wait-for-vm.ts";
+import { startLimit } from "../../wait.ts";
 import { hasImage } from "../image/has-image.ts";
 import { withKnownImage } from "../vm/create.ts";
 
@@ -56,7 +57,7 @@ export async function withSourceVm<T>(
   );
   if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
   try {
-    await waitForVm(context, { goal: "running", vm, timeoutMs }).catch(explainFailure);
+    await waitForVm(context, startLimit(timeoutMs), "running", vm).catch(explainFailure);
     return await save(vm.id, operationId);
   } finally {
     await remove();

@@ -5,6 +5,7 @@ import { MAXIMUM_COUNT } from "#model/vm/vm-spec.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../usage-error.ts";
 import { wholeNumber } from "../../values.ts";
+import type { WaitOptions } from "../../wait.ts";
 import { changeSeveralVms } from "./several-vms.ts";
 import { resultSentence } from "./vm-operation.ts";
 
@@ -19,12 +20,12 @@ export interface CreateMany {
   readonly count: number;
   /** Each VM gets its name and its operation ID with a number, so a repeated command has no further effect. */
   readonly request: CreateVmRequest;
-  readonly waitMs: number | undefined;
+  readonly options: WaitOptions;
   readonly createVm: (request: CreateVmRequest) => Promise<{ readonly vm?: Vm | undefined }>;
 }
 
-export async function createMany(context: CommandContext, options: CreateMany): Promise<void> {
-  const { count, request, waitMs, createVm } = options;
+export async function createMany(context: CommandContext, many: CreateMany): Promise<void> {
+  const { count, request, options, createVm } = many;
   if (count > 1) refuseSharedValues(request);
   const numbered = (number: number): CreateVmRequest => ({
     ...request,
@@ -42,13 +43,13 @@ export async function createMany(context: CommandContext, options: CreateMany): 
     await changeSeveralVms(context, {
       goal,
       references: Array.from({ length: count }, (_, index) => numbered(index + 1).name),
-      waitMs,
+      options,
       async call(_name, index) {
         const response = index === 0 ? first : await createVm(numbered(index + 1));
         answered++;
         return response;
       },
-      describe: (vm) => resultSentence({ goal, verb: "created", wait: waitMs !== undefined }, vm),
+      describe: (vm) => resultSentence({ goal, verb: "created", wait: options.wait }, vm),
     });
   } catch (error) {
     // Without this ID, the names of those that exist would be taken.

@@ -18,7 +18,7 @@ import { mergeVmDrafts } from "../../vm/vm-draft.ts";
 import { containerCommand, vmDraftFromOptions, vmSpecOptions } from "../../vm/vm-options.ts";
 import { hasImage } from "../image/has-image.ts";
 import { createMany, parseCount } from "./create-many.ts";
-import { DEFAULT_WAIT_TIMEOUT_MS, operationOptions, runVmOperation } from "./vm-operation.ts";
+import { operationOptions, runVmOperation } from "./vm-operation.ts";
 
 const createOptions = {
   file: option(
@@ -104,16 +104,14 @@ export const vmCreate = defineCommand({
       return withKnownImage(context, numbered.spec?.image ?? "", () => vms.createVm(numbered, { signal }));
     };
     if (count !== undefined) {
-      const waitMs = options.wait ? (options.timeout ?? DEFAULT_WAIT_TIMEOUT_MS) : undefined;
-      await createMany(context, { count, request, waitMs, createVm });
+      await createMany(context, { count, request, options, createVm });
       return;
     }
     await runVmOperation(context, {
       goal: stopped ? "stopped" : "running",
       verb: "created",
       schema: CreateVmResponseSchema,
-      wait: options.wait,
-      timeoutMs: options.timeout,
+      options,
       call: () => createVm(request),
     });
   },

@@ -6,8 +6,7 @@ import { nodeOptions } from "../../node-options.ts";
 import { describeLogGap } from "#view/log-gap.ts";
 import { createTerminalFilter } from "#view/terminal-filter.ts";
 import { sizeBytes, wholeNumber } from "../../values.ts";
-import { resumeStream } from "../../vm/resume-stream.ts";
-import { requireDeleted } from "../../vm/wait-for-vm.ts";
+import { requireDeleted, resumeStream } from "../../vm/resume-stream.ts";
 import { vmArgument } from "./vm-operation.ts";
 
 export const vmLogs = defineCommand({

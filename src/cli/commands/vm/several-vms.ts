@@ -4,10 +4,12 @@ import { ListVmsResponseSchema, type Vm } from "#gen/api/blixard/v1/vm_pb.ts";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
+import { SilenceError } from "../../client/follow-states.ts";
 import type { CommandContext } from "../../context.ts";
 import { InterruptedError, WaitTimeoutError } from "../../failure.ts";
 import { printable } from "../../output/text.ts";
 import { waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
+import { startLimit, VM_TIMEOUT_MS, type WaitOptions } from "../../wait.ts";
 
 const CONCURRENT_CALLS = 16;
 
@@ -15,24 +17,22 @@ export interface SeveralVms {
   readonly goal: WaitGoal;
   /** Name or ID of each VM. */
   readonly references: readonly string[];
-  /** Undefined: return when the requests are stored. */
-  readonly waitMs: number | undefined;
+  readonly options: WaitOptions;
   readonly call: (reference: string, index: number) => Promise<{ readonly vm?: Vm | undefined }>;
   readonly describe: (vm: Vm) => string;
 }
 
 /** Sends all requests, then waits for one VM after the other. @throws BlixardError if one failed, after all others */
 export async function changeSeveralVms(context: CommandContext, several: SeveralVms): Promise<void> {
-  const { goal, references, waitMs, call } = several;
+  const { goal, references, options, call } = several;
   const results: (Vm | BlixardError)[] = [];
-  const endMs = performance.now() + (waitMs ?? 0);
+  const limit = startLimit(options.timeout ?? VM_TIMEOUT_MS);
   await forEachConcurrently(references.entries(), CONCURRENT_CALLS, async ([index, reference]) => {
     results[index] = await resultOf(context, async () => (await call(reference, index)).vm);
   });
   for (const [index, vm] of results.entries()) {
-    if (waitMs === undefined || vm instanceof BlixardError) continue;
-    const options = { goal, vm, timeoutMs: waitMs, leftMs: Math.max(1, Math.round(endMs - performance.now())) };
-    results[index] = await resultOf(context, async () => (await waitForVm(context, options)) ?? vm);
+    if (!options.wait || vm instanceof BlixardError) continue;
+    results[index] = await resultOf(context, () => waitForVm(context, limit, goal, vm));
   }
   const vms = results.filter((result): result is Vm => !(result instanceof BlixardError));
   await context.printer.message(ListVmsResponseSchema, create(ListVmsResponseSchema, { vms }), () =>
@@ -46,6 +46,8 @@ async function resultOf(context: CommandContext, run: () => Promise<Vm | undefin
     return (await run()) ?? new BlixardError("INTERNAL", "the node's response has no VM");
   } catch (error) {
     if (context.signal.aborted) throw new InterruptedError();
+    // Otherwise, each of the other VMs would take the same time.
+    if (error instanceof SilenceError) throw error;
     return fromRpcError(error);
   }
 }

@@ -4,25 +4,16 @@ import type { Client } from "@connectrpc/connect";
 import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { BlixardError } from "#base/errors.ts";
 import { parseOperationId } from "#model/names.ts";
-import { flag, option } from "../../command.ts";
+import { flag } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
 import { nodeOptions, operationIdOption } from "../../node-options.ts";
 import { printable } from "../../output/text.ts";
-import { durationMs } from "../../values.ts";
 import { judgeVm, waitForVm, type WaitGoal } from "../../vm/wait-for-vm.ts";
+import { startLimit, VM_TIMEOUT_MS, type WaitOptions, waitOptions } from "../../wait.ts";
 import { diskCopyText, vmSentence } from "#view/vm-texts.ts";
 
 export const vmArgument = { description: "Name or ID of the VM.", complete: "vm" } as const;
 export const vmsArgument = { description: "Names or IDs of the VMs.", complete: "vm", variadic: true } as const;
-
-export const waitOptions = {
-  wait: flag("Wait until the operation is done, and show progress on stderr.", { short: "w" }),
-  timeout: option(
-    "DURATION",
-    "Maximum time for --wait (default: 15m). After it the exit code is 4, and the operation continues.",
-    durationMs,
-  ),
-};
 
 export const operationOptions = {
   ...waitOptions,
@@ -32,25 +23,17 @@ export const operationOptions = {
 
 export const forceOption = flag("Force the guest to stop at once, without a shutdown.", { short: "f" });
 
-/** Longer than a guest may take to boot without KVM, so that the VM's own limit ends the wait, with its reason. */
-export const DEFAULT_WAIT_TIMEOUT_MS = 900_000;
-
 export interface VmOperation<D extends DescMessage> {
   readonly goal: WaitGoal;
   /** What happens to the VM, for example "stopped". */
   readonly verb: string;
   readonly schema: D;
-  readonly wait: boolean;
-  readonly timeoutMs: number | undefined;
+  readonly options: WaitOptions;
   call(vms: Client<typeof VmService>, signal: AbortSignal): Promise<MessageShape<D> & { vm?: Vm | undefined }>;
 }
 
 export interface VmChange<D extends DescMessage> extends Pick<VmOperation<D>, "goal" | "verb" | "schema"> {
-  readonly options: {
-    readonly wait: boolean;
-    readonly timeout: number | undefined;
-    readonly operationId: string | undefined;
-  };
+  readonly options: WaitOptions & { readonly operationId: string | undefined };
   call(
     vms: Client<typeof VmService>,
     request: { readonly vm: string; readonly operationId: string },
@@ -64,11 +47,11 @@ export async function changeVms<D extends DescMessage>(
   references: readonly string[],
   { goal, verb, schema, options, call }: VmChange<D>,
 ): Promise<void> {
-  const { wait, timeout: timeoutMs, operationId = "" } = options;
+  const { wait, operationId = "" } = options;
   const [vm = "", ...others] = new Set(references);
   if (others.length === 0) {
     await runVmOperation(context, {
-      ...{ goal, verb, schema, wait, timeoutMs },
+      ...{ goal, verb, schema, options },
       call: (vms, signal) => call(vms, { vm, operationId }, signal),
     });
     return;
@@ -81,7 +64,7 @@ export async function changeVms<D extends DescMessage>(
   await changeSeveralVms(context, {
     goal,
     references: [vm, ...others],
-    waitMs: wait ? (timeoutMs ?? DEFAULT_WAIT_TIMEOUT_MS) : undefined,
+    options,
     call: (reference) => call(vms, { vm: reference, operationId: operationIdOf(reference) }, context.signal),
     describe: (changed) => resultSentence({ goal, verb, wait }, changed),
   });
@@ -92,23 +75,21 @@ export async function runVmOperation<D extends DescMessage>(
   context: CommandContext,
   operation: VmOperation<D>,
 ): Promise<void> {
-  const { goal, schema } = operation;
+  const { goal, verb, schema } = operation;
+  const { wait, timeout = VM_TIMEOUT_MS } = operation.options;
   const vms = await context.node.client(VmService);
   const response = await operation.call(vms, context.signal);
   const { vm } = response;
   if (vm === undefined) throw new BlixardError("INTERNAL", "the node's response has no VM");
   context.trace.setAttribute("blixard.vm.name", vm.name);
-  if (operation.wait) {
-    const end = await waitForVm(context, { goal, vm, timeoutMs: operation.timeoutMs ?? DEFAULT_WAIT_TIMEOUT_MS });
-    if (end !== undefined) response.vm = end;
-  }
+  if (wait) response.vm = await waitForVm(context, startLimit(timeout), goal, vm);
   const now = response.vm ?? vm;
-  await context.printer.message(schema, response, () => [printable(resultSentence(operation, now))]);
+  await context.printer.message(schema, response, () => [printable(resultSentence({ goal, verb, wait }, now))]);
 }
 
 /** The VM's state, or what is being done to it if the operation still has to change the state. */
 export function resultSentence(
-  { goal, verb, wait }: Pick<VmOperation<never>, "goal" | "verb" | "wait">,
+  { goal, verb, wait }: Pick<VmOperation<never>, "goal" | "verb"> & Pick<WaitOptions, "wait">,
   vm: Vm,
 ): string {
   if (wait && (goal === "scrubbed" || goal === "repaired")) return `the copy of ${vm.name} is ${diskCopyText(vm)}`;

@@ -93,7 +93,7 @@ test("--wait says at its timeout which error prevents the request", async () => 
   assert.match(io.errors, /it is running \(the guest is ready\); the last attempt failed with DISK_FULL/);
 });
 
-test("Ctrl-C during --wait ends the command, and says that the operation continues", async () => {
+test("Ctrl-C during --wait ends the command, and says that the work continues", async () => {
   const started = Promise.withResolvers<FakeCliIo>();
   await using node = await FakeNode.start({
     vms: {
@@ -108,7 +108,7 @@ test("Ctrl-C during --wait ends the command, and says that the operation continu
   const io = new FakeCliIo({ environment: node.environment });
   started.resolve(io);
   assert.equal(await runCli(["vm", "create", "web", "--image", "demo", "--wait"], io), 130);
-  assert.match(io.errors, /The operation continues: `blixard vm get web` shows its state\.\n$/);
+  assert.match(io.errors, /The work continues\. `blixard vm get web` shows its state\.\n$/);
 });
 
 test("--wait continues after a broken connection", async () => {
@@ -211,9 +211,9 @@ test("at the timeout of several VMs, only those that are not ready count as fail
   await using node = await FakeNode.start({
     vms: {
       startVm: ({ vm }) => asked(vm),
-      getVm: ({ vm }) => (vm === "giant" ? asked(vm) : { vm: { ...runningVm, id: vm, name: vm } }),
       async *watchVms({ vm = "" }, { signal }) {
-        yield { event: { case: "changed", value: asked(vm).vm } };
+        const value = vm === "giant" ? asked(vm).vm : { ...runningVm, id: vm, name: vm };
+        yield { event: { case: "changed", value } };
         await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
       },
     },

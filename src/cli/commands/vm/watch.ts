@@ -12,8 +12,7 @@ import {
 import { qualifiedName } from "#model/project.ts";
 import { defineCommand } from "../../command.ts";
 import { allProjectsOption, nodeOptions } from "../../node-options.ts";
-import { resumeStream } from "../../vm/resume-stream.ts";
-import { requireDeleted } from "../../vm/wait-for-vm.ts";
+import { requireDeleted, resumeStream } from "../../vm/resume-stream.ts";
 import { createFilter, filterOptions } from "./vm-filter.ts";
 import { printable } from "../../output/text.ts";
 import { vmSentence } from "#view/vm-texts.ts";

@@ -1,17 +1,15 @@
 /** `blixard volume attach` and `blixard volume detach`: they update the VM. */
-import { setTimeout as sleep } from "node:timers/promises";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { type Volume, VolumeSchema, VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { BlixardError } from "#base/errors.ts";
-import { formatDuration } from "#base/quantity.ts";
 import { splitVolume } from "#model/vm/vm-disk.ts";
 import { defineCommand } from "../../command.ts";
 import type { CommandContext } from "../../context.ts";
-import { WaitTimeoutError } from "../../failure.ts";
 import { printable } from "../../output/text.ts";
-import { DEFAULT_WAIT_TIMEOUT_MS, operationOptions, vmArgument } from "../vm/vm-operation.ts";
+import { startLimit, type Unfinished, VM_TIMEOUT_MS, waitFor, type WaitOptions } from "../../wait.ts";
+import { operationOptions, vmArgument } from "../vm/vm-operation.ts";
 
-const POLL_MS = 200;
+type Goal = "attached" | "detached";
 
 export const volumeAttach = defineCommand({
   description:
@@ -52,38 +50,35 @@ export const volumeDetach = defineCommand({
   },
 });
 
-async function report(
-  { node, io, printer, signal }: CommandContext,
-  name: string,
-  goal: "attached" | "detached",
-  { wait, timeout = DEFAULT_WAIT_TIMEOUT_MS }: { readonly wait: boolean; readonly timeout: number | undefined },
-): Promise<void> {
-  const volumes = await node.client(VolumeService);
+async function report(context: CommandContext, name: string, goal: Goal, options: WaitOptions): Promise<void> {
+  const volumes = await context.node.client(VolumeService);
   const isReached = ({ status }: Volume): boolean => (goal === "attached" ? status?.state === goal : status?.vm === "");
-  const endMs = performance.now() + timeout;
-  let volume = await volumes.getVolume({ name }, { signal });
-  for (let shown = ""; wait && !isReached(volume); volume = await volumes.getVolume({ name }, { signal })) {
-    const message = volume.status?.message ?? "";
-    // The leader detaches a lost volume in a moment, unless older disks have it.
-    const isLost = volume.status?.state === "lost" && (goal === "attached" || message.includes("older-disks restore"));
-    if (isLost) throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} is lost: ${message}`);
-    if (message.startsWith(`it cannot be ${goal}`)) {
-      throw new BlixardError("VM_STATE_CONFLICT", `volume ${name}: ${message}`, { hint: hints[goal](name, volume) });
-    }
-    if (performance.now() > endMs) {
-      const why = message === "" ? "" : `: ${message}`;
-      throw new WaitTimeoutError(
-        `volume ${name} is not ${goal} after ${formatDuration(timeout)}${why}`,
-        hints[goal](name, volume),
-      );
-    }
-    if (message !== "" && message !== shown) await io.stderr.write(`${printable(`volume ${name}: ${message}`)}\n`);
-    shown = message;
-    await sleep(POLL_MS, undefined, { signal });
-  }
+  const volume = options.wait
+    ? await waitFor(context, startLimit(options.timeout ?? VM_TIMEOUT_MS), {
+        name: `volume ${name}`,
+        goal,
+        hint: `\`blixard volume get ${name}\` shows its state.`,
+        async *read(call) {
+          yield await volumes.getVolume({ name }, call);
+        },
+        judge: (found) => (isReached(found) ? undefined : describeUnfinished(name, goal, found)),
+      })
+    : await volumes.getVolume({ name }, { signal: context.signal });
   const { vm = "", message = "" } = volume.status ?? {};
   const line = `volume ${name} is ${isReached(volume) ? "" : "being "}${goal}${vm && ` ${goal === "attached" ? "to" : "from"} ${vm}`}`;
-  await printer.message(VolumeSchema, volume, () => [printable(`${line}${message && `; ${message}`}`)]);
+  await context.printer.message(VolumeSchema, volume, () => [printable(`${line}${message && `; ${message}`}`)]);
+}
+
+/** @throws BlixardError VM_STATE_CONFLICT if waiting does not help */
+function describeUnfinished(name: string, goal: Goal, volume: Volume): Unfinished {
+  const { state = "", message = "" } = volume.status ?? {};
+  const hint = hints[goal](name, volume);
+  // The leader detaches a lost volume in a moment, unless older disks have it.
+  if (state === "lost" && (goal === "attached" || message.includes("older-disks restore")))
+    throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} is lost: ${message}`);
+  if (message.startsWith(`it cannot be ${goal}`))
+    throw new BlixardError("VM_STATE_CONFLICT", `volume ${name}: ${message}`, { hint });
+  return { state, detail: message, reason: message || `it is ${state}`, hint };
 }
 
 const hints = {

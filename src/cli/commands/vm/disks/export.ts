@@ -65,7 +65,7 @@ export const vmExport = defineCommand({
     }
 
     await requireFree(io.workingDirectory, first, force);
-    const progress = cleanUp.adopt(createProgress(io, vm), (each) => each.end());
+    const progress = cleanUp.use(createProgress(io, vm));
     const call = cleanUp.adopt(new AbortController(), (each) => each.abort());
     const options = { signal: AbortSignal.any([signal, call.signal]), timeoutMs: 0 };
     progress.update("preparing", "");

@@ -3,6 +3,7 @@ import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { CallOptions, Client } from "@connectrpc/connect";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { CommandContext } from "../../../context.ts";
+import { waitForAnswer } from "../../../wait.ts";
 import { nodeOptions, operationIdOption } from "../../../node-options.ts";
 import { printable } from "../../../output/text.ts";
 
@@ -28,10 +29,12 @@ export interface SnapshotOperation<D extends DescMessage> extends Omit<SnapshotR
 }
 
 export async function changeSnapshot<D extends DescMessage>(
-  { io, node, printer, signal }: CommandContext,
-  { vm, name, operationId = io.randomHex(16), schema, call, lines }: SnapshotOperation<D>,
+  context: CommandContext,
+  { vm, name, operationId = context.io.randomHex(16), schema, call, lines }: SnapshotOperation<D>,
 ): Promise<void> {
-  const vms = await node.client(VmService);
-  const response = await call(vms, { vm, name, operationId }, { signal, timeoutMs: 0 });
-  await printer.message(schema, response, () => lines(response).map(printable));
+  const vms = await context.node.client(VmService);
+  const response = await waitForAnswer(context, `snapshot ${name}`, (options) =>
+    call(vms, { vm, name, operationId }, options),
+  );
+  await context.printer.message(schema, response, () => lines(response).map(printable));
 }

@@ -1,0 +1,133 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import type { DescService } from "@bufbuild/protobuf";
+import type { HandlerContext } from "@connectrpc/connect";
+import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { FakeNode } from "#test/support/fake-node.ts";
+import { fakeVm, runOn } from "#test/support/fake-vm.ts";
+import { allNouns } from "./all-nouns.ts";
+import { plainCommands } from "./command-table.ts";
+import { waitOptions } from "./wait.ts";
+
+const environment = { BLIXARD_SILENCE_LIMIT: "1s" };
+const SILENCE = /^error: the node has not answered since 20\S+Z \(\S+ ago\), so it is unknown whether /m;
+
+async function freeze(_request: unknown, { signal }: HandlerContext): Promise<never> {
+  await once(signal, "abort");
+  throw signal.reason;
+}
+
+/** It accepts every request, and never answers a watch. */
+function acceptAll({ methods }: DescService, response: object) {
+  async function* watch(request: unknown, context: HandlerContext) {
+    yield await freeze(request, context);
+  }
+  return Object.fromEntries(
+    methods.map(({ localName, methodKind }) => [localName, methodKind === "unary" ? () => response : watch]),
+  );
+}
+
+const entries = [
+  ...Object.entries(allNouns).flatMap(([noun, { verbs }]) =>
+    Object.entries(verbs).map(([verb, entry]) => [`${noun} ${verb}`, entry] as const),
+  ),
+  ...Object.entries(plainCommands),
+];
+const commands = await Promise.all(entries.map(async ([name, { load }]) => ({ name, ...(await load()) })));
+const waiting = commands.filter(({ name, options }) => "wait" in options || name.endsWith(" wait"));
+
+describe(
+  "every command that waits has the same options, and ends with 3 if the node goes silent",
+  { concurrency: true },
+  () => {
+    assert.ok(waiting.length >= 20);
+    for (const { name, options, arguments: expected } of waiting) {
+      test(name, async () => {
+        assert.equal(options["wait"] ?? waitOptions.wait, waitOptions.wait);
+        assert.equal(options["timeout"], waitOptions.timeout);
+        let volumeReads = 0;
+        await using node = await FakeNode.start({
+          vms: acceptAll(VmService, { vm: fakeVm() }),
+          backups: acceptAll(BackupService, { id: "1" }),
+          nodes: { drainNode: () => ({}), getDrain: freeze },
+          volumes: {
+            getVolume: (request, context) =>
+              volumeReads++ === 0 ? { status: { vm: "web" } } : freeze(request, context),
+          },
+          apply: { apply: async () => ({ plan: { unsettledVms: [fakeVm()] } }) },
+        });
+        const file = join(node.directory, "web.toml");
+        await writeFile(file, '[[vm]]\nname = "web"\nimage = "demo"\n');
+        const words = [
+          ...name.split(" "),
+          ...Object.values(expected).flatMap(({ optional, afterDashes }) => (optional || afterDashes ? [] : "web")),
+          ...("file" in options ? ["--file", file] : []),
+          ...["wait", "yes"].flatMap((flag) => (flag in options ? `--${flag}` : [])),
+        ];
+        const { exitCode, io } = await runOn(node, words, { environment });
+        assert.match(io.errors, SILENCE);
+        assert.equal(exitCode, 3);
+      });
+    }
+  },
+);
+
+test("a wrong limit of silence ends the command before it changes anything", async () => {
+  await using node = await FakeNode.start({});
+  const { exitCode } = await runOn(node, ["vm", "stop", "web", "-w"], { environment: { BLIXARD_SILENCE_LIMIT: "1" } });
+  assert.deepEqual([exitCode, node.calls], [2, []]);
+});
+
+test("with several VMs, a silent node ends the whole command after one limit", async () => {
+  await using node = await FakeNode.start({ vms: acceptAll(VmService, { vm: fakeVm() }) });
+  const { exitCode, io } = await runOn(node, ["vm", "start", "a", "b", "c", "--wait"], { environment });
+  assert.equal(exitCode, 3);
+  assert.match(io.errors, SILENCE);
+});
+
+describe("a request that takes long", () => {
+  const SNAPSHOT = ["vm", "snapshot", "create", "web", "before"];
+
+  test("ends with 3 if the node is frozen", async () => {
+    await using node = await FakeNode.start({ vms: { createVmSnapshot: freeze }, health: { check: freeze } });
+    const { exitCode, io } = await runOn(node, SNAPSHOT, { environment });
+    assert.equal(exitCode, 3);
+    assert.match(io.errors, SILENCE);
+  });
+
+  test("may take longer than the limit of silence while the node is healthy", async () => {
+    const done = Promise.withResolvers<object>();
+    let checks = 0;
+    await using node = await FakeNode.start({
+      vms: { createVmSnapshot: () => done.promise },
+      health: {
+        check() {
+          // There are at most 30 within the limit.
+          if (++checks === 40) done.resolve({});
+          return {};
+        },
+      },
+    });
+    const { exitCode, io } = await runOn(node, SNAPSHOT, { environment: { BLIXARD_SILENCE_LIMIT: "2s" } });
+    assert.equal(exitCode, 0, io.errors);
+  });
+
+  test("is sent again with the same operation ID when its connection breaks", async () => {
+    const operationIds: string[] = [];
+    await using node: FakeNode = await FakeNode.start({
+      vms: {
+        createVmSnapshot({ operationId }) {
+          if (operationIds.push(operationId) < 8) node.dropConnections();
+          return {};
+        },
+      },
+    });
+    const { exitCode, io } = await runOn(node, SNAPSHOT);
+    assert.equal(exitCode, 0, io.errors);
+    assert.deepEqual([operationIds.length, new Set(operationIds).size], [8, 1]);
+  });
+});
