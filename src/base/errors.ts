@@ -201,6 +201,19 @@ export function withContext(error: unknown, message: string): BlixardError {
   return new BlixardError(inner.code, message, { cause: inner, hint: inner.hint, field: inner.field });
 }
 
+const PASSING_TROUBLES: ReadonlySet<string> = new Set<ErrorCode>([
+  "NODE_UNREACHABLE",
+  "SHUTTING_DOWN",
+  "NOT_LEADER",
+  "STORE_UNAVAILABLE",
+  "QUORUM_LOST",
+]);
+
+/** Whether the call may succeed soon: a node starts again, or the servers choose another leader. */
+export function isPassing({ code }: { readonly code: string }): boolean {
+  return PASSING_TROUBLES.has(code);
+}
+
 const MAXIMUM_CAUSES = 16;
 
 /** Messages from the outermost error to its root cause, without repetitions. At most 16. */

@@ -6,7 +6,7 @@ import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { createClient, type Transport } from "@connectrpc/connect";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, isPassing } from "#base/errors.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { avoidServer, connectToCluster } from "#cli/client/cluster-socket.ts";
 import { findNode, type NodeAddress } from "#cli/client/find-node.ts";
@@ -14,7 +14,7 @@ import { renewLogin } from "#cli/client/renew-login.ts";
 import type { AccessService } from "#gen/api/blixard/v1/access_pb.ts";
 import { type CallPool, createCallPool } from "#peer/call-pool.ts";
 import { fillProject } from "#view/project-field.ts";
-import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
 import { traceHeaders } from "./caller-trace.ts";
 import type { CallOptions, ConnectOptions } from "./types.ts";
 

@@ -113,16 +113,3 @@ function isConnectionFailure(failure: ConnectError): boolean {
   }
   return false;
 }
-
-const PASSING_TROUBLES: ReadonlySet<ErrorCode> = new Set([
-  "NODE_UNREACHABLE",
-  "SHUTTING_DOWN",
-  "NOT_LEADER",
-  "STORE_UNAVAILABLE",
-  "QUORUM_LOST",
-]);
-
-/** Whether the call may succeed soon: a node starts again, or the servers choose another leader. */
-export function isPassing({ code }: BlixardError): boolean {
-  return PASSING_TROUBLES.has(code);
-}

@@ -12,9 +12,11 @@ import { TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
 const SILENCE_LIMIT_MS = 3_000;
+const ON_AGENT = "machine=node-2";
 
 function prepareNode(number: number, port: number): Promise<TestNode> {
-  return TestNode.prepare({ toml: clusterNodeToml(`node-${number}`, `127.0.0.${number}:${port}`) });
+  const toml = clusterNodeToml(`node-${number}`, `127.0.0.${number}:${port}`);
+  return TestNode.prepare({ toml, environment: { BLIXARD_NODE__VCPU_OVERCOMMIT: "64" } });
 }
 
 function freeze({ daemonPid }: TestNode): Disposable {
@@ -50,7 +52,6 @@ describe("with one server", () => {
     await server.startDaemon();
     await server.importDisk("demo");
     await agent.startDaemon(["--join", await server.invite()]);
-    await server.json(["node", "cordon", "node-1"]);
     await server.json(["backup", "target", "create", "nas", join(server.directory, "nas"), "--no-encryption"]);
   });
 
@@ -61,12 +62,12 @@ describe("with one server", () => {
 
   /** Creates what the five commands need, and returns a function that begins them. */
   async function prepare(name: string, silenceLimit: string) {
-    await server.json(["vm", "create", name, "--image", "demo", "--count", "3", "--wait"]);
+    await server.json(["vm", "create", name, "--image", "demo", "--constraint", ON_AGENT, "--count", "3", "--wait"]);
     await server.json(["volume", "create", name, "--size", "16MiB"]);
     const file = join(server.directory, `${name}.toml`);
-    await writeFile(file, `[[vm]]\nname = "${name}-applied"\nimage = "demo"\n`);
+    await writeFile(file, `[[vm]]\nname = "${name}-applied"\nimage = "demo"\nconstraints = ["${ON_AGENT}"]\n`);
     const lines = [
-      `vm create ${name}-new --image demo`,
+      `vm create ${name}-new --image demo --constraint ${ON_AGENT}`,
       `vm delete ${name}-1`,
       `apply -f ${file}`,
       `backup create ${name}-2`,

@@ -1,5 +1,5 @@
 /** The node's part of the rules in `model/vm/vm-volumes.ts`. Every step can be repeated after a crash. */
-import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { BlixardError, causeChain, toBlixardError, isPassing } from "#base/errors.ts";
 import { hasLastingData } from "#model/vm/older-disks.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import type { VmDisk } from "#model/vm/vm-disk.ts";
@@ -35,7 +35,8 @@ export async function followVolumes(context: StepContext, { assignment }: StepOr
       isComplete &&= isFollowed;
       const failure = toBlixardError(error);
       const why = [causeChain(failure).join(": "), failure.hint].filter(Boolean).join(". ");
-      const problem = `${diskWarningPrefix(disk)}${diskProblemOf(disk)}: ${why}`;
+      // Users and `--wait` need not act while a server restarts.
+      const problem = `${diskWarningPrefix(disk)}${diskProblemOf(disk)}${isPassing(failure) ? " yet" : ""}: ${why}`;
       problems.push(problem.slice(0, MAXIMUM_PROBLEM_LENGTH));
       if (vm.life.observed.volumes?.problems.includes(problems.at(-1) ?? "") !== true)
         environment.vmTelemetry.telemetry.logger.warn(problem, { "blixard.vm.id": vmId });

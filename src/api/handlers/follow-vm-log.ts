@@ -1,10 +1,9 @@
 /** Reads the log of a VM from its node, which has the parts from earlier nodes too. */
 import type { Clock } from "#base/clock.ts";
-import { toBlixardError } from "#base/errors.ts";
+import { toBlixardError, isPassing } from "#base/errors.ts";
 import { pause } from "#base/waiting.ts";
 import { earlierStays } from "#model/vm/vm-log.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import { isPassing } from "#wire/rpc-error.ts";
 import type { LogChunk, Machines, ReadLogOptions } from "#agent/machines.ts";
 
 export interface FollowVmLogOptions {

@@ -65,9 +65,10 @@ export async function connectToCluster(cluster: ClusterServers, now: () => numbe
   });
 }
 
-/** The same cluster, with this server as the last one to try. */
+/** The same cluster, with this server as the last one to try. In a fixed circle, so that each one gets its turn. */
 export function avoidServer<C extends ClusterServers>(cluster: C, avoided: string | undefined): C {
-  const servers = cluster.servers.toSorted((a, b) => Number(a === avoided) - Number(b === avoided));
+  if (avoided === undefined) return cluster;
+  const servers = cluster.servers.toSorted().toSorted((a, b) => Number(a <= avoided) - Number(b <= avoided));
   return { ...cluster, servers };
 }
 

@@ -7,12 +7,12 @@
  */
 import type { CallOptions } from "@connectrpc/connect";
 import { type Clock, type Moment, momentOf } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, isPassing } from "#base/errors.ts";
 import { parseDuration } from "#base/quantity.ts";
 import { atMost, NOT_NEEDED, pause, unlessAborted } from "#base/waiting.ts";
 import { shortDuration } from "#view/time.ts";
 import { readDataTime } from "#wire/data-time.ts";
-import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
 import { usageError } from "../usage-error.ts";
 
 /** A daemon restarts in seconds, and an election takes less than 12 s. Both fit several times on a busy machine. */

@@ -1,6 +1,6 @@
 /** Decides whether a VM has reached the state that was asked for, or has failed to. Pure. */
 import { DesiredVmState, type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#base/errors.ts";
+import { BlixardError, isPassing } from "#base/errors.ts";
 import type { VmExitCause } from "#model/vm/vm-exit.ts";
 import { SUSPENDED } from "#model/vm/vm.ts";
 import { timestampMs } from "#view/time.ts";
@@ -48,7 +48,9 @@ export function judgeState(goal: keyof typeof GOAL_STATES | "deleted", vm: Vm, a
   const why = detail === "" ? "" : `: ${detail}`;
   // A short job may end before it counts as running.
   if (cause === "completed") return { kind: "reached" };
-  if (cause !== undefined && LASTING_FAILURES.has(cause) && status.nextRestartTime !== undefined) {
+  // A start also fails while the node cannot reach a server.
+  const isLasting = cause !== undefined && LASTING_FAILURES.has(cause) && !isPassing({ code: status.errorCode });
+  if (isLasting && status.nextRestartTime !== undefined) {
     return failed(`${vm.name} cannot be started${why}`, "VM_FAILED", vm.name);
   }
   if (hasEnded && state === VmState.STOPPED) {

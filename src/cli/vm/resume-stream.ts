@@ -1,8 +1,8 @@
 /** Continues a stream that follows VMs through another server, when its server restarts or is lost. */
 import { setTimeout as delay } from "node:timers/promises";
 import { DesiredVmState, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
-import { BlixardError } from "#base/errors.ts";
-import { fromRpcError, isPassing } from "#wire/rpc-error.ts";
+import { BlixardError, isPassing } from "#base/errors.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 
 /** Enough for the restart of the only server. */

@@ -97,6 +97,15 @@ test("waiting ends at the first failed start of a hypervisor, even if the node r
   assert.equal(judgeVm("running", unstartable(500), asked).kind, "waiting", "an earlier failure does not count");
 });
 
+test("waiting goes on if a start has failed only because the server was restarting", () => {
+  const times = {
+    lastExit: { cause: "start_failed", time: timestampFromMs(2_000) },
+    nextRestartTime: timestampFromMs(9_000),
+  };
+  const status = { state: VmState.FAILED, observedGeneration: 2n, errorCode: "NODE_UNREACHABLE", ...times };
+  assert.equal(judgeVm("running", vm(status), asked).kind, "waiting");
+});
+
 test("waiting fails when the program of a container fails, and succeeds when it has completed", () => {
   const after = (cause: string, state: VmState): string => {
     const times = { lastExit: { cause, time: timestampFromMs(2_000) }, nextRestartTime: timestampFromMs(9_000) };

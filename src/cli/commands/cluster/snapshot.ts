@@ -37,9 +37,9 @@ export const clusterSnapshot = defineCommand({
     const cluster = await node.client(ClusterService);
     // Several nodes may save to the same shared folder at the same time.
     const temporary = `${target}.${randomUUID()}.partial`;
-    const progress = createProgress(io, file);
     let bytes = 0;
     try {
+      using progress = createProgress(io, file);
       await using output = await open(temporary, "w", 0o600).catch((cause: unknown) => {
         if (isDiskFull(cause)) throw cause;
         const hint = `Check that ${dirname(resolve(target))} is a folder to which you may write.`;
@@ -56,8 +56,6 @@ export const clusterSnapshot = defineCommand({
     } catch (error) {
       await rm(temporary, { force: true });
       throw error;
-    } finally {
-      progress[Symbol.dispose]();
     }
     if (printer.format === "table") await printer.lines([printable(`${file}: ${approximateSize(bytes)}`)]);
     else await printer.json({ file, sizeBytes: String(bytes) });

@@ -73,12 +73,9 @@ function judgeDrain(
     const message = [`${node} cannot be switched off:`, ...messages].join(messages.length === 1 ? " " : "\n  ");
     throw new BlixardError("NODE_NOT_DRAINED", message, { hint });
   }
-  const remaining = new Set(drain.vms.map(({ id }) => id));
-  const notes = [
-    ...(previous?.vms ?? []).filter(({ id }) => !remaining.has(id)).map(({ name }) => `${name} has left ${node}`),
-    ...obstacles.filter(({ temporary }) => temporary).map(obstacleText),
-  ];
-  return { state: "draining", detail: "", notes, reason: messages.join("; ") };
+  const notes = obstacles.filter(({ temporary }) => temporary).map(obstacleText);
+  const detail = `VMs left: ${drain.vms.length}`;
+  return { state: "draining", detail, notes, reason: messages.join("; ") };
 }
 
 function switchOffOf({ switchOff }: GetDrainResponse): SwitchOff {

@@ -152,7 +152,7 @@ test("node drain --wait says once what it waits for, and ends with 0 when the ma
   const waiting = { vms: [{ id: "2", name: "web" }], switchOff: { obstacles: [noRoom] } };
   const { exitCode, io } = await drain([waiting, waiting, { switchOff: { ...safe, warnings: ["db stays"] } }]);
   assert.equal(exitCode, 0, io.errors);
-  assert.equal(io.errors, "node-1: draining\nweb cannot move yet: node-2 is full. Make room.\nweb has left node-1\n");
+  assert.equal(io.errors, "node-1: draining (VMs left: 1)\nweb cannot move yet: node-2 is full. Make room.\n");
   assert.equal(io.output, "node-1 can be switched off\n  db stays\n");
 });
 

@@ -76,7 +76,7 @@ function describeUnfinished(name: string, goal: Goal, volume: Volume): Unfinishe
   // The leader detaches a lost volume in a moment, unless older disks have it.
   if (state === "lost" && (goal === "attached" || message.includes("older-disks restore")))
     throw new BlixardError("VM_STATE_CONFLICT", `volume ${name} is lost: ${message}`);
-  if (message.startsWith(`it cannot be ${goal}`))
+  if (message.startsWith(`it cannot be ${goal}:`))
     throw new BlixardError("VM_STATE_CONFLICT", `volume ${name}: ${message}`, { hint });
   return { state, detail: message, reason: message || `it is ${state}`, hint };
 }
