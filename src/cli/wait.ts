@@ -81,7 +81,7 @@ export async function waitFor<S>(context: WaitContext, limit: TimeLimit, work: W
     timeoutMs: limit.endMs - clock.monotonicMs(),
     intervalMs,
     question: `${name} is ${goal}`,
-    hint: `Check whether the node runs. The request is stored, so the work continues when it is back. ${work.hint}`,
+    hint: `${work.hint} Check whether the node runs: the work continues when it is back.`,
   });
   const shown = new Set<string>();
   let last: Unfinished | undefined;
