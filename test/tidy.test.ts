@@ -296,6 +296,22 @@ describe("files", () => {
     assertNone(code.filter(isTest), (_, text) => text.match(/^ *describe\(.*, async \(/gm) ?? []);
   });
 
+  // A plain stream that passes for a socket ends the daemon with the first call of a method that only sockets have.
+  test("no stream, socket or server is cast to another type", () => {
+    const kinds =
+      "Socket|Stream|Duplex|Readable|Writable|Transform|PassThrough|Server|Session|Connection|IncomingMessage";
+    const cast = new RegExp(`\\bas (?:\\w+\\.)?\\w*(?:${kinds})\\b|\\w*(?:${kinds}) as (?:unknown|never)\\b`, "gi");
+    const findCasts = (text: string) =>
+      withoutComments(text)
+        .replaceAll(/^import [^;]*;/gm, "")
+        .match(cast) ?? [];
+    assert.deepEqual(findCasts("use(wrap(it) as tls.TLSSocket, stream as never)"), [
+      "as tls.TLSSocket",
+      "stream as never",
+    ]);
+    assertNone(programSources, (_, text) => findCasts(text));
+  });
+
   test("no check is silenced and no test is switched off", () => {
     const silenced =
       /@ts-(?:ignore|expect-error|nocheck)|(?:oxlint|eslint)-disable|\b(?:test|it|describe)\.(?:only|todo)\(/g;

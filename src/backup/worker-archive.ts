@@ -43,7 +43,7 @@ export function createArchive({ clock, entry = workerEntry() }: ArchiveOptions):
     call.signal.throwIfAborted();
     const worker = await startWorker(entry);
     try {
-      worker.stdin?.on("error", () => undefined).end(formatRequest({ version: PROTOCOL_VERSION, target, task }));
+      worker.stdin?.end(formatRequest({ version: PROTOCOL_VERSION, target, task }));
       return (await awaitResult(worker, call, clock)) as T;
     } finally {
       if (call.signal.aborted) {

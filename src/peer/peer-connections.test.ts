@@ -47,6 +47,15 @@ test("a peer that accepts a connection but never answers is unreachable", async 
   assert.match(hint, /may be busy, restarting or cut off/);
 });
 
+test("a tunnel to a node with an invalid address closes like one to a node that is down", async () => {
+  const material = await (await createTrustedCluster("c")).node("node-1");
+  const telemetry = createMemoryTelemetry();
+  const peers = createPeerConnections({ clusterId: "c", trust: () => material, now: () => Date.now(), telemetry });
+  const { encrypted } = peers.openTunnel({ id: "node-2", address: "[fe80::1%eth0]:7001" }, "blixard-port");
+  encrypted.write("a greeting");
+  await new Promise((resolve) => encrypted.once("close", resolve));
+});
+
 test("a connection whose certificate has expired is replaced by one with the renewed certificate", async (context) => {
   const cluster = await createTrustedCluster("c");
   const server = createSecureServer(

@@ -4,7 +4,7 @@
  */
 import { X509Certificate } from "node:crypto";
 import type { Http2Session } from "node:http2";
-import { connect as connectTcp, type Socket } from "node:net";
+import { connect as connectTcp, Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import type { DescService } from "@bufbuild/protobuf";
 import { type Client, Code, ConnectError, createClient, type Interceptor, type Transport } from "@connectrpc/connect";
@@ -38,7 +38,7 @@ export interface PeerConnections {
    */
   transport(address: string, until?: AbortSignal): Transport;
   client<S extends DescService>(service: S, address: string, until?: AbortSignal): Client<S>;
-  /** Opens a separate connection for another protocol (ALPN). It may still be connecting. */
+  /** Opens a separate connection for another protocol (ALPN). It may still be connecting; it closes if that fails. */
   openTunnel(node: { readonly id: string; readonly address: string }, protocol: string): PeerTunnel;
   close(): void;
 }
@@ -89,10 +89,14 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
     transport: transportTo,
     client: (service, address, until) => createClient(service, transportTo(address, until)),
     openTunnel({ id, address }, protocol) {
-      const raw = connectTcp({ ...requireAddress(address), allowHalfOpen: true, noDelay: true });
+      // Callers are event handlers, where an error about another node's address would end the daemon.
+      const target = parseServerAddress(address);
+      const raw = target ? connectTcp({ ...target, allowHalfOpen: true, noDelay: true }) : new Socket().destroy();
       raw.on("error", () => undefined);
       const tlsOptions = clientTlsOptions(options.trust(), { ...options, nodeId: id });
       const encrypted = connect({ ...tlsOptions, socket: raw, ALPNProtocols: [protocol] });
+      // Its user may begin to listen later, and a TLS socket can report several errors.
+      encrypted.on("error", () => undefined);
       limitHandshake(encrypted);
       return { encrypted, raw };
     },

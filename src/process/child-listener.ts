@@ -58,12 +58,16 @@ export function listenInChild<T>(
 
 /** Of a socket that listens. Node.js has no public way to read it. @throws BlixardError INTERNAL */
 export function descriptorOf(socket: Server | UdpSocket): number {
-  type Handle = { fd?: unknown } | null | undefined;
   const state = Object.getOwnPropertySymbols(socket).find(({ description }) => description === "state symbol");
-  const fields = socket as unknown as { _handle?: Handle } & Record<symbol, { handle?: Handle } | undefined>;
-  const { fd } = (state === undefined ? fields._handle : fields[state]?.handle) ?? {};
+  const handle =
+    state === undefined ? hiddenField(socket, "_handle") : hiddenField(hiddenField(socket, state), "handle");
+  const fd = hiddenField(handle, "fd");
   if (typeof fd === "number" && fd >= 0) return fd;
   throw new BlixardError("INTERNAL", "cannot create a socket on which a child process can listen");
+}
+
+function hiddenField(owner: unknown, key: string | symbol): unknown {
+  return typeof owner === "object" && owner !== null ? Reflect.get(owner, key) : undefined;
 }
 
 function toListener(reference: number): ChildListener {
@@ -86,10 +90,15 @@ function toListener(reference: number): ChildListener {
 /**
  * Connections that a child accepts from this TCP server send without delay, and notice a lost peer. They inherit that from
  * the socket. Node.js only sets it on those that it accepts itself.
+ * @throws BlixardError INTERNAL
  */
 export function tuneListener(server: Server, { initialDelay, interval, count }: typeof KEEP_ALIVE): void {
-  type Handle = { setNoDelay(isOn: boolean): void; setKeepAlive(isOn: boolean, ...values: number[]): void };
-  const { _handle: handle } = server as unknown as { _handle: Handle };
-  handle.setNoDelay(true);
-  handle.setKeepAlive(true, initialDelay / 1000, interval / 1000, count);
+  const handle = hiddenField(server, "_handle");
+  const set = (name: string, ...values: readonly number[]): void => {
+    const method = hiddenField(handle, name);
+    if (typeof method !== "function") throw new BlixardError("INTERNAL", `the listener has no method ${name}`);
+    method.call(handle, true, ...values);
+  };
+  set("setNoDelay");
+  set("setKeepAlive", initialDelay / 1000, interval / 1000, count);
 }

@@ -37,8 +37,6 @@ export async function runCommand(options: RunOptions): Promise<RunResult> {
     stdout: "pipe",
     stderr: "tail",
   });
-  // If a command ends without reading its input, only the exit code counts.
-  child.stdin?.on("error", () => {});
   child.stdin?.end(options.input);
 
   const maximumBytes = options.maximumOutputBytes ?? MAXIMUM_OUTPUT_BYTES;

@@ -9,7 +9,7 @@
  */
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
 import { accessSync, constants } from "node:fs";
-import type { Duplex, Readable, Writable } from "node:stream";
+import { Duplex, type Readable, type Writable } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { type ProcessIdentity, readIdentity } from "./identity.ts";
@@ -143,7 +143,8 @@ function requireExecutable(command: string): void {
 function started(child: ChildProcess, command: string): Promise<void> {
   return new Promise((resolve, reject) => {
     child.once("spawn", resolve);
-    child.once("error", (cause: NodeJS.ErrnoException) => {
+    // It stays, because a signal that cannot be sent is an error too.
+    child.on("error", (cause: NodeJS.ErrnoException) => {
       reject(new BlixardError(codeOfStart(cause.code), `cannot start ${command}`, { cause }));
     });
   });
@@ -167,6 +168,8 @@ function toHandle(
   });
   const closed = new Promise<void>((resolve) => child.once("close", () => resolve()));
   if (identity === undefined) return undefined;
+  // A pipe breaks when the child ends with unread input. `ended` reports that.
+  for (const pipe of child.stdio) pipe?.on("error", () => {});
   return {
     pid: identity.pid,
     identity,
@@ -189,8 +192,8 @@ function toHandle(
 
 /** A `pipe` above descriptor 2 is a socket, although its declared type has only one direction. */
 function ownEnd(child: ChildProcess, descriptor: number): Duplex | undefined {
-  const stream = (child.stdio as readonly unknown[])[descriptor];
-  return stream === null || stream === undefined ? undefined : (stream as Duplex);
+  const stream = child.stdio.at(descriptor);
+  return stream instanceof Duplex ? stream : undefined;
 }
 
 function keepTail(stream: Readable | null): () => string {

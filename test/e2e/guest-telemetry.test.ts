@@ -118,3 +118,14 @@ test("the guest's load and memory arrive with its name", async () => {
   );
   assert.ok(memory.value > 64 * 2 ** 20 && memory.value < 128 * 2 ** 20);
 });
+
+test("a guest can be deleted while it has a request open", async () => {
+  await create("holder", "--image", "demo", "--memory", "128MiB");
+  const exec = (script: string) => node.cli(["vm", "exec", "holder", "--", "sh", "-c", script]);
+  const head = String.raw`POST /v1/traces HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\nexpect: 100-continue\r\n\r\n`;
+  const holding = exec(`{ printf '${head}'; sleep 9999; } | nc 127.0.0.1 4317 >/tmp/answer`);
+  await waitFor("the node to read the request", async () => (await exec("grep Continue /tmp/answer")).exitCode === 0);
+  assert.equal((await node.cli(["vm", "delete", "holder", "--force", "--wait"])).exitCode, 0);
+  await holding;
+  await node.json(["vm", "list"]);
+});

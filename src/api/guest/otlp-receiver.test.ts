@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { connect } from "node:http2";
-import type { Socket } from "node:net";
 import { type Duplex, duplexPair } from "node:stream";
 import { test, type TestContext } from "node:test";
 import { MAXIMUM_GUEST_REQUEST_BYTES } from "#telemetry/guest-port.ts";
@@ -43,11 +42,22 @@ test("a request arrives whole over both versions of HTTP, unless it is too large
   const { sizes, post, createConnection } = start(context);
   assert.equal(await post("Application/JSON ; charset=utf-8", Buffer.alloc(MAXIMUM_GUEST_REQUEST_BYTES)), 200);
   assert.equal(await post("application/json", Buffer.alloc(MAXIMUM_GUEST_REQUEST_BYTES + 2048)), 413);
-  const session = connect("http://localhost", { createConnection: () => createConnection() as Socket });
+  const session = connect("http://localhost", { createConnection });
   const stream = session.request({ ":method": "POST", ":path": "/v1/logs", "content-type": "application/json" });
   await once(stream.end(Buffer.alloc(300_000)).resume(), "end");
   session.destroy();
   assert.deepEqual(sizes, [MAXIMUM_GUEST_REQUEST_BYTES, 300_000]);
+});
+
+test("a request over HTTP/2 may wait for permission to send its body", async (context) => {
+  const { sizes, createConnection } = start(context);
+  const session = connect("http://localhost", { createConnection });
+  const headers = { ":method": "POST", ":path": "/v1/logs", "content-type": "application/json" };
+  const stream = session.request({ ...headers, expect: "100-continue" });
+  await once(stream, "continue");
+  await once(stream.end("{}").resume(), "end");
+  session.destroy();
+  assert.deepEqual(sizes, [2]);
 });
 
 test("a long content type costs the node little time", async (context) => {

@@ -5,7 +5,6 @@
  *
  * Source: OTLP 1.x, "OTLP/gRPC" and "OTLP/HTTP"; gRPC over HTTP/2.
  */
-import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { Code } from "@connectrpc/connect";
@@ -160,8 +159,7 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceive
   return {
     accept(connection) {
       reading.charge(REQUEST_COST_BYTES);
-      // Node's HTTP servers accept any duplex stream.
-      front.accept(throttleReading(connection, reading, clock) as Socket);
+      front.accept(throttleReading(connection, reading, clock));
     },
     [Symbol.dispose]: () => front.destroy(),
   };

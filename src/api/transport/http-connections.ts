@@ -3,7 +3,7 @@
  * gives way to a new one.
  */
 import type { Http2Session } from "node:http2";
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 
 export interface ConnectionLimits {
   /** Without those of nodes. A new connection replaces the one that has been idle for longest. */
@@ -18,7 +18,7 @@ export interface ConnectionLimits {
 
 export interface HttpConnection<Certified> {
   /** The encrypted connection after a handshake. */
-  socket: Socket;
+  socket: Duplex;
   /** Identity of the TLS client. Undefined without TLS. */
   certified: Certified | undefined;
   session: Http2Session | undefined;
@@ -29,7 +29,7 @@ export interface HttpConnection<Certified> {
 
 export interface HttpConnections<Certified> {
   /** Undefined if the connection was refused. */
-  open(socket: Socket): HttpConnection<Certified> | undefined;
+  open(socket: Duplex): HttpConnection<Certified> | undefined;
   /** Counts a connection as one of a node. @returns false if nodes have too many */
   admitNode(connection: HttpConnection<Certified>): boolean;
   /** Something else uses the connection now. */
@@ -71,7 +71,7 @@ export function createHttpConnections<Certified>(
     if (connections.size === 0) for (const resolve of emptied.splice(0)) resolve();
   }
 
-  function refuse(socket: Socket): void {
+  function refuse(socket: Duplex): void {
     onOverload();
     socket.destroy();
   }
@@ -90,7 +90,8 @@ export function createHttpConnections<Certified>(
     connection.activeCalls--;
     if (connection.activeCalls > 0) return;
     if (connections.delete(connection)) connections.add(connection);
-    if (isDraining && connection.session === undefined) connection.socket.destroySoon();
+    const { socket, session } = connection;
+    if (isDraining && session === undefined) socket.end(() => socket.destroy());
     else arm(connection, limits.idleTimeoutMs);
   }
 

@@ -14,7 +14,8 @@ import {
   type Http2ServerResponse,
   type Http2Session,
 } from "node:http2";
-import type { Socket } from "node:net";
+import { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { createTokenBucket } from "#base/token-bucket.ts";
 import {
@@ -54,7 +55,8 @@ export interface HttpFrontOptions<Certified> {
 }
 
 export interface HttpFront extends Pick<HttpConnections<unknown>, "drain" | "destroy" | "closed"> {
-  accept(socket: Socket): void;
+  /** Node's HTTP servers work with any duplex stream. Only a socket can begin a TLS handshake. */
+  accept(socket: Duplex): void;
 }
 
 const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
@@ -74,7 +76,7 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   const { limits, host, tls, tunnels, onRequest, onOverload, isNode = () => false } = options;
   const { http1, http2 } = createHttpServers(limits);
   const connections = createHttpConnections<Certified>(limits, onOverload);
-  const bySocket = new WeakMap<Socket, HttpConnection<Certified>>();
+  const bySocket = new WeakMap<Duplex, HttpConnection<Certified>>();
   const bySession = new WeakMap<Http2Session, HttpConnection<Certified>>();
   const resets = createTokenBucket(RESET_BURST, RESETS_PER_SECOND, () => performance.now());
   /** Node.js announces the session synchronously while it takes over the socket. */
@@ -83,15 +85,19 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   function begin(connection: HttpConnection<Certified>): void {
     const { socket } = connection;
     readPreface(socket, (protocol) => {
-      if (protocol !== "tls" || tls === undefined) return handOver(connection, protocol);
-      tls.secure(socket, (encrypted, certified) => beginSecured(connection, encrypted, certified));
+      if (protocol !== "tls" || tls === undefined || !(socket instanceof Socket)) return handOver(connection, protocol);
+      tls.secure(socket, (encrypted, certified) => beginSecured(connection, encrypted, socket, certified));
     });
   }
 
-  function beginSecured(connection: HttpConnection<Certified>, encrypted: TLSSocket, certified: Certified): void {
+  function beginSecured(
+    connection: HttpConnection<Certified>,
+    encrypted: TLSSocket,
+    raw: Socket,
+    certified: Certified,
+  ): void {
     const acceptTunnel = tunnels?.get(encrypted.alpnProtocol || "");
     if (acceptTunnel !== undefined) {
-      const raw = connection.socket;
       connections.release(connection);
       acceptTunnel(encrypted, raw, certified);
       return;
@@ -119,28 +125,29 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
     session.destroy(undefined, constants.NGHTTP2_ENHANCE_YOUR_CALM);
   }
 
+  function serveHttp2(request: Http2ServerRequest, response: Http2ServerResponse): void {
+    const { stream } = request;
+    const { session } = stream;
+    if (session === undefined) return;
+    stream.once("aborted", () => countReset(session));
+    // The call was cancelled at once, so nobody waits for a response.
+    if (stream.closed || stream.destroyed) return countReset(session);
+    if (request.headers.expect !== undefined) response.writeContinue();
+    const connection = bySession.get(session);
+    if (connection !== undefined) stream.once("close", connections.beginCall(connection));
+    if (host !== undefined) request.headers[":authority"] = host;
+    onRequest(request, response, connection?.certified);
+  }
+
   http2.on("session", (session: Http2Session) => {
     if (takenOver === undefined) return;
     takenOver.session = session;
     bySession.set(session, takenOver);
     if (connections.isDraining) session.close();
   });
-  http2.on("request", (request, response) => {
-    const { stream } = request;
-    const { session } = stream;
-    if (session !== undefined) {
-      stream.once("aborted", () => countReset(session));
-      // The call was cancelled at once, so nobody waits for a response.
-      if (stream.closed || stream.destroyed) {
-        countReset(session);
-        return;
-      }
-    }
-    const connection = session === undefined ? undefined : bySession.get(session);
-    if (connection !== undefined) stream.once("close", connections.beginCall(connection));
-    if (host !== undefined) request.headers[":authority"] = host;
-    onRequest(request, response, connection?.certified);
-  });
+  http2.on("request", serveHttp2);
+  // Otherwise, Node.js would write the interim response itself, before the checks of the stream.
+  http2.on("checkContinue", serveHttp2);
   http1.on("request", (request, response) => {
     const connection = bySocket.get(request.socket);
     if (connection !== undefined) response.once("close", connections.beginCall(connection));
@@ -190,7 +197,7 @@ function createHttpServers(limits: HttpFrontLimits) {
 type Protocol = "http1" | "http2" | "tls";
 
 /** Calls back when the first bytes tell the protocol. The socket is paused then, and they are in it again. */
-function readPreface(socket: Socket, decided: (protocol: Protocol) => void): void {
+function readPreface(socket: Duplex, decided: (protocol: Protocol) => void): void {
   let seen = Buffer.alloc(0);
   const read = (data: Buffer): void => {
     seen = Buffer.concat([seen, data]);

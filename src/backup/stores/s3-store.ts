@@ -3,7 +3,7 @@
  * newer checksums. The credentials are always the target's own, never those of the node's environment.
  */
 import { hash } from "node:crypto";
-import type { Readable } from "node:stream";
+import { Readable } from "node:stream";
 import {
   DeleteObjectCommand,
   GetObjectCommand,
@@ -50,7 +50,7 @@ export function createS3Store(location: S3Location): ObjectStore {
     isRemote: true,
     async get(key, abortSignal) {
       const reply = await client.send(new GetObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
-      return reply && (await readBody(reply.Body as Readable, key, abortSignal).catch(fail));
+      return reply && (await readBody(reply.Body, key, abortSignal).catch(fail));
     },
     async sizeOf(key, abortSignal) {
       const reply = await client.send(new HeadObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
@@ -84,7 +84,8 @@ export function createS3Store(location: S3Location): ObjectStore {
   };
 }
 
-async function readBody(body: Readable, key: string, signal: AbortSignal): Promise<Buffer> {
+async function readBody(body: unknown, key: string, signal: AbortSignal): Promise<Buffer> {
+  if (!(body instanceof Readable)) throw new Error(`the reply for ${key} has no body`);
   const pieces: Buffer[] = [];
   let sizeBytes = 0;
   for await (const piece of body as AsyncIterable<Buffer>) {

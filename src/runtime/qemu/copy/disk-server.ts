@@ -135,7 +135,6 @@ async function spawnServer(
     detached: true,
   });
   child.unref();
-  child.stdin?.on("error", () => undefined);
   return child;
 }
 

@@ -110,6 +110,8 @@ interface Receiver extends AsyncDisposable {
 async function receiveState(options: SaveStateOptions): Promise<Receiver> {
   const { path, maximumBytes } = options;
   const received = Promise.withResolvers<void>();
+  // The file can fail before QEMU has answered the command, and so before anybody waits.
+  received.promise.catch(() => undefined);
   const listener = await listenToQemu(options, [SOCKET], (socket) => {
     const target = createWriteStream(path, { mode: 0o600 });
     pipeline(socket, limitBytes(maximumBytes), target).then(received.resolve, received.reject);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { createServer, type AddressInfo } from "node:net";
+import { connect, createServer, type AddressInfo } from "node:net";
 import { describe, it } from "node:test";
 import fc from "fast-check";
 import { findCacheDir } from "#config/paths.ts";
@@ -41,6 +41,18 @@ describe("a VM's network", () => {
     const count = 20_000;
     const addresses = new Set(Array.from({ length: count }, (_, index) => guestMacAddress(`vm-${index}`)));
     assert.equal(addresses.size, count);
+  });
+
+  it("is not held up by clients that already try its ports", async () => {
+    const { publishedPorts } = await publish([anyPort("tcp")]);
+    const [port = assert.fail()] = publishedPorts;
+    for (let attempt = 0; attempt < 50; attempt++) {
+      // A name must be looked up, and the first port stays open meanwhile.
+      const publishing = publish([port, { ...anyPort("tcp"), hostAddress: "localhost" }]);
+      const client = connect(port.hostPort, port.hostAddress).on("error", () => {});
+      await publishing;
+      client.destroy();
+    }
   });
 
   it("selects a free port for each one that is not set", async () => {

@@ -133,8 +133,9 @@ export function portTaken(ports: readonly PublishedPort[], cause: unknown): Blix
 
 function holdTcpPort(wanted: PublishedPort): Promise<{ port: number; release: () => Promise<void> }> {
   return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.once("error", reject);
+    // Clients may already try the port. Their connections would delay its release, and nobody would handle their errors.
+    const server = createServer((socket) => socket.destroy());
+    server.on("error", reject);
     server.listen(wanted.hostPort, wanted.hostAddress, () => {
       const address = server.address();
       const port = typeof address === "object" && address !== null ? address.port : wanted.hostPort;
@@ -146,7 +147,7 @@ function holdTcpPort(wanted: PublishedPort): Promise<{ port: number; release: ()
 function holdUdpPort(wanted: PublishedPort): Promise<{ port: number; release: () => Promise<void> }> {
   return new Promise((resolve, reject) => {
     const socket = createSocket("udp4");
-    socket.once("error", reject);
+    socket.on("error", reject);
     socket.bind(wanted.hostPort, wanted.hostAddress, () => {
       const { port } = socket.address();
       resolve({ port, release: () => new Promise((released) => socket.close(() => released())) });
