@@ -20,7 +20,7 @@ export function startFollower(
 ): void {
   const following = repeatUntilStopped(clock, async (signal) => {
     await follow(signal).catch((error: unknown) => {
-      if (!signal.aborted) telemetry.logger.error(`following ${name} failed; trying again`, {}, error);
+      if (!signal.aborted) telemetry.logger.warn(`following ${name} failed; trying again`, {}, error);
     });
     return RETRY_MS;
   });

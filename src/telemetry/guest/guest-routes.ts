@@ -67,7 +67,7 @@ export function createGuestRoutes(options: GuestRoutesOptions): GuestRoutes {
     try {
       return openOutlet(`project ${name}`, { traces: [otlp], metrics: [otlp], logs: [otlp] }, options, own);
     } catch (error) {
-      stderrLogger.error("the destination of a project cannot be used", { "blixard.project.name": name }, error);
+      stderrLogger.warn("the destination of a project cannot be used", { "blixard.project.name": name }, error);
       return openOutlet(`project ${name}`, { traces: [], metrics: [], logs: [] }, options, undefined);
     }
   }

@@ -79,7 +79,7 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
         return;
       } catch (error) {
         if (stopped.signal.aborted) return;
-        telemetry.logger.error("the guardian cannot be reached; retrying", {}, error);
+        telemetry.logger.warn("the guardian cannot be reached; retrying", {}, error);
       }
       await pause(clock, backoffMs(failures, RETRY), stopped.signal);
     }
@@ -90,7 +90,7 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
     try {
       options.onReconnected(client, await client.list());
     } catch (error) {
-      telemetry.logger.error("the guardian did not list its guests; reconnecting", {}, error);
+      telemetry.logger.warn("the guardian did not list its guests; reconnecting", {}, error);
       client.close();
     }
   }

@@ -35,7 +35,7 @@ export async function connectAgain(options: StayConnectedOptions): Promise<void>
   await connect().catch((error: unknown) => {
     machine.disconnect();
     const attributes = { "blixard.vm.id": machine.vmId };
-    logger.error("a guest that an earlier daemon started does not answer; trying again", attributes, error);
+    logger.warn("a guest that an earlier daemon started does not answer; trying again", attributes, error);
   });
   void stayConnected(options);
 }
