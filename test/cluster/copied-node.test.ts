@@ -32,11 +32,13 @@ test("a copy of a joined node starts only after the node has stopped, and then t
 
   await using copy = await TestNode.prepare({ toml: clusterNodeToml("node-2", `127.0.0.3:${port}`) });
   await copyData(node, copy);
+  copy.watch.expectEnd(/NODE_ID_TAKEN/);
   await assert.rejects(copy.startDaemon(), /NODE_ID_TAKEN/);
   assert.deepEqual(await server.json(["vm", "get", "web"]), before, "the guest has not noticed anything");
 
   await node.endDaemon();
   await copy.startDaemon();
+  node.watch.expectEnd(/NODE_ID_TAKEN/);
   await assert.rejects(node.startDaemon(), /NODE_ID_TAKEN/);
   await copy.json(["vm", "restart", "web", "--wait"]);
 });
@@ -53,6 +55,7 @@ test("a copy of a server does not start while the server runs, and disturbs nobo
 
   await using copy = await TestNode.prepare({ toml: clusterNodeToml("node-3", addressOf(9)) });
   await copyData(third, copy);
+  copy.watch.expectEnd(/NODE_ID_TAKEN/);
   await assert.rejects(copy.startDaemon(), /NODE_ID_TAKEN/);
   assert.equal(await votersSeenBy(third), 3);
 

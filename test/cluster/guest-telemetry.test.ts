@@ -114,6 +114,7 @@ test("a span whose write waits for the copy of its disk says so, with a link to 
 });
 
 test("a span in which the host's disk is full says so, with a link to the fault", async () => {
+  using _ = second.watch.expectError(/the host cannot write disk \S+ of VM web/);
   const filler = join(disksOfSecond(), "filler");
   await assert.rejects(writeFile(filler, Buffer.alloc(256 * 2 ** 20)), { code: "ENOSPC" });
   await run(PROGRAM, "3", "sleep 1; dd if=/dev/urandom of=/dev/vda bs=1M count=2 conv=fsync");

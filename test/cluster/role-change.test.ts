@@ -74,7 +74,6 @@ test("no role change disturbs a guest, a move, a disk copy, a session, a publish
       await log("new output", (pieces) => Buffer.concat(pieces.map(({ data }) => data)).includes("finished"));
     const after = await vmOf(demoted, "db");
     assert.deepEqual([after.diskCopy, after.status?.restarts], [before.diskCopy, 0]);
-    for (const machine of cluster.machines) assert.doesNotMatch(machine.node.output, /"level":"error"/);
   }));
 
 async function vmOf(machine: ClusterMachine, vm: string): Promise<Vm> {

@@ -8,7 +8,9 @@ import { once } from "node:events";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
+import { unlessAborted } from "#base/waiting.ts";
 import { createMachineNetwork, type MachineNetwork } from "#test/cluster/support/machine-network.ts";
+import { daemonFaultSignal } from "#test/support/daemon-watch.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { type OtlpReceiver, startOtlpReceiver } from "#test/support/otlp-receiver.ts";
@@ -100,6 +102,7 @@ export class DocumentSession implements AsyncDisposable {
   /** @throws AssertionError with all output if a command fails */
   async run(script: string): Promise<string> {
     this.#hasVms ||= /vm create|CreateVm|blixard apply/.test(script);
+    if (/^kill -9 .*endpoints\.json/m.test(script)) this.#node.watch.expectEnd(/^SIGKILL/);
     // Programs that readers must install are in the cache of the tests.
     const path = [process.env["PATH"], ...toolFolders(findCacheDir(process.env))].join(":");
     // Entering a namespace changes the working directory.
@@ -118,8 +121,12 @@ export class DocumentSession implements AsyncDisposable {
       stream.setEncoding("utf8").on("data", (text: string) => (output += text));
     }
     const timer = setTimeout(() => child.kill("SIGKILL"), SCRIPT_TIMEOUT_MS);
-    await once(child, "close");
-    clearTimeout(timer);
+    try {
+      await unlessAborted(once(child, "close"), daemonFaultSignal());
+    } finally {
+      clearTimeout(timer);
+      child.kill("SIGKILL");
+    }
     assert.equal(child.exitCode, 0, `${script}\n${output}`);
     return output;
   }

@@ -77,6 +77,7 @@ test("following the advice for a corrupt store brings back every VM, disk and im
   await runCommandOrThrow({ command: findTool("qemu-img", testTools), args, timeoutMs: 60_000 });
   await node.endDaemon();
   await writeFile(join(node.dataDirectory, "etcd", "member.json"), "");
+  node.watch.expectEnd(/DATA_DIRECTORY_CORRUPT/);
   await assert.rejects(node.startDaemon(), /DATA_DIRECTORY_CORRUPT[^]*move it away[^]*blixard orphan adopt --all/);
 
   await rename(join(node.dataDirectory, "etcd"), join(node.directory, "damaged-etcd"));

@@ -21,6 +21,7 @@ test("a signal ends a node that waits for a store", async (context) => {
   await using node = await TestNode.prepare({
     toml: `[node]\nbind = "127.0.0.1:0"\n[store]\nendpoints = ["http://127.0.0.1:${address.port}"]\n`,
   });
+  node.watch.expectEnd(/^(0|SIGTERM)\n/);
   const starting = assert.rejects(node.startDaemon(), /the daemon ended with (0|SIGTERM)/);
   await waitFor("the call to the store", () => sockets.length > 0);
   process.kill(node.daemonPid, "SIGTERM");

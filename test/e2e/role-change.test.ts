@@ -91,10 +91,6 @@ test("the only server hands the cluster over and takes it back; guests, watches 
     [],
   );
   for (const { output } of nodes) {
-    assert.deepEqual(
-      output.split("\n").filter((line) => line.includes('"level":"error"')),
-      [],
-    );
     assert.equal(output.match(/api unix:/g)?.length, 1, "the node has started once");
   }
   assert.deepEqual(await Promise.all(nodes.map((node) => node.endDaemon())), [0, 0]);

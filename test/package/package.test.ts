@@ -79,7 +79,8 @@ for (const release of ["bookworm", "trixie"]) {
     test("a guest in a private network gets its address and finds its name, under the restrictions of the units", async () => {
       await sh("blixard network create shop --egress; blixard vm create db --image demo --network shop --wait");
       assert.match(await lookUpName(), /db\.shop\.internal\nAddress/);
-      assert.doesNotMatch(await sh("journalctl --unit blixard --priority warning"), /not permitted|denied|read-only/i);
+      const warnings = await sh("journalctl --unit blixard --identifier blixard --priority warning");
+      assert.doesNotMatch(warnings, /not permitted|denied|read-only/i);
     });
 
     test("the manual page, the completion and the licences are where programs look for them", async () => {

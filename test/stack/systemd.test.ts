@@ -12,6 +12,7 @@ import { aRawDisk } from "#test/support/image-files.ts";
 import { loopbackCertificate } from "#test/support/loopback-certificate.ts";
 import { fillIn, readRunbooks } from "#test/support/runbooks.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { GUARDIAN_DIED } from "#test/support/daemon-watch.ts";
 import { describeUnits, SystemdMachine } from "#test/support/systemd-machine.ts";
 
 const repositoryDir = join(import.meta.dirname, "../..");
@@ -155,6 +156,7 @@ describe("under systemd", { skip: missing ?? false }, () => {
   test("a killed node restarts with the same guests and one etcd", async () => {
     const guest = await waitUntilRunning("web");
     const daemon = await property(NODE, "MainPID");
+    machine.watch.expectEnd(/status=9\/KILL/);
     await machine.run("systemctl", "kill", "--kill-whom=main", "--signal=KILL", "blixard");
     await waitFor("another node", async () => !["0", daemon].includes(await property(NODE, "MainPID")));
     assert.equal(await waitUntilRunning("web"), guest);
@@ -165,6 +167,7 @@ describe("under systemd", { skip: missing ?? false }, () => {
   test("if the guardian is killed, systemd restarts it, and its guests start again", async () => {
     const guest = await waitUntilRunning("web");
     const guardian = await property(GUARDIAN, "MainPID");
+    using _ = machine.watch.expectError(GUARDIAN_DIED);
     await machine.run("systemctl", "kill", "--kill-whom=main", "--signal=KILL", "blixard-guardian");
     const next = await waitFor("the guest, started again", async () => {
       const pid = await waitUntilRunning("web");
@@ -217,6 +220,7 @@ describe("under systemd", { skip: missing ?? false }, () => {
   test("stopping the guardian stops the guests gracefully; the node continues, reports this, and starts them again later", async (context) => {
     context.after(() => machine.tryRun("systemctl", "start", "blixard-guardian"));
     const guest = await waitUntilRunning("web");
+    using _ = machine.watch.expectError(GUARDIAN_DIED);
     await machine.run("systemctl", "stop", "blixard-guardian");
     assert.equal(await property(GUARDIAN, "Result"), "success");
     assert.equal((await machine.tryRun("test", "-e", `/proc/${guest}`)).exitCode, 1);

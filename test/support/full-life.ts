@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createServer, type AddressInfo } from "node:net";
+import { GUARDIAN_DIED, MEMBER_ENDED } from "./daemon-watch.ts";
 import { importDemoImage } from "./demo-image.ts";
 import type { OtlpReceiver } from "./otlp-receiver.ts";
 import { type CliResult, pidsMentioning, type TestNode } from "./test-node.ts";
@@ -152,6 +153,7 @@ class FullLife {
     } finally {
       process.kill(etcd, "SIGCONT");
     }
+    this.#node.watch.expectError(MEMBER_ENDED);
     process.kill(etcd, "SIGKILL");
     await waitFor("the store to be back", async () => (await this.#cli("vm list")).exitCode === 0);
     await waitFor("the end of the member to be told", () => this.#sawEvent("blixard.store.member_exited"));
@@ -172,6 +174,7 @@ class FullLife {
     await this.#isRunning();
     const [guardian] = await pidsOf(/guardian(\.js|\/main\.ts)$/, this.#node.dataDirectory);
     assert.ok(guardian !== undefined, "there is a guardian");
+    this.#node.watch.expectError(GUARDIAN_DIED);
     process.kill(guardian, "SIGKILL");
     await waitFor("the end of the guardian", () => this.#sawEvent("blixard.guardian.exited"));
   }

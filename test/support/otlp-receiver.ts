@@ -14,6 +14,7 @@ import { ExportLogsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/co
 import { ExportMetricsServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/metrics/v1/metrics_service_pb.ts";
 import { ExportTraceServiceRequestSchema } from "#gen/otlp/opentelemetry/proto/collector/trace/v1/trace_service_pb.ts";
 import type { OtlpSignal } from "#telemetry/otlp/destination.ts";
+import { daemonFaultSignal } from "./daemon-watch.ts";
 import { collectLogs, collectPoints, collectSpans } from "./otlp-collect.ts";
 import type { ReceivedLog, ReceivedPoint, ReceivedSpan } from "./otlp-collect.ts";
 import { exportResponse, retryInfoStatus, type BodyEncoding } from "./otlp-answers.ts";
@@ -107,8 +108,9 @@ export async function startOtlpReceiver(options: OtlpReceiverOptions = {}): Prom
         if (state.problems.length > 0) throw new Error(`OTLP messages were wrong: ${state.problems.join("; ")}`);
         if (predicate(receiver)) return;
         try {
-          await once(state.changes, "change", { signal: deadline });
+          await once(state.changes, "change", { signal: AbortSignal.any([deadline, daemonFaultSignal()]) });
         } catch (error) {
+          daemonFaultSignal().throwIfAborted();
           throw new Error(`not received within ${DEADLINE_MS} ms: ${String(predicate)}\n${describe(state)}`, {
             cause: error,
           });

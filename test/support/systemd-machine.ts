@@ -10,6 +10,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { mkdir, mkdtemp, readFile, readdir, rm, rmdir, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
+import { createInterface } from "node:readline";
+import { DaemonWatch } from "#test/support/daemon-watch.ts";
 import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
 
 export interface CommandResult {
@@ -70,9 +72,11 @@ mkdir -p old
 pivot_root . old
 umount -l /old
 exec env -i container=test PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \\
-  "$2" --system --unit=basic.target --log-target=console --show-status=0`;
+  "$2" --system --unit=basic.target --log-target=journal --show-status=0`;
 
 export class SystemdMachine implements AsyncDisposable {
+  /** Watches the daemon of `blixard.service`. */
+  readonly watch = new DaemonWatch("blixard.service");
   readonly #systemd: string;
   readonly #top: string;
   readonly #holder: ChildProcess;
@@ -127,6 +131,7 @@ export class SystemdMachine implements AsyncDisposable {
 
   /** Starts process 1, and waits until it accepts commands. */
   async boot(): Promise<void> {
+    const since = `--since=@${Math.floor(Date.now() / 1000)}`;
     const namespaces = [
       "--mount",
       "--propagation=private",
@@ -149,6 +154,10 @@ export class SystemdMachine implements AsyncDisposable {
       if (this.#initPid === undefined) return false;
       return (await this.tryRun("systemctl", "is-active", "basic.target")).exitCode === 0;
     });
+    // It ends with the machine.
+    const follow = ["journalctl", "--follow", "--no-tail", since, "--unit=blixard"];
+    const journal = spawn("nsenter", this.#entering(follow), { stdio: ["ignore", "pipe", "inherit"] });
+    createInterface({ input: journal.stdout }).on("line", (line) => this.watch.readJournal(line));
   }
 
   /** Shuts it down normally. Resolves when none of its processes is left. */
@@ -168,7 +177,8 @@ export class SystemdMachine implements AsyncDisposable {
     return result.stdout;
   }
 
-  tryRun(...command: string[]): Promise<CommandResult> {
+  /** The arguments of `nsenter`. */
+  #entering(command: readonly string[]): string[] {
     const init = this.#initPid;
     if (init === undefined) throw new Error("the machine does not run");
     const environment = [
@@ -177,7 +187,11 @@ export class SystemdMachine implements AsyncDisposable {
       "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
       "HOME=/root",
     ];
-    const args = [`--target=${init}`, "--all", "--root", "--", ...environment, ...command];
+    return [`--target=${init}`, "--all", "--root", "--", ...environment, ...command];
+  }
+
+  tryRun(...command: string[]): Promise<CommandResult> {
+    const args = this.#entering(command);
     return new Promise((resolve) => {
       execFile("nsenter", args, { timeout: DEADLINE_MS, killSignal: "SIGKILL" }, (error, stdout, stderr) => {
         const code = error === null ? 0 : typeof error.code === "number" ? error.code : 128;

@@ -1,6 +1,7 @@
 /**
  * A real node for tests: `bin/blixard node run` as a process with its own data directory, run directory and free ports.
- * Tests use the real CLI. Disposing of the node ends the daemon, its guests and its guardian.
+ * Tests use the real CLI. Disposing of the node ends the daemon, its guests and its guardian. The test fails if the
+ * daemon ends by itself or logs an error, unless it declares that with `watch`.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -10,6 +11,8 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { runCli as runInProcess } from "#cli/run-cli.ts";
+import { unlessAborted } from "#base/waiting.ts";
+import { daemonFaultSignal, DaemonWatch } from "./daemon-watch.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
 import { DEADLINE_MS } from "./wait-for.ts";
 
@@ -54,10 +57,12 @@ export class TestNode implements AsyncDisposable {
   readonly dataDirectory: string;
   readonly configFile: string;
   readonly environment: Readonly<Record<string, string>>;
+  readonly watch: DaemonWatch;
   /** The program that the next start of the daemon runs. */
   launcher = LAUNCHER;
   readonly #prefix: readonly string[];
   #daemon: ChildProcess | undefined;
+  #ended: Promise<void> | undefined;
   #output = "";
 
   private constructor(directory: string, options: TestNodeOptions) {
@@ -66,6 +71,7 @@ export class TestNode implements AsyncDisposable {
     this.configFile = join(directory, "blixard.toml");
     this.environment = options.environment ?? {};
     this.#prefix = options.prefix ?? [];
+    this.watch = new DaemonWatch(directory);
   }
 
   /** Writes the configuration; does not start the daemon. */
@@ -107,6 +113,8 @@ export class TestNode implements AsyncDisposable {
       stdio: ["ignore", "pipe", "pipe"],
     });
     this.#daemon = daemon;
+    const ended = this.watch.follow(daemon);
+    this.#ended = ended;
     const from = this.#output.length;
     const collect = (chunk: Buffer): void => {
       this.#output += chunk.toString();
@@ -116,6 +124,8 @@ export class TestNode implements AsyncDisposable {
     const deadline = performance.now() + DEADLINE_MS;
     while (!/ ready /.test(this.#readyLine(from))) {
       if (daemon.exitCode !== null || daemon.signalCode !== null) {
+        await ended;
+        daemonFaultSignal().throwIfAborted();
         throw new Error(`the daemon ended with ${daemon.exitCode ?? daemon.signalCode}:\n${this.#output.slice(from)}`);
       }
       if (performance.now() > deadline)
@@ -164,7 +174,11 @@ export class TestNode implements AsyncDisposable {
       environment: { ...process.env, ...this.environment },
       randomHex: (bytes) => randomBytes(bytes).toString("hex"),
     });
-    const exitCode = await runInProcess(["--data-dir", this.dataDirectory, ...args, "-o", "json"], io);
+    const running = runInProcess(["--data-dir", this.dataDirectory, ...args, "-o", "json"], io);
+    const exitCode = await unlessAborted(running, daemonFaultSignal()).catch((fault: unknown) => {
+      io.interrupt();
+      throw fault;
+    });
     if (exitCode !== 0) throw new Error(`blixard ${args.join(" ")}: exit ${exitCode}\n${io.errors}${io.output}`);
     return JSON.parse(io.output) as T;
   }
@@ -188,16 +202,15 @@ export class TestNode implements AsyncDisposable {
   async endDaemon(signal: NodeJS.Signals = "SIGTERM"): Promise<number | NodeJS.Signals | null> {
     const daemon = this.#daemon;
     if (daemon === undefined) return null;
-    if (daemon.exitCode === null && daemon.signalCode === null) {
-      daemon.kill(signal);
-      await once(daemon, "exit");
-    }
+    daemon.kill(signal);
+    await this.#ended;
     this.#daemon = undefined;
     return daemon.exitCode ?? daemon.signalCode;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.endDaemon("SIGTERM");
+    this.watch[Symbol.dispose]();
     for (const pid of await pidsMentioning(this.dataDirectory, await this.runDirectory())) {
       try {
         process.kill(pid, "SIGKILL");
@@ -210,7 +223,7 @@ export class TestNode implements AsyncDisposable {
   }
 }
 
-/** Runs `bin/blixard` once. */
+/** Runs `bin/blixard` once. With `node run`, the caller expects that the daemon ends. @throws if a daemon fails meanwhile */
 export async function runCli(
   args: readonly string[],
   options: {
@@ -229,8 +242,13 @@ export async function runCli(
   child.stdout.on("data", (chunk: Buffer) => (stdout += chunk.toString()));
   child.stderr.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
   const timer = setTimeout(() => child.kill("SIGKILL"), options.timeoutMs ?? DEADLINE_MS);
-  await once(child, "close");
-  clearTimeout(timer);
+  try {
+    await unlessAborted(once(child, "close"), daemonFaultSignal());
+  } finally {
+    clearTimeout(timer);
+    child.kill("SIGKILL");
+  }
+  if (args[0] === "node" && args[1] === "run") new DaemonWatch(args.join(" ")).readLog(stderr);
   return { exitCode: child.exitCode ?? 128, stdout, stderr };
 }
 

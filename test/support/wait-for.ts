@@ -1,5 +1,6 @@
 /** Waits for a condition, with a deadline. Tests use this instead of sleeping. */
 import { setTimeout as delay } from "node:timers/promises";
+import { daemonFaultSignal } from "./daemon-watch.ts";
 
 const POLL_MS = 10;
 const LONGEST_PAUSE_MS = 2_000;
@@ -11,7 +12,7 @@ export const DEADLINE_MS = 1_200_000;
 
 /**
  * Resolves with the first value that is neither false nor undefined. @throws at the deadline, with `what` in the
- * message
+ * message; at once if a daemon has failed
  */
 export async function waitFor<T>(
   what: string,
@@ -23,6 +24,7 @@ export async function waitFor<T>(
     const startMs = performance.now();
     const value = await condition();
     if (value !== false && value !== undefined) return value as Exclude<T, false | undefined>;
+    daemonFaultSignal().throwIfAborted();
     if (performance.now() > end) throw new Error(`waited ${timeoutMs} ms for ${what}`);
     // Many conditions run a command. Without a long pause, they would slow down what the test waits for.
     const costMs = performance.now() - startMs;

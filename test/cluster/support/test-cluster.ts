@@ -13,6 +13,7 @@ import { NodeService, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import { type Vm, VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { voterCountFor } from "#control/cluster/plan-voters.ts";
 import { hasCapability } from "#test/support/capability.ts";
+import { GUARDIAN_DIED, MEMBER_ENDED } from "#test/support/daemon-watch.ts";
 import { isRoot } from "#test/support/qemu-scene.ts";
 import { pidsMentioning, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -106,8 +107,11 @@ export class ClusterMachine {
 
   /** The machine loses its power. */
   async crash(): Promise<void> {
-    for (const pid of await this.#pids()) signal(pid, "SIGKILL");
-    await this.killDaemon();
+    const pids = await this.#pids();
+    // The daemon is first, so that it does not notice the end of the others.
+    const killed = this.killDaemon();
+    for (const pid of pids) signal(pid, "SIGKILL");
+    await killed;
   }
 
   /** Gives the machine another address, which its daemon uses from its next start on. */
@@ -131,13 +135,15 @@ export class ClusterMachine {
     }
   }
 
-  /** Stops only its consensus member. */
+  /** Signals only its consensus member. */
   async signalMember(name: NodeJS.Signals): Promise<void> {
+    if (name === "SIGKILL") this.node.watch.expectError(MEMBER_ENDED);
     for (const pid of await pidsMentioning(`${this.node.dataDirectory}/etcd`)) signal(pid, name);
   }
 
   /** Its guests end with it. */
   async signalGuardian(name: NodeJS.Signals): Promise<void> {
+    if (name === "SIGKILL") this.node.watch.expectError(GUARDIAN_DIED);
     for (const pid of await pidsMentioning(`--state-dir=${this.node.dataDirectory}/guardian`)) signal(pid, name);
   }
 
@@ -161,6 +167,7 @@ export class ClusterMachine {
   /** Fills the disk of its member, including the space that the member releases when it ends. */
   async withFullMemberDisk<T>(work: () => Promise<T>): Promise<T> {
     const ballast = join(this.node.dataDirectory, "etcd", "ballast");
+    this.node.watch.expectError(MEMBER_ENDED);
     const ended = new AbortController();
     const filling = (async () => {
       while (!ended.signal.aborted) {

@@ -23,6 +23,11 @@ export const TRANSFER_DISK = { name: "transfer.raw", device: "/dev/vdb", size: "
 
 const KERNEL_OPTIONS = "rw console=ttyS0 quiet no_timer_check mitigations=off cryptomgr.notests nokaslr tsc=reliable";
 
+/** The host's journal, as text. It grows with every boot. */
+export function journalFile(directory: string): string {
+  return `${directory}-journal.log`;
+}
+
 export function hostDirectory(runDirectory: string, number: HostNumber): string {
   return join(runDirectory, `host-${number}`);
 }
@@ -79,7 +84,7 @@ export async function powerOn(settings: RunSettings, number: HostNumber, kernelO
     ["-device", "virtio-serial-pci"],
     ["-chardev", `socket,id=agent,path=${path("agent.sock")},server=on,wait=off`],
     ["-device", "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"],
-    ["-chardev", `file,id=journal,path=${directory}-journal.log,append=on`],
+    ["-chardev", `file,id=journal,path=${journalFile(directory)},append=on`],
     ["-device", "virtserialport,chardev=journal,name=journal"],
     ["-chardev", `file,id=console,path=${directory}-console.log,append=on`],
     ["-serial", "chardev:console"],

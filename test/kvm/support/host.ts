@@ -5,11 +5,14 @@
  *
  * Scenarios get hosts from `useHost` and `useCluster` in `scenario.ts`.
  */
+import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createConnection, createServer, type Server } from "node:net";
 import { basename, join } from "node:path";
+import { createInterface } from "node:readline";
 import { pipeline } from "node:stream";
+import { DaemonWatch } from "#test/support/daemon-watch.ts";
 import { type CliResult, runCli } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { HostAgent } from "./host-agent.ts";
@@ -18,6 +21,7 @@ import {
   findMachine,
   hostDirectory,
   type HostNumber,
+  journalFile,
   powerOn,
   readApiPort,
   TRANSFER_DISK,
@@ -49,6 +53,7 @@ export class Host implements Disposable {
   readonly name: string;
   /** Where the other host reaches it. */
   readonly address: string;
+  readonly watch: DaemonWatch;
   readonly #settings: RunSettings;
   readonly #number: HostNumber;
   readonly #directory: string;
@@ -58,6 +63,7 @@ export class Host implements Disposable {
   constructor(settings: RunSettings, number: HostNumber) {
     this.name = `host-${number}`;
     this.address = `198.51.100.${number}`;
+    this.watch = new DaemonWatch(this.name);
     this.#settings = settings;
     this.#number = number;
     this.#directory = hostDirectory(settings.directory, number);
@@ -65,6 +71,16 @@ export class Host implements Disposable {
 
   get isOn(): boolean {
     return findMachine(this.#directory) !== undefined;
+  }
+
+  /** Shows the host's journal to `watch` from now on, also through reboots. */
+  followJournal(): Disposable {
+    const path = journalFile(this.#directory);
+    const from = `--bytes=+${(statSync(path, { throwIfNoEntry: false })?.size ?? 0) + 1}`;
+    const follow = ["--follow=name", "--retry", `--pid=${process.pid}`, from, path];
+    const tail = spawn("tail", follow, { stdio: ["ignore", "pipe", "ignore"] });
+    createInterface({ input: tail.stdout }).on("line", (line) => this.watch.readJournal(line));
+    return { [Symbol.dispose]: () => void tail.kill() };
   }
 
   /** Resolves when systemd has started everything. A node is then ready, or has failed. */

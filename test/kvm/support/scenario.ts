@@ -37,12 +37,15 @@ export function useCluster(): readonly [Host, Host] {
 }
 
 function use(hosts: readonly [Host, ...Host[]], prepare: () => Promise<void>): void {
+  const journals = new DisposableStack();
   before(async () => {
+    for (const host of hosts) journals.use(host.followJournal());
     await prepare();
     const { vms } = await hosts[0].json<{ vms: { name: string }[] }>("vm", "list");
     if (vms.length > 0) await hosts[0].blixard("vm", "delete", ...vms.map(({ name }) => name), "--force", "--wait");
   });
   after(() => {
+    journals.dispose();
     for (const host of hosts) host[Symbol.dispose]();
   });
 }

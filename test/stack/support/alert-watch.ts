@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { basename } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { daemonFaultSignal } from "#test/support/daemon-watch.ts";
 import type { PrometheusAlert, PrometheusApi } from "#test/support/prometheus-api.ts";
 import { readRunbook, type Runbook } from "#test/support/runbooks.ts";
 import { DEADLINE_MS } from "#test/support/wait-for.ts";
@@ -21,6 +22,7 @@ export class AlertWatch {
   async until(what: string, condition: () => Promise<boolean>): Promise<void> {
     const deadlineMs = performance.now() + DEADLINE_MS;
     while (!(await condition())) {
+      daemonFaultSignal().throwIfAborted();
       if (performance.now() > deadlineMs) {
         assert.fail(`waited too long for ${what}; alerts: ${JSON.stringify(await this.#prometheus.alerts(), null, 1)}`);
       }
