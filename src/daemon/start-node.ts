@@ -40,6 +40,7 @@ import { startImages } from "./agent/start-images.ts";
 import { type ClusterLink, linkToCluster } from "./cluster/cluster-link.ts";
 import { learnClusterId } from "./server/start-store.ts";
 import { keepRole } from "./role/keep-role.ts";
+import { reportCrashes } from "./report-crashes.ts";
 import { startApi, tokenFileOf } from "./start-api.ts";
 import { startNodeBackups } from "./agent/start-node-backups.ts";
 import { startRuntime } from "./agent/start-runtime.ts";
@@ -78,6 +79,7 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
     const known = createKnownNodesBoard();
     const observability = await startObservability({ ...environment, board, knownNodes: known.read }, lifecycle);
     const { telemetry } = observability;
+    const crashes = await reportCrashes({ ...environment, telemetry }, lifecycle);
     for (const warning of options.warnings) telemetry.logger.warn(warning);
     const state = telemetry.metrics.bind(nodeState, {});
     state.set("starting");
@@ -91,6 +93,7 @@ export async function startNode(options: StartNodeOptions): Promise<RunningNode 
         return { ...started, context: span.context };
       },
     );
+    await crashes.forgetEarlier();
     board.done("node");
     state.set("ready");
     const durationMs = clock.monotonicMs() - startedMs;

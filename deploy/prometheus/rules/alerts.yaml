@@ -378,6 +378,16 @@ groups:
           run: blixard image list
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-disk-filling.md'
 
+      - alert: BlixardNodeCrashed
+        expr: |
+          blixard_node_crash_timestamp_seconds > 0 and time() - blixard_node_crash_timestamp_seconds < 1800
+        labels: { severity: warning }
+        annotations:
+          summary: 'The daemon of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} crashed and has started again'
+          description: 'An unhandled error ended the daemon. This is a bug in Blixard. Guests kept running, and the log has the stack.'
+          run: blixard node list
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/node-crashed.md'
+
       - alert: BlixardGuardianLost
         expr: |
           blixard_node_guardian_connected == 0

@@ -311,6 +311,39 @@ tests:
         eval_time: 18m
         exp_samples: []
 
+  - name: "a daemon that crashed is reported for half an hour after its last crash"
+    interval: 1m
+    input_series:
+      - series: 'blixard_node_crash_timestamp_seconds{job="c/blixard",instance="n1"}'
+        values: 0x4 270x9 870x40
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardNodeCrashed",alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardNodeCrashed",alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - labels: 'ALERTS{alertname="BlixardNodeCrashed",alertstate="firing",severity="warning",job="c/blixard",instance="n1"}'
+            value: 1
+      - expr: ALERTS{alertname="BlixardNodeCrashed",alertstate="firing"}
+        eval_time: 43m
+        exp_samples:
+          - labels: 'ALERTS{alertname="BlixardNodeCrashed",alertstate="firing",severity="warning",job="c/blixard",instance="n1"}'
+            value: 1
+      - expr: ALERTS{alertname="BlixardNodeCrashed",alertstate="firing"}
+        eval_time: 46m
+        exp_samples: []
+
+  - name: "a crash is not reported if the next daemon starts more than half an hour later"
+    interval: 1m
+    input_series:
+      - series: 'blixard_node_crash_timestamp_seconds{job="c/blixard",instance="n1"}'
+        values: 0x0 _x30 60x5
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardNodeCrashed",alertstate="firing"}
+        eval_time: 32m
+        exp_samples: []
+
   - name: "a guardian that ended and was replaced immediately is reported for ten minutes"
     interval: 15s
     input_series:

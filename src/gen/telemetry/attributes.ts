@@ -44,6 +44,7 @@ export const attributes = {
   "blixard.node.pressure_kind": { type: "string", brief: "Whether some or all tasks were waiting.", values: ["some","full"] },
   "blixard.node.pressure_window": { type: "string", brief: "Window over which the share is averaged.", values: ["10s","60s","300s"] },
   "blixard.node.start_duration": { type: "double", brief: "Time from the start of the process until the node was ready." },
+  "blixard.node.crash_time": { type: "string", brief: "When the daemon crashed, in the format of RFC 3339." },
   "blixard.node.moved_vm_count": { type: "int", brief: "VMs that start on other nodes because theirs was lost." },
   "blixard.node.adopted_count": { type: "int", brief: "Running machines that were kept." },
   "blixard.node.exited_count": { type: "int", brief: "Machines that had ended." },

@@ -18,6 +18,33 @@ export const backupEnded = {
   },
 } as const;
 
+/** Nothing handled an error, so the daemon exits. Its guests keep running. */
+export const nodeCrashed = {
+  name: "blixard.node.crashed",
+  severity: "error",
+  brief: "Nothing handled an error, so the daemon exits. Its guests keep running.",
+  attributes: {
+    "blixard.node.id": { type: "string", requirement: "required" },
+    "exception.type": { type: "string", requirement: "required" },
+    "exception.message": { type: "string", requirement: "required" },
+    "exception.stacktrace": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
+/** The daemon has started, and found that an unhandled error ended the previous one. */
+export const nodeCrashFound = {
+  name: "blixard.node.crash_found",
+  severity: "warn",
+  brief: "The daemon has started, and found that an unhandled error ended the previous one.",
+  attributes: {
+    "blixard.node.id": { type: "string", requirement: "required" },
+    "blixard.node.crash_time": { type: "string", requirement: "required" },
+    "exception.type": { type: "string", requirement: "required" },
+    "exception.message": { type: "string", requirement: "required" },
+    "exception.stacktrace": { type: "string", requirement: "recommended" },
+  },
+} as const;
+
 /** The node is ready. */
 export const nodeReady = {
   name: "blixard.node.ready",

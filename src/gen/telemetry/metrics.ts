@@ -712,6 +712,28 @@ export const nodeGuardianExits = {
   attributes: {},
 } as const;
 
+/** Daemons of this node that an unhandled error ended. The next daemon counts them when it starts. */
+export const nodeCrashes = {
+  name: "blixard.node.crashes",
+  prometheusName: "blixard_node_crashes_total",
+  instrument: "counter",
+  unit: "{crash}",
+  valueType: "int",
+  brief: "Daemons of this node that an unhandled error ended. The next daemon counts them when it starts.",
+  attributes: {},
+} as const;
+
+/** When an unhandled error ended the previous daemon, in Unix time, or 0 if it ended otherwise. */
+export const nodeCrashTimestamp = {
+  name: "blixard.node.crash.timestamp",
+  prometheusName: "blixard_node_crash_timestamp_seconds",
+  instrument: "gauge",
+  unit: "s",
+  valueType: "double",
+  brief: "When an unhandled error ended the previous daemon, in Unix time, or 0 if it ended otherwise.",
+  attributes: {},
+} as const;
+
 /** Number of other nodes by the state of the connection to them. Always 0 on a single node. */
 export const peerCount = {
   name: "blixard.peer.count",

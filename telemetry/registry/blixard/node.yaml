@@ -46,6 +46,11 @@ groups:
         stability: development
         brief: Time from the start of the process until the node was ready.
         examples: [1.2]
+      - id: blixard.node.crash_time
+        type: string
+        stability: development
+        brief: When the daemon crashed, in the format of RFC 3339.
+        examples: ["2026-11-22T09:30:00.000Z"]
       - id: blixard.node.moved_vm_count
         type: int
         stability: development
@@ -271,6 +276,22 @@ groups:
     instrument: counter
     unit: "{exit}"
 
+  - id: metric.blixard.node.crashes
+    type: metric
+    metric_name: blixard.node.crashes
+    stability: development
+    brief: Daemons of this node that an unhandled error ended. The next daemon counts them when it starts.
+    instrument: counter
+    unit: "{crash}"
+
+  - id: metric.blixard.node.crash.timestamp
+    type: metric
+    metric_name: blixard.node.crash.timestamp
+    stability: development
+    brief: When an unhandled error ended the previous daemon, in Unix time, or 0 if it ended otherwise.
+    instrument: gauge
+    unit: s
+
   - id: span.blixard.node.lost
     type: span
     span_kind: internal
@@ -370,6 +391,33 @@ groups:
       - ref: blixard.node.exited_count
       - ref: blixard.error.code
       - { ref: error.type, requirement_level: { conditionally_required: if it failed } }
+
+  - id: event.blixard.node.crashed
+    type: event
+    name: blixard.node.crashed
+    stability: development
+    brief: Nothing handled an error, so the daemon exits. Its guests keep running.
+    annotations:
+      blixard: { severity: error }
+    attributes:
+      - { ref: blixard.node.id, requirement_level: required }
+      - { ref: exception.type, requirement_level: required }
+      - { ref: exception.message, requirement_level: required }
+      - ref: exception.stacktrace
+
+  - id: event.blixard.node.crash_found
+    type: event
+    name: blixard.node.crash_found
+    stability: development
+    brief: The daemon has started, and found that an unhandled error ended the previous one.
+    annotations:
+      blixard: { severity: warn }
+    attributes:
+      - { ref: blixard.node.id, requirement_level: required }
+      - { ref: blixard.node.crash_time, requirement_level: required }
+      - { ref: exception.type, requirement_level: required }
+      - { ref: exception.message, requirement_level: required }
+      - ref: exception.stacktrace
 
   - id: event.blixard.node.ready
     type: event
