@@ -1,5 +1,6 @@
 /** Decides from the end of a process whether its jobs have passed, and whether one of them gets a second run. Pure. */
 import { WAIVED } from "#test/support/capability.ts";
+import { DAEMON_ENDED, DAEMON_LOGGED_ERROR } from "#test/support/daemon-watch.ts";
 import { type Job, NO_TESTS, type Outcome } from "./job.ts";
 import type { TimedLine } from "./test-lines.ts";
 
@@ -9,7 +10,7 @@ export interface ProcessEnd {
   readonly hasTimedOut: boolean;
   readonly durationMs: number;
   readonly lines: readonly TimedLine[];
-  /** The end of what it printed. */
+  /** All that it printed. */
   readonly output: string;
   /** Commands of the processes that it left running. */
   readonly survivors: readonly string[];
@@ -17,8 +18,7 @@ export interface ProcessEnd {
 
 /** More failures than this are not bad luck. */
 const MAXIMUM_SECOND_RUNS = 3;
-/** `test/support/daemon-watch.ts` reports these. */
-const DAEMON_FAULTS = ["a daemon ended by itself", "a daemon logged an unexpected error"];
+const SHOWN_LINES = 80;
 
 /** @param jobs those that shared the process */
 export function judge(jobs: readonly Job[], end: ProcessEnd): Outcome[] {
@@ -28,6 +28,8 @@ export function judge(jobs: readonly Job[], end: ProcessEnd): Outcome[] {
     end,
     jobs.every(({ command }) => command === undefined),
   );
+  // A test may have failed for another reason first, and then does not name the daemon.
+  if (end.exit !== 0) faults.push(...end.output.split("\n").filter(isDaemonFault).slice(0, 1));
   return jobs.map((job) => {
     if (job.command !== undefined) {
       const result = faults.length > 0 ? "failed" : "passed";
@@ -45,7 +47,8 @@ function splitByFile(lines: readonly TimedLine[]): Map<string | undefined, Timed
 }
 
 function findProcessFaults(end: ProcessEnd, hasTests: boolean): string[] {
-  const { exit, hasTimedOut, durationMs, lines, output, survivors } = end;
+  const { exit, hasTimedOut, durationMs, lines, survivors } = end;
+  const output = end.output.trimEnd().split("\n").slice(-SHOWN_LINES).join("\n");
   if (hasTimedOut) {
     const last = lines.findLast((line) => line.kind === "began");
     const where = last === undefined ? "" : ` The last test that began is "${last.name}".`;
@@ -58,6 +61,10 @@ function findProcessFaults(end: ProcessEnd, hasTests: boolean): string[] {
     ...(isExplained ? [] : [`It ended with ${exit}:\n${output}`]),
     ...survivors.map((command) => `It left a process running: ${command}`),
   ];
+}
+
+function isDaemonFault(text: string): boolean {
+  return text.includes(DAEMON_ENDED) || text.includes(DAEMON_LOGGED_ERROR);
 }
 
 function judgeTests(job: Job, lines: readonly TimedLine[], faults: readonly string[], durationMs: number): Outcome {
@@ -84,7 +91,6 @@ function judgeTests(job: Job, lines: readonly TimedLine[], faults: readonly stri
  */
 export function planSecondRun(outcomes: readonly Outcome[]): Job[] {
   const failed = outcomes.filter(({ result }) => result === "failed");
-  const isForgivable = ({ job, details }: Outcome): boolean =>
-    job.mayRunAgain && !details.some((detail) => DAEMON_FAULTS.some((fault) => detail.includes(fault)));
+  const isForgivable = ({ job, details }: Outcome): boolean => job.mayRunAgain && !details.some(isDaemonFault);
   return failed.length <= MAXIMUM_SECOND_RUNS && failed.every(isForgivable) ? failed.map(({ job }) => job) : [];
 }

@@ -15,7 +15,6 @@ import type { TimedLine } from "./test-lines.ts";
 
 const LOG_FOLDER = ".cache/test-logs";
 const SURVIVOR_GRACE_MS = 15_000;
-const SHOWN_LINES = 80;
 
 /**
  * Tests get their own nodes for the devices that guests need, closed as on a new machine without udev. So they do not
@@ -80,7 +79,7 @@ export async function runProcess(
     hasTimedOut,
     durationMs,
     lines: lines.map((line) => JSON.parse(line) as TimedLine),
-    output: readFileSync(logPath, "utf8").trimEnd().split("\n").slice(-SHOWN_LINES).join("\n"),
+    output: readFileSync(logPath, "utf8"),
     survivors,
   };
 }
