@@ -17,6 +17,8 @@ import { visit, visitDuring } from "./demo/visitor.ts";
 const SLOW_STEP_MS = 30_000;
 /** The node starts a VM again that has failed, and on a busy machine this may help. */
 const TOLERATED_RESTARTS = 2;
+/** The lines of `vm get` that say why a VM is in its state, with the lines that continue them. */
+const REASON_LINES = /^(?:State|Why|Error|Warning|Node|Checks|Exit details) .*\n(?: .*\n)*/gm;
 const POLL_MS = 300;
 
 /** The most interesting metrics come first. The others replace those without a value. */
@@ -194,7 +196,10 @@ async function explainVms(): Promise<string> {
     const waiting = (await listVms(node)).filter(
       ({ status }) => status?.state !== "VM_STATE_RUNNING" || status.checks?.some(({ passing }) => passing !== true),
     );
-    const explain = async ({ name }: Vm) => `── blixard vm get ${name}\n${await node.blixard("vm", "get", name)}`;
+    const explain = async ({ name }: Vm): Promise<string> => {
+      const reasons = (await node.blixard("vm", "get", name)).match(REASON_LINES) ?? [];
+      return `── blixard vm get ${name}\n${reasons.join("")}`;
+    };
     return (await Promise.all(waiting.map(explain))).join("");
   } catch (error) {
     return `${node.name} cannot describe its VMs: ${error instanceof Error ? error.message : String(error)}\n`;
