@@ -61,7 +61,7 @@ describe("the systemd units", () => {
   test("allow devices whose modules load after they have started", async () => {
     for (const unit of Object.keys(units)) {
       const devices = (await readUnit(unit)).get("DeviceAllow") ?? [];
-      assert.ok(devices.includes("/dev/char/10:232 rw"), "KVM");
+      assert.ok(devices.includes("/dev/char/10:232 rwm"), "KVM");
       // /dev/kmsg is part of the kernel.
       assert.deepEqual(
         devices.filter((device) => /^\/dev\/(?!char\/\d+:\d+ |kmsg )/.test(device)),

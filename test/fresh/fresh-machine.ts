@@ -14,16 +14,17 @@ const run = promisify(execFile);
 
 const repositoryDir = join(import.meta.dirname, "../..");
 const BUILD = "mmdebstrap --quiet --variant=apt --include=git,npm,nodejs bookworm root";
+const HOME = "/root";
 const CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt";
 const PROXY_VARIABLE = /^(?:https?|no)_proxy$/i;
 
 const PREPARE = `set -eu
 tree=$1 root=$2 repository=$3
 cp --archive "$tree" "$root"
-git clone --quiet --no-hardlinks "$repository" "$root/root/blixard"
+git clone --quiet --no-hardlinks "$repository" "$root${HOME}/blixard"
 for file in /etc/resolv.conf /etc/hosts ${CERTIFICATES}; do cp --remove-destination "$file" "$root$file"; done
 apt-config dump --no-empty Acquire::http Acquire::https >"$root/etc/apt/apt.conf.d/90host"
-echo "registry=$(npm config get registry)" >"$root/root/.npmrc"`;
+echo "registry=$(npm config get registry)" >"$root${HOME}/.npmrc"`;
 
 const BOOT = `set -eu
 root=$1 command=$2
@@ -53,7 +54,7 @@ pivot_root . mnt
 libraries=/mnt/usr/lib/x86_64-linux-gnu
 $libraries/ld-linux-x86-64.so.2 --library-path $libraries /mnt/usr/bin/umount --lazy /mnt
 hash -r
-cd /root/blixard
+cd ${HOME}/blixard
 # Process 1 must stay, because it reaps the orphans.
 bash -c "$command" &
 wait $!`;
@@ -73,7 +74,7 @@ export async function runOnFreshMachine(command: string, signal: AbortSignal): P
     env: {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => PROXY_VARIABLE.test(name))),
       PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-      HOME: "/root",
+      HOME,
       NODE_EXTRA_CA_CERTS: CERTIFICATES,
     },
     stdio: ["ignore", "pipe", "pipe"],
