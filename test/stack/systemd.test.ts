@@ -51,6 +51,10 @@ async function startOf(machine: SystemdMachine, pid: number): Promise<string> {
   return fields[19] ?? "";
 }
 
+async function pidOf(machine: SystemdMachine, unit: string, program: RegExp): Promise<number | undefined> {
+  return [...(await machine.processesOf(unit))].find(([, commandLine]) => program.test(commandLine))?.[0];
+}
+
 describe("under systemd", { skip: missing ?? false }, () => {
   let machine: SystemdMachine;
 
@@ -76,10 +80,6 @@ describe("under systemd", { skip: missing ?? false }, () => {
     const others = [...(await machine.processesOf(NODE)).values()].filter(isGuest);
     assert.deepEqual(others, [], "no guest is in the node's control group");
     return [...(await machine.processesOf(GUARDIAN))].find(([, commandLine]) => isGuest(commandLine))?.[0];
-  }
-
-  async function pidOf(unit: string, program: RegExp): Promise<number | undefined> {
-    return [...(await machine.processesOf(unit))].find(([, commandLine]) => program.test(commandLine))?.[0];
   }
 
   const property = async (unit: string, name: string): Promise<string> =>
@@ -119,7 +119,7 @@ describe("under systemd", { skip: missing ?? false }, () => {
     assert.match(status, /^NoNewPrivs:\t1$/m);
     assert.match(status, /^Seccomp:\t2$/m);
     assert.doesNotMatch(status, /^Uid:\t0\t/m);
-    assert.ok(await pidOf(NODE, ETCD), "etcd is a process of the node's unit");
+    assert.ok(await pidOf(machine, NODE, ETCD), "etcd is a process of the node's unit");
   });
 
   test("restarting the node does not affect its guests, and starts a new etcd", async () => {
@@ -128,7 +128,7 @@ describe("under systemd", { skip: missing ?? false }, () => {
     const [guestStart, guardian, etcd, daemon] = [
       await startOf(machine, guest),
       await property(GUARDIAN, "MainPID"),
-      await pidOf(NODE, ETCD),
+      await pidOf(machine, NODE, ETCD),
       await property(NODE, "MainPID"),
     ];
     await machine.run("systemctl", "restart", "blixard");
@@ -136,7 +136,7 @@ describe("under systemd", { skip: missing ?? false }, () => {
     assert.equal(await waitUntilRunning("web"), guest);
     assert.equal(await startOf(machine, guest), guestStart);
     assert.equal(await property(GUARDIAN, "MainPID"), guardian);
-    assert.notEqual(await pidOf(NODE, ETCD), etcd);
+    assert.notEqual(await pidOf(machine, NODE, ETCD), etcd);
     const after = await getVm("web");
     assert.deepEqual([after.id, after.status.restarts ?? 0], [vm.id, 0]);
     await waitUntilAnswering(18080);
@@ -195,7 +195,7 @@ describe("under systemd", { skip: missing ?? false }, () => {
   test("a private network has egress and templates although the devices are closed", async () => {
     await blixard("network", "create", "shop", "--egress");
     await blixard("vm", "create", "member", "--image", "demo", "--network", "shop", "--vcpus", "2", "--wait");
-    await waitFor("the program for egress", () => pidOf(NODE, /^\S*qemu-system.*egress-/));
+    await waitFor("the program for egress", () => pidOf(machine, NODE, /^\S*qemu-system.*egress-/));
     await blixard("template", "create", "member-ready", "--vm", "member");
     assert.doesNotMatch(await blixard("network", "get", "shop"), /does not run/);
     assert.equal(await machine.run("stat", "--format=%a", "/dev/net/tun"), "600\n");
