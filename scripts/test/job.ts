@@ -22,6 +22,8 @@ export interface Job {
   readonly limitMs: number;
   /** Patterns of files that it uses without importing them. */
   readonly reads: readonly string[];
+  /** It downloads packages, or shares processes with other jobs. All other jobs get a network of their own. */
+  readonly usesMachineNetwork: boolean;
   /** It runs real guests, and no failure of it can mean that data was lost. */
   readonly mayRunAgain: boolean;
 }

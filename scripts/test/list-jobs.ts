@@ -47,6 +47,7 @@ function jobOf(suite: Omit<Suite, "files">, name: string, file?: string): Job {
     slots: suite.slots ?? 1,
     limitMs: suite.limitMinutes * 60_000,
     reads: suite.reads,
+    usesMachineNetwork: suite.usesMachineNetwork ?? false,
     mayRunAgain: suite.hasGuests === true && !GUARDS_DATA.test(name),
   };
 }

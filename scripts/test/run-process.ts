@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
-import { isRoot, isWaived } from "#test/support/capability.ts";
 import { testSeed } from "#test/support/seeded-random.ts";
+import { isolate } from "./isolation.ts";
 import type { Job } from "./job.ts";
 import type { ProcessEnd } from "./judge.ts";
 import { createMark, endMarkedProcesses } from "./marked-processes.ts";
@@ -15,22 +15,6 @@ import type { TimedLine } from "./test-lines.ts";
 
 const LOG_FOLDER = ".cache/test-logs";
 const SURVIVOR_GRACE_MS = 15_000;
-
-/**
- * Tests get their own nodes for the devices that guests need, closed as on a new machine without udev. So they do not
- * depend on the modes on this machine, and cannot change them.
- */
-const CLOSED_DEVICES = `set -e
-for device in /dev/net/tun /dev/kvm /dev/vhost-net; do
-  [ -c "$device" ] || continue
-  mount -t tmpfs devices "$0"
-  cp -a "$device" "$0/node"
-  chown 0:0 "$0/node"
-  chmod 0600 "$0/node"
-  mount --bind "$0/node" "$device"
-  umount "$0"
-done
-exec "$@"`;
 
 /** Has the whole output of the job's last run, also while it runs. */
 export function logPathOf(job: Job): string {
@@ -51,7 +35,7 @@ export async function runProcess(
   const { mark, prefix: marking } = createMark();
   const [program = "", ...args] = [
     ...marking,
-    ...(isRoot && !isWaived("root") ? ["unshare", "--mount", "sh", "-c", CLOSED_DEVICES, LOG_FOLDER] : []),
+    ...isolate(job, LOG_FOLDER),
     ...provisions.flatMap(({ prefix = [] }) => prefix),
     ...commandOf(jobs, resultsPath),
   ];

@@ -104,11 +104,12 @@ describe("a run of test files", () => {
     await ended;
   });
 
-  it("has closed devices, and cannot change those of the machine", async (context) => {
+  it("has closed devices and a network of its own, and cannot change those of the machine", async (context) => {
     if (!hasRoot(context)) return;
     const { mode } = statSync("/dev/net/tun");
     const [outcome] = await run(context, [
-      `import { statSync } from "node:fs";
+      `import { readdirSync, statSync } from "node:fs";
+       test("network", (t) => t.assert.deepEqual(readdirSync("/sys/class/net").filter((name) => /^(eth|en|card)/.test(name)), ["card"]));
        test("closed", (t) => t.assert.equal(statSync("/dev/net/tun").mode & 0o777, 0o600));
        test("its own", (t) => t.assert.notEqual(statSync("/dev/net/tun").dev, ${statSync("/dev/net/tun").dev}));`,
     ]);

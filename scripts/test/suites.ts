@@ -18,6 +18,7 @@ export interface Suite {
   readonly environment?: Readonly<Record<string, string>>;
   readonly sharedProcess?: string | undefined;
   readonly slots?: number;
+  readonly usesMachineNetwork?: boolean;
   readonly hasGuests?: boolean;
 }
 
@@ -41,6 +42,7 @@ const DISTRIBUTIONS = {
   limitMinutes: 120,
   reads: DEPLOYMENT,
   slots: 2,
+  usesMachineNetwork: true,
   environment: { BLIXARD_TEST_DEADLINE_MINUTES: "20" },
 } as const;
 const STACK = { level: "gate", limitMinutes: 40, reads: DEPLOYMENT, slots: 2 } as const;
@@ -75,7 +77,7 @@ export const SUITES: readonly Suite[] = [
   { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
   { ...PROCESSES, files: filesIn("test/deploy", "systemd"), level: "ci", reads: DEPLOYMENT, needs: ["systemd"] },
   { ...PROCESSES, files: ["test/deploy/**"], level: "ci", reads: DEPLOYMENT },
-  { ...PROCESSES, files: ["test/setup/**"], level: "ci" },
+  { ...PROCESSES, files: ["test/setup/**"], level: "ci", usesMachineNetwork: true },
 
   stack(["collector-configurations"], "collector", "collector-oldest", "collector-datadog"),
   stack(["rules"], "promtool"),
