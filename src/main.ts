@@ -3,4 +3,6 @@ import { createProcessIo } from "#cli/io.ts";
 import { runCli } from "#cli/run-cli.ts";
 
 const io = createProcessIo();
-void runCli(process.argv.slice(2), io).then(io.exit);
+// An error here is a bug, which Node.js reports.
+// oxlint-disable-next-line typescript/no-floating-promises
+runCli(process.argv.slice(2), io).then(io.exit);

@@ -37,7 +37,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   wire: ["model", "gen/api", "gen/store"],
   view: ["model", "kinds", "wire", "gen/api"],
   store: ["model", "kinds", "process", "wire", ...SIGNALS, "gen/api", "gen/etcd", "gen/store"],
-  guardian: ["model", "process", ...SIGNALS],
+  guardian: ["telemetry/system-clock.ts", "model", "process", ...SIGNALS],
   network: ["model", "process", "telemetry/system-clock.ts", ...SIGNALS],
   runtime: ["model", "trace", "process", "nbd", "guardian", "network", ...SIGNALS],
   image: ["model", "process", ...SIGNALS],

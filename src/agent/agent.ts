@@ -14,7 +14,7 @@ import { BlixardError } from "#base/errors.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import type { VmAssignment, VmState, VmStatus } from "#model/vm/vm.ts";
 import { isReceiver } from "#model/vm/vm-migration.ts";
-import { backoffMs, pause, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
+import { backoffMs, succeeds, unlessAborted, withDeadline } from "#base/waiting.ts";
 import {
   COPY_CHANNEL,
   type GuestState,
@@ -182,29 +182,36 @@ export function createAgent(options: AgentOptions): Agent {
   });
   usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));
   const firstSnapshot = Promise.withResolvers<void>();
-  let watching: Promise<void> | undefined;
+  const watching = telemetry.tasks.repeat(
+    {
+      name: "assignments",
+      warning: "lost the watch on assignments; retrying",
+      clock,
+      backoff: WATCH_RETRY,
+      random: options.random,
+      signal: stopped.signal,
+    },
+    watchAssignments,
+  );
 
-  async function watchAssignments(): Promise<void> {
-    for (let failures = 0; !stopped.signal.aborted; failures++) {
-      await unlessAborted(registered.promise, stopped.signal).catch(() => undefined);
-      watch = new AbortController();
-      const { signal } = watch;
-      try {
-        for await (const event of controlPlane.watchAssignments(AbortSignal.any([stopped.signal, signal]))) {
-          if (signal.aborted) break;
-          failures = 0;
-          vms.follow(event);
-          logs.follow(event);
-          if (event.kind !== "snapshot") continue;
-          launches.open();
-          firstSnapshot.resolve();
-        }
-      } catch (error) {
-        if (stopped.signal.aborted) return;
-        if (!signal.aborted) telemetry.logger.warn("lost the watch on assignments; retrying", {}, error);
+  async function watchAssignments(stopping: AbortSignal, onProgress: () => void): Promise<number> {
+    await unlessAborted(registered.promise, stopping);
+    watch = new AbortController();
+    const { signal } = watch;
+    try {
+      for await (const event of controlPlane.watchAssignments(AbortSignal.any([stopping, signal]))) {
+        if (signal.aborted) break;
+        vms.follow(event);
+        logs.follow(event);
+        onProgress();
+        if (event.kind !== "snapshot") continue;
+        launches.open();
+        firstSnapshot.resolve();
       }
-      await pause(clock, backoffMs(failures, WATCH_RETRY, options.random), stopped.signal);
+    } catch (error) {
+      if (!signal.aborted) throw error;
     }
+    return backoffMs(0, WATCH_RETRY, options.random);
   }
 
   function requireVm(vmId: string): VmSupervisor {
@@ -242,12 +249,12 @@ export function createAgent(options: AgentOptions): Agent {
       hasFoundGuests = (await vms.recover()) > 0;
       signal?.throwIfAborted();
       await heartbeats.start(signal);
-      watching = telemetry.tracing.run(undefined, watchAssignments);
+      watching.start();
       await unlessAborted(firstSnapshot.promise, signal);
     },
     async stop({ timeoutMs }) {
       stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
-      await Promise.all([watching, heartbeats.stop(), vms.stop()]);
+      await Promise.all([watching.stop(), heartbeats.stop(), vms.stop()]);
       await withDeadline(clock, timeoutMs, undefined, (signal) => reporter.flush(signal));
       await reporter.stop();
     },

@@ -90,7 +90,7 @@ export interface ApiServicesOptions
     Omit<AccessHandlerOptions, "cache">,
     Omit<MembershipHandlerOptions, "cache">,
     Pick<NodeHandlerOptions, "nodeAdmission" | "nodeLinks" | "diagnoseNode" | "maximumVmsPerNode" | "imagesAt">,
-    Pick<MachineHandlerOptions, "diagnose">,
+    Pick<MachineHandlerOptions, "diagnose" | "tasks">,
     ControlPlaneHandlerOptions {
   readonly manifests: ImageHandlerOptions["manifests"] & TemplateHandlerOptions["manifests"];
   readonly nodeId: string;
@@ -109,7 +109,7 @@ export interface AgentServicesOptions
     NodeUsageHandlerOptions,
     NodeBackupHandlerOptions,
     Pick<ForwardCallsOptions, "peers" | "servers">,
-    Pick<MachineHandlerOptions, "images" | "diagnose"> {
+    Pick<MachineHandlerOptions, "images" | "diagnose" | "tasks"> {
   readonly localMachines: MachineHandlerOptions["machines"];
 }
 

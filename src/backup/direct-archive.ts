@@ -1,6 +1,6 @@
 /** The archive that does its work in this process: for the worker, and for tests. */
 import type { Clock } from "#base/clock.ts";
-import { repeatUntilStopped } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { TargetAccess, TargetLocation } from "#model/backup/archive.ts";
 import type { Archive, ArchiveCall } from "./archive.ts";
 import { createCodec } from "./format/codec.ts";
@@ -16,6 +16,7 @@ import { useObjects } from "./stores/target-objects.ts";
 
 export interface DirectArchiveOptions {
   readonly clock: Clock;
+  readonly tasks: Tasks;
   /** For tests. */
   readonly openStore?: (location: TargetLocation) => Promise<ObjectStore>;
   /** For tests: how many chunks a prune has in memory. */
@@ -26,6 +27,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 
 export function createDirectArchive({
   clock,
+  tasks,
   openStore = openTargetStore,
   chunksInRound,
 }: DirectArchiveOptions): Archive {
@@ -39,12 +41,12 @@ export function createDirectArchive({
       const transferredBytes = repository.sentBytes + repository.receivedBytes;
       if (progress.totalBytes > 0) onProgress?.({ ...progress, transferredBytes });
     };
-    await using reports = repeatUntilStopped(clock, async () => {
+    await using reports = tasks.repeat({ name: "backup_transfer", clock }, async () => {
       report();
       return PROGRESS_INTERVAL_MS;
     });
     reports.start();
-    const result = await work({ repository, clock, signal, progress });
+    const result = await work({ repository, clock, tasks, signal, progress });
     report();
     return result;
   }

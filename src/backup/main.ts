@@ -2,6 +2,7 @@
 import { setMaxListeners } from "node:events";
 import { text } from "node:stream/consumers";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
+import { createStderrTasks } from "#process/stderr-tasks.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { ArchiveCall } from "./archive.ts";
 import { createDirectArchive } from "./direct-archive.ts";
@@ -27,7 +28,7 @@ function perform({ version, target, task }: WorkerRequest, call: ArchiveCall): P
       },
     );
   }
-  const archive = createDirectArchive({ clock: createSystemClock() });
+  const archive = createDirectArchive({ clock: createSystemClock(), tasks: createStderrTasks() });
   switch (task.method) {
     case "get":
       return archive.get(target, task.id, call);

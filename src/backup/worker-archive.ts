@@ -6,7 +6,8 @@ import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, errorCodes } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
-import { atMost, repeatUntilStopped, unlessAborted } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
+import { atMost, unlessAborted } from "#base/waiting.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 import { NODE_FLAGS } from "#process/node-flags.ts";
@@ -22,6 +23,7 @@ import {
 
 export interface ArchiveOptions {
   readonly clock: Clock;
+  readonly tasks: Tasks;
   /** Path of the worker's program. Default: that of this installation. */
   readonly entry?: string;
 }
@@ -36,7 +38,7 @@ const MAXIMUM_LINE_BYTES = 128 * 2 ** 20;
 const MAXIMUM_SHORT_CALLS = 4;
 const PASSED_ON = /^(?:PATH|NODE_EXTRA_CA_CERTS|NODE_COMPILE_CACHE|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i;
 
-export function createArchive({ clock, entry = workerEntry() }: ArchiveOptions): Archive {
+export function createArchive({ clock, tasks, entry = workerEntry() }: ArchiveOptions): Archive {
   const shortCalls = createSlots(MAXIMUM_SHORT_CALLS);
 
   async function long<T>(target: TargetAccess, task: WorkerTask, call: ArchiveCall): Promise<T> {
@@ -44,7 +46,7 @@ export function createArchive({ clock, entry = workerEntry() }: ArchiveOptions):
     const worker = await startWorker(entry);
     try {
       worker.stdin?.on("error", () => undefined).end(formatRequest({ version: PROTOCOL_VERSION, target, task }));
-      return (await awaitResult(worker, call, clock)) as T;
+      return (await awaitResult(worker, call, { clock, tasks })) as T;
     } finally {
       if (call.signal.aborted) {
         worker.kill("SIGTERM");
@@ -87,7 +89,11 @@ function startWorker(entry: string): Promise<ChildHandle> {
   });
 }
 
-async function awaitResult(worker: ChildHandle, { signal, onProgress }: ArchiveCall, clock: Clock): Promise<unknown> {
+async function awaitResult(
+  worker: ChildHandle,
+  { signal, onProgress }: ArchiveCall,
+  { clock, tasks }: ArchiveOptions,
+): Promise<unknown> {
   const outcome = Promise.withResolvers<unknown>();
   let silentHeartbeats = 0;
   const lines = createLineSplitter({
@@ -102,13 +108,13 @@ async function awaitResult(worker: ChildHandle, { signal, onProgress }: ArchiveC
   });
   // All its output has been read then.
   worker.stdout?.on("data", lines.push).once("close", () => {
-    void worker.exited.then(({ code, signal: endSignal }) => {
+    worker.exited.then(({ code, signal: endSignal }) => {
       const cause = worker.stderrTail() === "" ? undefined : new Error(worker.stderrTail());
       const message = `the worker of the backup ended with ${endSignal ?? `exit code ${code}`}`;
       return outcome.reject(new BlixardError("BACKUP_INTERRUPTED", message, { cause, hint: "Try again." }));
-    });
+    }, outcome.reject);
   });
-  await using watch = repeatUntilStopped(clock, async () => {
+  await using watch = tasks.repeat({ name: "backup_transfer", clock }, async () => {
     if (silentHeartbeats++ > SILENT_HEARTBEATS) {
       outcome.reject(new BlixardError("BACKUP_INTERRUPTED", "the worker of the backup hangs", { hint: "Try again." }));
     }

@@ -79,8 +79,8 @@ export function createTurnQueue(clock: Pick<Clock, "monotonicMs" | "delay">): Tu
   return {
     enter() {
       if (waiting.length === 0 && turns.end() === undefined) return undefined;
-      return new Promise((resolve) => {
-        if (waiting.push(resolve) === 1) void admit();
+      return new Promise((resolve, reject) => {
+        if (waiting.push(resolve) === 1) admit().catch(reject);
       });
     },
   };

@@ -1,5 +1,5 @@
 /**
- * Delays, retries with backoff, timeouts, and repeated work. The clock and the randomness are parameters. No function
+ * Delays, retries with backoff, and timeouts. The clock and the randomness are parameters. No function
  * here leaves a timer or a listener behind.
  */
 import type { Clock } from "./clock.ts";
@@ -116,34 +116,23 @@ export async function withDeadline<T>(
   }
 }
 
-/** Work that is repeated between `start` and `stop`. */
-export interface Repetition extends AsyncDisposable {
-  /** A second call has no effect. */
-  start(): void;
-  /** Resolves when the current pass has ended. */
-  stop(): Promise<void>;
-}
-
-/** @param pass must not reject; returns the delay before the next pass in ms */
-export function repeatUntilStopped(clock: Clock, pass: (signal: AbortSignal) => Promise<number>): Repetition {
-  const stopping = new AbortController();
-  const { signal } = stopping;
-  let running: Promise<void> | undefined;
-
-  async function run(): Promise<void> {
-    while (!signal.aborted) await pause(clock, await pass(signal), signal);
+/**
+ * Repeats `attempt` within one request, whose caller gets the error. Background work uses `Tasks` instead.
+ * @param mayRetry gets the error, and the number of failures so far
+ * @throws the last error; the reason of `signal`
+ */
+export async function retryWhile<T>(
+  { clock, backoff, signal }: { readonly clock: Clock; readonly backoff: Backoff; readonly signal: AbortSignal },
+  mayRetry: (error: unknown, failures: number) => boolean,
+  attempt: (earlierFailures: number) => Promise<T>,
+): Promise<T> {
+  for (let failures = 0; ; failures++) {
+    signal.throwIfAborted();
+    try {
+      return await attempt(failures);
+    } catch (error) {
+      if (!mayRetry(error, failures + 1)) throw error;
+    }
+    await pause(clock, backoffMs(failures, backoff), signal);
   }
-
-  async function stop(): Promise<void> {
-    stopping.abort();
-    await running;
-  }
-
-  return {
-    start() {
-      running ??= run();
-    },
-    stop,
-    [Symbol.asyncDispose]: stop,
-  };
 }

@@ -26,7 +26,9 @@ import { loadReports } from "./guest-records.ts";
 import { createGuests } from "./guests.ts";
 import { sweepOrphans } from "./orphan-sweep.ts";
 import { createOwnLog, type OwnLog } from "./own-log.ts";
+import type { Clock } from "#base/clock.ts";
 import { MAXIMUM_SOCKET_PATH_BYTES } from "#base/socket-path.ts";
+import { createTasks } from "#base/tasks.ts";
 import { createSerialHubs } from "./serial-hub.ts";
 import { serialLogLimits } from "./serial-log.ts";
 import { startGuardianServer } from "./server.ts";
@@ -44,7 +46,7 @@ export interface GuardianOptions {
   readonly idleTimeoutMs: number | undefined;
   /** Time for guests to shut down before the guardian ends them. 0: they are not asked. */
   readonly powerOffMs: number;
-  readonly now: () => number;
+  readonly clock: Clock;
   readonly readUptimeSeconds: () => number;
 }
 
@@ -61,7 +63,8 @@ const STOP_GRACE_MS = 5_000;
 
 /** @throws BlixardError DATA_DIRECTORY_LOCKED if another guardian uses this folder; DATA_DIRECTORY_COPIED */
 export async function startGuardian(options: GuardianOptions): Promise<Guardian> {
-  const { stateDir, socketPath, identity, bootId, now, readUptimeSeconds } = options;
+  const { stateDir, socketPath, identity, bootId, clock, readUptimeSeconds } = options;
+  const now = (): number => Date.now();
   requireShortPath(socketPath);
   await mkdir(stateDir, { recursive: true, mode: 0o700 });
   await mkdir(dirname(socketPath), { recursive: true, mode: 0o700 });
@@ -71,6 +74,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
   await removeGuardianState(stateDir);
   await claimFolder(stateDir);
   const log = createOwnLog(join(stateDir, "guardian.log"), now);
+  const tasks = createTasks({ now, log: (_, message, { vmId }, error) => log.write(message, { vmId }, error) });
   const orphans = await sweepOrphans(stateDir);
   const reports = await loadReports({ stateDir, bootId, nowMs: now() });
   const membership = await readFile("/proc/self/cgroup", "utf8").catch(() => "");
@@ -89,6 +93,8 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
     reports,
     now,
     readUptimeSeconds,
+    clock,
+    tasks,
     onExited: (guest) => {
       log.write("guest ended", { vmId: guest.vmId, instanceId: guest.instanceId, reason: guest.exit?.reason });
       server.broadcast({ event: "exited", guest });
@@ -107,6 +113,8 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
     guests,
     hubs,
     fence,
+    clock,
+    tasks,
     onClientsChanged: watchIdleness,
     onShutdown: (force) => {
       // As a service, only the service manager stops it.
@@ -132,7 +140,7 @@ export async function startGuardian(options: GuardianOptions): Promise<Guardian>
     if (isStopping) return;
     isStopping = true;
     log.write("ending", { why, guests: guests.runningCount });
-    void end();
+    tasks.run({ name: "guardian", warning: "could not end" }, end);
   }
 
   async function end(): Promise<void> {

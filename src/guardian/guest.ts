@@ -3,6 +3,7 @@ import { closeSync } from "node:fs";
 import { open, writeFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { BlixardError } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
 import { endProcess } from "#process/kill-ladder.ts";
@@ -44,6 +45,7 @@ export interface StartGuestOptions {
   /** Buffer for reading consoles, shared by all guests. */
   readonly consoleBuffer: Buffer;
   readonly now: () => number;
+  readonly tasks: Tasks;
   /** Called at most once a second. */
   readonly onStderr: () => void;
   readonly onTrouble: (message: string, error: unknown) => void;
@@ -119,7 +121,10 @@ function superviseGuest(child: ChildHandle, output: ConsoleOutput, options: Star
   function end(why: ExitReason, { powerOffMs = 0, graceMs }: Patience): void {
     if (!isAlive(child.identity)) return;
     if (reason === "") reason = why;
-    void powerOff(powerOffMs).then(() => endProcess(child.identity, { graceMs, exited: child.ended }));
+    options.tasks.run({ name: "hypervisor", vmId: command.vmId, warning: "could not end a guest" }, async () => {
+      await powerOff(powerOffMs);
+      await endProcess(child.identity, { graceMs, exited: child.ended });
+    });
   }
 
   /** Resolves when the guest has ended, or at the latest after this time. */

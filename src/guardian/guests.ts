@@ -4,7 +4,9 @@
  *
  *   (record written) → starting → running → exited → (acknowledged: forgotten)
  */
+import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { CONSOLE_BLOCK_BYTES } from "./console-output.ts";
 import type { ControlGroups } from "./control-groups.ts";
 import { type Guest, type Patience, startGuest } from "./guest.ts";
@@ -41,6 +43,8 @@ export interface GuestsOptions {
   /** Exits of earlier guardians' guests. */
   readonly reports: readonly GuestReport[];
   readonly now: () => number;
+  readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly readUptimeSeconds: () => number;
   readonly onExited: (report: GuestReport) => void;
   readonly onStderr: (report: GuestReport) => void;
@@ -66,7 +70,8 @@ export function createGuests(options: GuestsOptions): Guests {
   const records = createGuestRecords(options.stateDir);
   const entries = new Map<string, Entry>();
   const consoleBuffer = Buffer.allocUnsafeSlow(CONSOLE_BLOCK_BYTES);
-  const retries = new Set<NodeJS.Timeout>();
+  const { clock, tasks } = options;
+  const closed = new AbortController();
   let isEnding = false;
   for (const report of options.reports) entries.set(report.instanceId, toEndedEntry(report));
 
@@ -80,8 +85,8 @@ export function createGuests(options: GuestsOptions): Guests {
       const { hub } = lease;
       const group = command.limits && (await options.groups.create(command, command.limits));
       const onStderr = (): void => options.onStderr(toReport(entry));
-      entry.guest = await startGuest({ command, group, stateDir, hub, consoleBuffer, now, onStderr, onTrouble });
-      void entry.guest.drained.finally(release);
+      entry.guest = await startGuest({ command, group, stateDir, hub, consoleBuffer, now, onStderr, onTrouble, tasks });
+      entry.guest.drained.then(release, release);
     } catch (error) {
       release?.();
       entries.delete(command.instanceId);
@@ -89,7 +94,11 @@ export function createGuests(options: GuestsOptions): Guests {
       await records.remove(command.instanceId).catch(() => {});
       throw error;
     }
-    entry.finished = watch(entry, entry.guest);
+    const { guest } = entry;
+    entry.finished = tasks.run(
+      { name: "hypervisor", vmId: command.vmId, warning: "could not report the exit of a guest" },
+      () => watch(entry, guest),
+    ).ended;
     const early = entry.endWhenStarted;
     if (early !== undefined) entry.guest.end(early.reason, early.patience);
   }
@@ -105,17 +114,15 @@ export function createGuests(options: GuestsOptions): Guests {
 
   /** If the disk is full, the exit is still reported, and written later. */
   async function writeEnd(entry: Entry, exit: GuestExit): Promise<void> {
-    if (entries.get(entry.record.instanceId) !== entry) return;
-    try {
-      await records.write({ ...entry.record, exit });
-    } catch (error) {
-      options.onTrouble("could not record the exit of a guest", error);
-      const timer = setTimeout(() => {
-        retries.delete(timer);
-        void writeEnd(entry, exit);
-      }, RECORD_RETRY_MS);
-      retries.add(timer);
+    async function write(): Promise<"done"> {
+      if (entries.get(entry.record.instanceId) === entry) await records.write({ ...entry.record, exit });
+      return "done";
     }
+    await write().catch((error: unknown) => {
+      options.onTrouble("could not record the exit of a guest", error);
+      const task = { name: "guardian", clock, backoff: RECORD_RETRY_MS, signal: closed.signal } as const;
+      tasks.repeat(task, write).start(RECORD_RETRY_MS);
+    });
   }
 
   function endEntry(entry: Entry, reason: ExitReason, patience: Patience): void {
@@ -177,9 +184,7 @@ export function createGuests(options: GuestsOptions): Guests {
       await records.remove(instanceId);
     },
     channel: (instanceId, name) => entries.get(instanceId)?.guest?.channel(name),
-    close() {
-      for (const timer of retries) clearTimeout(timer);
-    },
+    close: () => closed.abort(),
   };
 }
 

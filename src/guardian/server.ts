@@ -4,7 +4,9 @@
 import { chmod, mkdir, open as openFile, stat } from "node:fs/promises";
 import { createServer, type Server, type Socket } from "node:net";
 import { dirname } from "node:path";
+import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import { type ProcessIdentity, readNetworkNamespace } from "#process/identity.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
@@ -35,6 +37,8 @@ export interface GuardianServerOptions {
   readonly guests: Guests;
   readonly hubs: SerialHubs;
   readonly fence: Fence;
+  readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly onClientsChanged: () => void;
   readonly onShutdown: (force: boolean) => void;
   readonly onFence: (deadlineUptimeSeconds: number | null) => void;
@@ -67,8 +71,9 @@ export async function startGuardianServer(options: GuardianServerOptions): Promi
   const clients = new Set<Client>();
   let server = await open();
   // Cleaners of /run must not remove the socket, because the next daemon needs it.
-  const watch = setInterval(() => void restoreSocket().catch(() => {}), SOCKET_CHECK_MS);
-  watch.unref();
+  const task = { name: "guardian", clock: options.clock, backoff: SOCKET_CHECK_MS } as const;
+  const watch = options.tasks.repeat(task, () => restoreSocket().then(() => SOCKET_CHECK_MS));
+  watch.start(SOCKET_CHECK_MS);
 
   async function restoreSocket(): Promise<void> {
     if ((await stat(options.socketPath).catch(() => undefined)) !== undefined) return;
@@ -106,7 +111,7 @@ export async function startGuardianServer(options: GuardianServerOptions): Promi
       for (const client of clients) if (client.isGreeted) send(client.socket, event);
     },
     async close() {
-      clearInterval(watch);
+      await watch.stop();
       const closed = new Promise((resolve) => server.close(resolve));
       for (const client of clients) client.socket.destroySoon();
       // Connections that do not read the remaining data.
@@ -138,7 +143,7 @@ function serveClient(client: Client, options: GuardianServerOptions): void {
   const { socket } = client;
   const splitter = createLineSplitter({
     maximumBytes: MAXIMUM_LINE_BYTES,
-    onLine: (line) => void answer(line),
+    onLine: (line) => void options.tasks.run({ name: "guardian" }, () => answer(line)),
     onTooLong: () => send(socket, { id: 0, error: { code: "REQUEST_TOO_LARGE", message: "the line is too long" } }),
   });
   const onData = (chunk: Buffer): void => splitter.push(chunk);

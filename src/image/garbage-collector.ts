@@ -4,38 +4,33 @@
  *
  *   held ──request──► held, wanted ──last release──► sweeping ──► idle
  */
-import type { Logger } from "#telemetry/port.ts";
+import type { RunningTask, Tasks } from "#base/tasks.ts";
 
 export interface GarbageCollector {
   /** Prevents removals until the result is disposed of. Waits while a sweep runs. */
   hold(): Promise<Disposable>;
-  /** Sweeps now, or after the last hold has ended. In that case, resolves at once. */
-  request(): Promise<void>;
+  /** Sweeps now, or after the last hold has ended. In that case, the result has ended already. */
+  request(): RunningTask;
   /** Waits for the current sweep and starts no new one. */
   stop(): Promise<void>;
 }
 
-export function createGarbageCollector(sweep: () => Promise<void>, logger: Logger): GarbageCollector {
+export function createGarbageCollector(sweep: () => Promise<void>, tasks: Tasks): GarbageCollector {
   let holds = 0;
   let wanted = false;
   let stopped = false;
   let running: Promise<void> | undefined;
 
-  async function sweepOnce(): Promise<void> {
+  function sweepIfPossible(): void {
+    if (running !== undefined || !wanted || holds > 0 || stopped) return;
     wanted = false;
-    try {
-      await sweep();
-    } catch (error) {
-      // The next sweep frees the space.
-      logger.warn("could not remove image data that is no longer needed", {}, error);
-    } finally {
+    // After a failure, the next sweep frees the space.
+    const task = { name: "image_cleanup", warning: "could not remove image data that is no longer needed" } as const;
+    running = tasks.run(task, sweep).ended.then(() => {
       running = undefined;
-    }
-  }
-
-  function sweepIfPossible(): Promise<void> {
-    if (running === undefined && wanted && holds === 0 && !stopped) running = sweepOnce().then(sweepIfPossible);
-    return running ?? Promise.resolve();
+      sweepIfPossible();
+      return running;
+    });
   }
 
   return {
@@ -48,13 +43,14 @@ export function createGarbageCollector(sweep: () => Promise<void>, logger: Logge
           if (!held) return;
           held = false;
           holds--;
-          void sweepIfPossible();
+          sweepIfPossible();
         },
       };
     },
     request() {
       wanted = true;
-      return sweepIfPossible();
+      sweepIfPossible();
+      return { ended: running ?? Promise.resolve() };
     },
     async stop() {
       stopped = true;

@@ -100,7 +100,7 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
 
   /** Removes parts of the import that no manifest needs. */
   function release(hold: Disposable): void {
-    void collector.request();
+    collector.request();
     hold[Symbol.dispose]();
   }
 

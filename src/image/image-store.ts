@@ -104,7 +104,7 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
   const { fetchChunk } = options;
   const assembler = createImageAssembler({ makeDirectories, chunks, files, fetchChunk, telemetry, clock });
   const sweep = (): Promise<void> => removeUnneeded({ ...options, kept, chunks, files });
-  const collector = createGarbageCollector(sweep, telemetry.logger);
+  const collector = createGarbageCollector(sweep, telemetry.tasks);
   const maximumImports = options.maximumImports ?? DEFAULT_MAXIMUM_IMPORTS;
   const importer = createImageImporter({ receiver, assembler, collector, kept, telemetry, clock, maximumImports });
   let usage: Disposable | undefined;
@@ -167,13 +167,13 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
       const attributes = { "blixard.image.name": image.name, "blixard.image.digest": image.digest };
       await telemetry.tracing.span(imageDelete, { attributes }, async () => {
         await kept.forget(image);
-        await collector.request();
+        await collector.request().ended;
       });
     },
 
     keptManifests: async () => (await kept.list()).manifests,
 
-    collectGarbage: () => collector.request(),
+    collectGarbage: () => collector.request().ended,
     readChunk: (sha256) => chunks.read(sha256),
 
     async stop() {

@@ -188,15 +188,15 @@ function createSender(connection: Duplex, reader: ByteReader) {
     else request.result.reject(request.failure);
   }
 
-  void (async () => {
-    try {
-      for (;;) await receive();
-    } catch (error) {
-      closed = failed(error);
-      connection.destroy();
-      for (const { result } of requests.values()) result.reject(closed);
-    }
-  })();
+  async function receiveAll(): Promise<void> {
+    for (;;) await receive();
+  }
+
+  receiveAll().catch((error: unknown) => {
+    closed = failed(error);
+    connection.destroy();
+    for (const { result } of requests.values()) result.reject(closed);
+  });
 
   return (
     command: number,

@@ -7,7 +7,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
-import { backoffMs, pause } from "#base/waiting.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Logger } from "#telemetry/port.ts";
@@ -60,6 +60,7 @@ export interface KeptNetworkOptions {
   readonly clock: Clock;
   readonly random: () => number;
   readonly logger: Logger;
+  readonly tasks: Tasks;
   /** Resolves when the namespace may be created. Never rejects. */
   readonly whenFree: Promise<void>;
   readonly onApplied: () => void;
@@ -71,7 +72,7 @@ const RETRY = { initialMs: 200, maximumMs: 10_000 };
 const CHECKS_FOR_SYNC = 30;
 
 export function keepNetwork(first: NetworkView, options: KeptNetworkOptions): KeptNetwork {
-  const { directory, edge, search, toolsIn, clock, logger, checkIntervalMs } = options;
+  const { directory, edge, search, toolsIn, clock, logger, tasks, checkIntervalMs } = options;
   const networkId = first.network.id;
   const place = { recordPath: pathOfNetwork(directory, networkId, ".namespace"), search, toolsIn };
   const stopping = new AbortController();
@@ -83,7 +84,7 @@ export function keepNetwork(first: NetworkView, options: KeptNetworkOptions): Ke
   let open: OpenNetwork | undefined;
   let problem: string | undefined;
   let reading: RouterReading | undefined;
-  let loop: Promise<void> | undefined;
+  let loop: Repetition | undefined;
   const say = (message: string): string => `network ${view.network.name}: ${message}`;
   const warn = (message: string, error?: unknown): void => logger.warn(say(message), {}, error);
 
@@ -93,12 +94,12 @@ export function keepNetwork(first: NetworkView, options: KeptNetworkOptions): Ke
       view: () => view,
       search,
       clock,
+      tasks,
       onChange({ state, message }) {
         logger[state === "good" ? "info" : "warn"](say(message));
         pending.hasNewPaths = true;
         wake.wake();
       },
-      onError: (error) => warn("cannot probe the paths to other nodes", error),
     });
     const blockedNodeIds = (): ReadonlySet<string> =>
       new Set(paths.reports.values().flatMap(({ nodeId, state }) => (state === "blocked" ? [nodeId] : [])));
@@ -142,33 +143,44 @@ export function keepNetwork(first: NetworkView, options: KeptNetworkOptions): Ke
     pending.isAll ||= damage !== undefined || count % CHECKS_FOR_SYNC === 0;
   }
 
-  async function run(): Promise<void> {
-    const { signal } = stopping;
-    await options.whenFree;
-    let nextCheckMs = clock.monotonicMs() + checkIntervalMs;
-    for (let failures = 0, checks = 0; !signal.aborted;) {
+  function startLoop(): Repetition {
+    let nextCheckMs: number | undefined;
+    let checks = 0;
+    async function pass(signal: AbortSignal, onProgress: () => void): Promise<number> {
+      await options.whenFree;
+      const dueMs = (nextCheckMs ??= clock.monotonicMs() + checkIntervalMs);
       const served = [...waiting];
       try {
         await turns.run(signal, async () => {
-          if (open !== undefined && clock.monotonicMs() >= nextCheckMs) {
+          if (open !== undefined && clock.monotonicMs() >= dueMs) {
             nextCheckMs = clock.monotonicMs() + checkIntervalMs;
             await check(open, ++checks);
           }
           await applyPending();
         });
-        failures = 0;
-        release(served);
-        await wake.wait(signal, nextCheckMs);
       } catch (error) {
-        if (error === signal.reason) return;
-        if (failures === 0) warn("could not be brought up to date; trying again", error);
+        if (error === signal.reason) throw error;
         problem = `${causeChain(error).join(": ")}. ${toBlixardError(error).hint ?? ""}`.trim();
         pending.isAll = true;
         options.onFailure(error);
         release([...waiting]);
-        await pause(clock, backoffMs(failures++, RETRY), signal);
+        throw error;
       }
+      onProgress();
+      release(served);
+      await wake.wait(signal, nextCheckMs);
+      return 0;
     }
+    const warning = say("could not be brought up to date; trying again");
+    const task = {
+      name: "networks",
+      subject: `network ${view.network.name}`,
+      warning,
+      signal: stopping.signal,
+    } as const;
+    const passes = tasks.repeat({ ...task, clock, backoff: RETRY }, pass);
+    passes.start();
+    return passes;
   }
 
   function release(served: readonly (() => void)[]): void {
@@ -177,7 +189,7 @@ export function keepNetwork(first: NetworkView, options: KeptNetworkOptions): Ke
 
   async function stop(): Promise<void> {
     stopping.abort(new BlixardError("NETWORK_UNAVAILABLE", say("this node no longer has it")));
-    await loop;
+    await loop?.stop();
     release([...waiting]);
     await turns.run(new AbortController().signal, async () => open?.paths.stop());
   }
@@ -213,7 +225,7 @@ export function keepNetwork(first: NetworkView, options: KeptNetworkOptions): Ke
       if (vmIds === "all" || loop === undefined) pending.isAll = true;
       else for (const id of vmIds) pending.vmIds.add(id);
       wake.wake();
-      loop ??= run();
+      loop ??= startLoop();
     },
     async settled() {
       if (loop === undefined || problem !== undefined || stopping.signal.aborted) return;

@@ -1,7 +1,7 @@
 /** Watches the paths to the nodes that have VMs of a network. */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { repeatUntilStopped } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { PathReport } from "./network-plane.ts";
 import type { NetworkView } from "./plan/network-state.ts";
@@ -22,9 +22,9 @@ export interface PathWatchOptions {
   readonly view: () => NetworkView;
   readonly search: FindToolOptions;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   /** Also for the first verdict about a node, unless that is good. */
   readonly onChange: (report: PathReport) => void;
-  readonly onError: (error: unknown) => void;
 }
 
 const ROUND_MS = 1_000;
@@ -32,7 +32,7 @@ const ROUND_MS = 1_000;
 const QUICK_ROUND_MS = 300;
 const RETRY_MS = 30_000;
 
-export function watchPaths({ namespacePath, view, search, clock, onChange, onError }: PathWatchOptions): PathWatch {
+export function watchPaths({ namespacePath, view, search, clock, tasks, onChange }: PathWatchOptions): PathWatch {
   const probes = createPathProbes(namespacePath, search, clock);
   const stopped = new AbortController();
   let reports = new Map<string, PathReport>();
@@ -54,15 +54,13 @@ export function watchPaths({ namespacePath, view, search, clock, onChange, onErr
     for (const [id, report] of reports) if (report.state !== (before.get(id)?.state ?? "good")) onChange(report);
   }
 
-  const repetition = repeatUntilStopped(clock, async (signal) => {
-    try {
-      await pass(signal);
-      return 0;
-    } catch (error) {
-      if (!signal.aborted) onError(error);
-      return RETRY_MS;
-    }
-  });
+  const subject = `network ${view().network.name}`;
+  const task = {
+    name: "network_paths",
+    subject,
+    warning: `${subject}: cannot probe the paths to other nodes`,
+  } as const;
+  const repetition = tasks.repeat({ ...task, clock, backoff: RETRY_MS }, (signal) => pass(signal).then(() => 0));
 
   return {
     start: () => repetition.start(),

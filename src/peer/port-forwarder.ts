@@ -11,7 +11,6 @@ import { peerPortCount } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import type { PortRoute } from "#model/vm/port-route.ts";
 import { portsCollide, type PublishedPort } from "#model/vm/vm-network.ts";
-import { repeatUntilStopped } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { PeerConnections } from "./peer-connections.ts";
 import { createPortCarrier, type PortCarrierLimits, type PortConnection } from "./port-carrier.ts";
@@ -56,7 +55,7 @@ interface Forward {
 
 export function createPortForwarder(options: PortForwarderOptions): PortForwarder {
   const { telemetry, clock } = options;
-  const { metrics, logger } = telemetry;
+  const { metrics, logger, tasks } = telemetry;
   const carrier = createPortCarrier(options.peers, { ...defaultLimits, ...options.limits }, telemetry);
   const shown = {
     listening: metrics.bind(peerPortCount, { "blixard.peer.port.state": "listening" }),
@@ -83,7 +82,8 @@ export function createPortForwarder(options: PortForwarderOptions): PortForwarde
     const routesByKey = wanted();
     for (const [key, forward] of forwards) {
       const route = routesByKey.get(key);
-      if (route === undefined || forward.state === "unavailable") void close(key, forward);
+      if (route === undefined || forward.state === "unavailable")
+        tasks.run({ name: "forwarded_ports" }, () => close(key, forward));
       else follow(forward, route);
     }
     for (const [key, route] of routesByKey) if (!forwards.has(key)) open(key, route);
@@ -132,19 +132,18 @@ export function createPortForwarder(options: PortForwarderOptions): PortForwarde
     if (isListening) forward.server.close();
   }
 
-  const following = repeatUntilStopped(clock, async (signal) => {
-    try {
-      for await (const next of options.watchRoutes(signal)) {
-        routes = next;
-        reconcile();
-      }
-    } catch {
-      // The last routes stay valid. Heartbeats report problems with servers.
+  // No warning: the last routes stay valid, and heartbeats report problems with servers.
+  const task = { name: "forwarded_ports", clock, backoff: RETRY_MS } as const;
+  const following = tasks.repeat(task, async (signal, onProgress) => {
+    for await (const next of options.watchRoutes(signal)) {
+      routes = next;
+      reconcile();
+      onProgress();
     }
     return RETRY_MS;
   });
   /** Ports can become free without a notification, when other programs end or VMs leave. */
-  const lookingAgain = repeatUntilStopped(clock, async () => {
+  const lookingAgain = tasks.repeat(task, async () => {
     reconcile();
     return RETRY_MS;
   });

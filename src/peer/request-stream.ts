@@ -39,18 +39,16 @@ function openCall<I, O>(begin: BeginCall<I, O>, timeoutMs: number): OpenCall<I, 
   }
 
   async function readAnswers(): Promise<void> {
-    try {
-      for await (const answer of begin(requests(), { signal: ended.signal, timeoutMs: 0 })) {
-        unanswered.shift()?.resolve(answer);
-      }
-      throw new ConnectError("the server has ended the call", Code.Unavailable);
-    } catch (error) {
-      ended.abort(error);
-      for (const { reject } of unanswered) reject(error);
+    for await (const answer of begin(requests(), { signal: ended.signal, timeoutMs: 0 })) {
+      unanswered.shift()?.resolve(answer);
     }
+    throw new ConnectError("the server has ended the call", Code.Unavailable);
   }
 
-  void readAnswers();
+  readAnswers().catch((error: unknown) => {
+    ended.abort(error);
+    for (const { reject } of unanswered) reject(error);
+  });
   return {
     get isOpen() {
       return !ended.signal.aborted;

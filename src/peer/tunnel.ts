@@ -109,25 +109,25 @@ export function acceptTunnels(options: TunnelListenerOptions): TunnelListener {
   const { protocol, maximumConnections, open, onRefused } = options;
   const resets = new Set<() => void>();
 
-  async function carry(encrypted: Socket, raw: Socket, nodeId: string): Promise<void> {
-    const far = tunnelEnd(encrypted, raw);
-    encrypted.on("error", () => undefined);
-    try {
-      if (resets.size >= maximumConnections) {
-        throw new BlixardError("TOO_MANY_REQUESTS", `the node already has ${resets.size} connections of ${protocol}`);
-      }
-      resets.add(far.reset);
-      encrypted.once("close", () => resets.delete(far.reset));
-      joinEnds(far, await open(encrypted, nodeId));
-    } catch (error) {
-      onRefused?.(toBlixardError(error).code);
-      far.reset();
+  async function carry(far: TunnelEnd, encrypted: Socket, nodeId: string): Promise<void> {
+    if (resets.size >= maximumConnections) {
+      throw new BlixardError("TOO_MANY_REQUESTS", `the node already has ${resets.size} connections of ${protocol}`);
     }
+    resets.add(far.reset);
+    encrypted.once("close", () => resets.delete(far.reset));
+    joinEnds(far, await open(encrypted, nodeId));
   }
 
   return {
     protocol,
-    accept: (encrypted, raw, nodeId) => void carry(encrypted, raw, nodeId),
+    accept(encrypted, raw, nodeId) {
+      const far = tunnelEnd(encrypted, raw);
+      encrypted.on("error", () => undefined);
+      carry(far, encrypted, nodeId).catch((error: unknown) => {
+        onRefused?.(toBlixardError(error).code);
+        far.reset();
+      });
+    },
     stop() {
       for (const reset of resets) reset();
     },

@@ -9,11 +9,6 @@ export type VmQueues = <T>(vmId: string, work: () => Promise<T>, signal?: AbortS
 export function createVmQueues(): VmQueues {
   const last = new Map<string, Promise<unknown>>();
 
-  async function forget(vmId: string, done: Promise<unknown>): Promise<void> {
-    await succeeds(done);
-    if (last.get(vmId) === done) last.delete(vmId);
-  }
-
   return async (vmId, work, signal) => {
     const turn = succeeds(last.get(vmId) ?? Promise.resolve());
     const done = turn.then(() => {
@@ -21,7 +16,8 @@ export function createVmQueues(): VmQueues {
       return work();
     });
     last.set(vmId, done);
-    void forget(vmId, done);
+    const forget = (): boolean => last.get(vmId) === done && last.delete(vmId);
+    done.then(forget, forget);
     await unlessAborted(turn, signal);
     return done;
   };

@@ -11,6 +11,7 @@
  */
 import { otelSdkLogCreated, telemetryLogAttributesDropped, telemetryLogSuppressed } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { createGuestTelemetry, type GuestTelemetryRuntime } from "./guest/guest-telemetry.ts";
 import { createMetricsServer, type MetricsServer, type MetricsServerOptions } from "./http/metrics-server.ts";
@@ -24,7 +25,8 @@ import { createInertMetrics } from "./metrics/inert-metrics.ts";
 import { createMetricsEngine, type MetricsEngine } from "./metrics/metrics-engine.ts";
 import type { DestinationStatus } from "./otlp/destination-status.ts";
 import { createOtlpClient, type OtlpClient, type OtlpClientOptions } from "./otlp/otlp-client.ts";
-import type { Logger, LogLevel, Metrics, Telemetry } from "./port.ts";
+import type { Logger, LogLevel, Metrics, Telemetry, Tracing } from "./port.ts";
+import { createReportedTasks } from "./reported-tasks.ts";
 import { createTraceReader, type TraceReader } from "./trace-reader.ts";
 import { observeRecorder } from "./recorder/observe-recorder.ts";
 import { createRecorder, type RecordingPipeline, type SpanRecorder } from "./recorder/recorder.ts";
@@ -80,13 +82,16 @@ export interface TelemetryRuntime extends Telemetry {
 
 /** @throws BlixardError CONFIG_INVALID if an OTLP endpoint or header is not valid */
 export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
-  const foundation = createFoundation(options, () => logger);
+  const foundation = createFoundation(
+    options,
+    () => logger,
+    () => tracing,
+  );
   const { clock, resource, scope, engine, metrics, stderrLogger } = foundation;
   // The OTLP client logs through a logger and a tracer whose records the client itself exports.
   const client = createClient(options, foundation, {
     logger: () => logger,
   });
-  const guests = createGuests(options, foundation);
   const policy = createContextPolicy(options.context ?? {}, metrics);
   const recorder = createRecorder({
     resource,
@@ -103,7 +108,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     emit: (record) => logger.passes(record.level) && exportRecord(record),
     now: () => clock.now(),
   });
-  const tracing = createSpans(options, foundation, { policy, recorder, exceptions });
+  const tracing: TracingRuntime = createSpans(options, foundation, { policy, recorder, exceptions });
   let projectOfVm: ((vmId: string) => string | undefined) | undefined;
   const logger = notingExceptions(
     createLogger({
@@ -119,11 +124,14 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     }),
     exceptions,
   );
+
   engine?.keepExemplars({
     filter: options.metrics.exemplars ?? "trace_based",
     active: () => tracing.activeOpen(),
     isPromoted: (traceId) => recorder.isPromoted(traceId),
   });
+  // After the tracer, because it starts tasks.
+  const guests = createGuests(options, foundation);
   const groups = new DisposableStack();
   if (options.tracing.enabled) groups.use(observeRecorder(metrics, recorder));
   if (options.metrics.enabled && options.metrics.runtimeMetrics) groups.use(observeRuntimeMetrics({ metrics }));
@@ -142,6 +150,7 @@ export function createTelemetry(options: TelemetryOptions): TelemetryRuntime {
     metrics,
     tracing,
     logger,
+    tasks: foundation.tasks,
     recorder,
     guests,
     traces: createTraceReader(recorder, guests.traces),
@@ -180,10 +189,11 @@ interface Foundation {
   readonly stderrSink: LogSink;
   /** For errors of the export: they must not go through the part that failed. */
   readonly stderrLogger: LoggerRuntime;
+  readonly tasks: Tasks;
 }
 
-/** @param logger for errors of metrics: it is created later, and does not depend on them */
-function createFoundation(options: TelemetryOptions, logger: () => Logger): Foundation {
+/** The logger and the tracer are created later. Only errors of metrics and running tasks need them. */
+function createFoundation(options: TelemetryOptions, logger: () => Logger, tracing: () => Tracing): Foundation {
   const clock = options.clock ?? createSystemClock();
   const stderrSink = createStderrSink(options);
   const stderrLogger = createLogger({
@@ -193,20 +203,28 @@ function createFoundation(options: TelemetryOptions, logger: () => Logger): Foun
     activeContext: () => undefined,
   });
   const engine = createEngine(options, clock, logger);
+  const metrics = engine ?? createInertMetrics();
+
   return {
     clock,
     resource: createResource(options.resource, readHostFacts()),
     scope: createScope(options.resource.serviceVersion),
     engine,
-    metrics: engine ?? createInertMetrics(),
+    metrics,
     stderrSink,
     stderrLogger,
+    tasks: createReportedTasks({
+      metrics,
+      clock,
+      logger: (name) => (name === "telemetry_export" ? stderrLogger : logger()),
+      tracing,
+    }),
   };
 }
 
 function createClient(
   { tracing, metrics, logging, spool }: TelemetryOptions,
-  { clock, resource, scope, engine, metrics: selfMetrics, stderrLogger }: Foundation,
+  { clock, resource, scope, engine, metrics: selfMetrics, stderrLogger, tasks }: Foundation,
   late: Pick<OtlpClientOptions, "logger">,
 ): OtlpClient {
   return createOtlpClient({
@@ -224,20 +242,21 @@ function createClient(
     clock,
     selfMetrics,
     stderrLogger,
+    tasks,
     ...late,
   });
 }
 
 function createGuests(
   { tracing, metrics, logging, spool, guests, resource: { nodeId } }: TelemetryOptions,
-  { clock, resource, scope, metrics: selfMetrics, stderrLogger }: Foundation,
+  { clock, resource, scope, metrics: selfMetrics, stderrLogger, tasks }: Foundation,
 ): GuestTelemetryRuntime {
   const site = {
     traces: tracing.enabled ? tracing.destinations : [],
     metrics: metrics.enabled ? metrics.destinations : [],
     logs: logging.destinations,
   };
-  const own = { clock, resource, scope, selfMetrics, stderrLogger, logger: () => stderrLogger };
+  const own = { clock, resource, scope, selfMetrics, stderrLogger, tasks, logger: () => stderrLogger };
   return createGuestTelemetry({ ...own, nodeId, site, spool, limits: guests });
 }
 

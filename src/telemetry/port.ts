@@ -7,6 +7,7 @@
  * updates a field. Problems in telemetry never throw into the caller.
  */
 import type { HeaderReader } from "#trace/headers.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 
 export type AttributeValue = string | number | boolean;
@@ -290,4 +291,6 @@ export interface Telemetry {
   readonly metrics: Metrics;
   readonly tracing: Tracing;
   readonly logger: Logger;
+  /** Runs work in the background, and reports its failures. */
+  readonly tasks: Tasks;
 }

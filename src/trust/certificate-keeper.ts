@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { backoffMs, repeatUntilStopped } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { createKeyPair } from "./key-pair.ts";
 import { certificateLifetimesMs, planRenewal } from "./plan-renewal.ts";
 import type { TrustMaterial } from "./trust-material.ts";
@@ -16,6 +16,7 @@ export interface IssuedCertificate {
 export interface CertificateKeeperOptions {
   readonly material: TrustMaterial;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly random: () => number;
   /** Requests a certificate from the cluster. */
   readonly renew: (requestPem: string, signal: AbortSignal) => Promise<IssuedCertificate>;
@@ -48,7 +49,7 @@ const LOOK_AGAIN_MS = 300_000;
 const RETRY = { initialMs: 10_000, maximumMs: 3_600_000 };
 
 export function createCertificateKeeper(options: CertificateKeeperOptions): CertificateKeeper {
-  const { clock, random } = options;
+  const { clock, random, tasks } = options;
   let material = options.material;
   let expireTimeMs = expireTimeOf(material);
   /**
@@ -58,7 +59,7 @@ export function createCertificateKeeper(options: CertificateKeeperOptions): Cert
   let endTimeMs = limit(expireTimeMs);
   /** Random part of the renewal time, so that nodes do not renew at the same moment. */
   let moment = random();
-  let failures = 0;
+
   /** Used again after a failure, because the cluster keeps only the newest keys of a node. */
   let nextKey = createKeyPair();
 
@@ -73,12 +74,11 @@ export function createCertificateKeeper(options: CertificateKeeperOptions): Cert
     try {
       await renew(signal);
       moment = random();
-      failures = 0;
       // If the clock of this machine is wrong, the new certificate may be due immediately. It is still not renewed at once.
       return LOOK_AGAIN_MS;
     } catch (error) {
       if (!signal.aborted) options.onFailure(toBlixardError(error), expireTimeMs);
-      return backoffMs(failures++, RETRY, random);
+      throw error;
     }
   }
 
@@ -93,7 +93,7 @@ export function createCertificateKeeper(options: CertificateKeeperOptions): Cert
     endTimeMs = limit(expireTimeMs);
   }
 
-  const renewals = repeatUntilStopped(clock, renewWhenDue);
+  const renewals = tasks.repeat({ name: "certificate", clock, backoff: RETRY, random }, renewWhenDue);
   return {
     get material() {
       return material;

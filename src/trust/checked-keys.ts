@@ -13,7 +13,7 @@ import { isDeepStrictEqual } from "node:util";
 import { accessLimits, type KeyAccess } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { repeatUntilStopped, type Repetition } from "#base/waiting.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import {
   type CertificateHolder,
   type CertificatePolicy,
@@ -31,6 +31,7 @@ export interface KeyAnswers {
 
 export interface CheckedKeysOptions extends CertificatePolicy {
   readonly clock: Clock;
+  readonly tasks: Tasks;
   /** Undefined while this node has no store. */
   readonly lookUp?: (key: PresentedKey) => Answer | undefined;
   /** Must end within a few seconds, because calls wait for it. Undefined: no server has answered. Never rejects. */
@@ -64,7 +65,7 @@ interface Entry {
 const INTERVAL_MS = 1_000;
 
 export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
-  const { clock, ask, lookUp, maximumKeys = accessLimits.checkedKeys } = options;
+  const { clock, tasks, ask, lookUp, maximumKeys = accessLimits.checkedKeys } = options;
   /** The oldest comes first. */
   const entries = new Map<string, Entry>();
   const listeners: (() => void)[] = [];
@@ -84,7 +85,9 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
     const entry: Entry = { key, answer, firstCheck: undefined };
     entries.set(id, entry);
     if (answer === undefined)
-      entry.firstCheck = check([entry], undefined).finally(() => (entry.firstCheck = undefined));
+      entry.firstCheck = tasks.run({ name: "key_checks" }, () =>
+        check([entry], undefined).finally(() => (entry.firstCheck = undefined)),
+      ).ended;
     return entry;
   }
 
@@ -112,7 +115,7 @@ export function createCheckedKeys(options: CheckedKeysOptions): CheckedKeys {
     for (const listener of listeners) listener();
   }
 
-  const repetition = repeatUntilStopped(clock, async () => {
+  const repetition = tasks.repeat({ name: "key_checks", clock, backoff: INTERVAL_MS }, async () => {
     const wanted = confirmed;
     confirmed = undefined;
     const due = [...entries.values()].filter((entry) => isDue(entry, wanted));

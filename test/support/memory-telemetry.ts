@@ -30,6 +30,7 @@ import type {
   Tracing,
 } from "#telemetry/port.ts";
 import { errorMessageOf, errorTypeOf } from "#telemetry/error-attributes.ts";
+import { createReportedTasks } from "#telemetry/reported-tasks.ts";
 
 export interface MemoryLogRecord {
   readonly level: LogLevel;
@@ -79,12 +80,14 @@ export function createMemoryTelemetry(options: MemoryTelemetryOptions = {}): Mem
   const logs: MemoryLogRecord[] = [];
   const tracing = createMemoryTracing(spans, now, options);
   const metrics = createMemoryMetrics();
+  const logger = createMemoryLogger(logs, tracing);
   return {
     spans,
     logs,
     tracing,
     metrics,
-    logger: createMemoryLogger(logs, tracing),
+    logger,
+    tasks: createReportedTasks({ metrics, clock: { now }, logger: () => logger, tracing: () => tracing }),
     spansNamed: (name) => spans.filter((span) => span.name === name),
     series: (descriptor) => metrics.series(descriptor),
     value: (descriptor, attributes) =>

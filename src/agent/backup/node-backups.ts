@@ -33,7 +33,7 @@ const MAXIMUM_TRANSFERS = 2;
 const ABSENCE_MS = 300_000;
 
 export function createNodeBackups(environment: TransferEnvironment): RunningBackups {
-  const { archive, clock, nodeId } = environment;
+  const { archive, clock, nodeId, tasks } = environment;
   const transfers = new Map<string, Running>();
   // Restores are urgent, so they do not wait for backups.
   const slots = { reads: createSlots(MAXIMUM_TRANSFERS), writes: createSlots(MAXIMUM_TRANSFERS) };
@@ -107,7 +107,8 @@ export function createNodeBackups(environment: TransferEnvironment): RunningBack
         }
       } finally {
         running.callers.delete(wake);
-        if (running.callers.size === 0 && transfers.get(jobId) === running) void endIfAbandoned(jobId, running);
+        if (running.callers.size === 0 && transfers.get(jobId) === running)
+          tasks.run({ name: "backup_transfer", subject: `job ${jobId}` }, () => endIfAbandoned(jobId, running));
       }
     },
     stopTransfer: (jobId) => end(jobId, transfers.get(jobId)),

@@ -11,6 +11,7 @@ import { backupHold, backupProgress, backupTransfer } from "#gen/telemetry/spans
 import type { Archive, ArchiveCall } from "#backup/archive.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { digestOfImage } from "#image/manifest.ts";
 import { accessOf } from "#kinds/backup-target.ts";
 import { backupOf } from "#kinds/backup-view.ts";
@@ -40,6 +41,7 @@ export interface TransferEnvironment {
   readonly resolveImage: ControlPlane["resolveImage"];
   readonly findVm: (vmId: string) => AgentVm | undefined;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly telemetry: Telemetry;
 }
 

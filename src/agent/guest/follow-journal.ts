@@ -2,8 +2,6 @@
  * Forwards the journal of a guest while it runs. The guest remembers how far it was forwarded, so that the next daemon,
  * or the node that it moves to, goes on from there. After an interruption, a few entries may arrive twice.
  */
-import type { Clock } from "#base/clock.ts";
-import { backoffMs, pause } from "#base/waiting.ts";
 import type { GuestChannel } from "#runtime/guest-channel.ts";
 import type { GuestInlet } from "#telemetry/guest-port.ts";
 
@@ -17,30 +15,22 @@ while read -r next; do echo "$next" >$file; done <&3 >/dev/null &
 exec journalctl --output=export --follow --boot --no-tail \${cursor:+"--after-cursor=$cursor"}`;
 const NOT_FOUND = 127;
 const CURSOR = /^[\w=;]{1,300}$/;
-const RETRY = { initialMs: 1_000, maximumMs: 60_000 };
 
-/** Resolves with false if the guest has no journal, and otherwise when the signal is aborted. Never rejects. */
+/** Resolves when journalctl has ended, with false if the guest has none. @throws as `GuestChannel` */
 export async function followJournal(
   guest: Pick<GuestChannel, "run">,
   inlet: Pick<GuestInlet, "forwardJournal">,
-  clock: Clock,
   signal: AbortSignal,
+  onProgress: () => void,
 ): Promise<boolean> {
-  for (let failures = 0; !signal.aborted; await pause(clock, backoffMs(failures++, RETRY), signal)) {
-    try {
-      using process = await guest.run({ argv: ["sh", "-c", SCRIPT], user: "0", directory: "/" }, signal);
-      const exit = process.exit.catch(() => undefined);
-      // Nobody reads stderr. Otherwise, the guest could send there without any limit.
-      const confirm = (cursor: string): void => {
-        failures = 0;
-        if (CURSOR.test(cursor) && !process.stdin.writableNeedDrain) process.stdin.write(`${cursor}\n`);
-      };
-      await inlet.forwardJournal(process.stdout, confirm, signal);
-      const end = await exit;
-      if (end?.kind === "exited" && end.code === NOT_FOUND) return false;
-    } catch {
-      // The guest was saved or has ended, or its agent does not answer yet.
-    }
-  }
-  return true;
+  using process = await guest.run({ argv: ["sh", "-c", SCRIPT], user: "0", directory: "/" }, signal);
+  const exit = process.exit.catch(() => undefined);
+  // Nobody reads stderr. Otherwise, the guest could send there without any limit.
+  const confirm = (cursor: string): void => {
+    onProgress();
+    if (CURSOR.test(cursor) && !process.stdin.writableNeedDrain) process.stdin.write(`${cursor}\n`);
+  };
+  await inlet.forwardJournal(process.stdout, confirm, signal);
+  const end = await exit;
+  return end?.kind !== "exited" || end.code !== NOT_FOUND;
 }

@@ -4,6 +4,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
+import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import { pause } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
@@ -11,7 +12,7 @@ import { isReceiver, isSender } from "#model/vm/vm-migration.ts";
 import type { GuestFigures } from "#runtime/guest-channel.ts";
 import type { Machine, MachineEvent } from "#runtime/runtime.ts";
 import type { GuestInlet, GuestSource } from "#telemetry/guest-port.ts";
-import type { Logger } from "#telemetry/port.ts";
+import type { Telemetry } from "#telemetry/port.ts";
 import { followJournal } from "./follow-journal.ts";
 import { createGuestHistory, type GuestHistory, reasonOfFault } from "./guest-history.ts";
 
@@ -57,12 +58,13 @@ const THROTTLING_INTERVAL_MS = 1_000;
 /** Waits for a disk copy are collected more often than throttling. */
 const MEASURING_LAG_MS = THROTTLING_INTERVAL_MS + 250;
 const LEAST_THROTTLED_SHARE = 0.02;
+const JOURNAL_RETRY = { initialMs: 1_000, maximumMs: 60_000 };
 
 /** @param assignment the current one; undefined for an orphan, of which the node cannot say whose it is */
 export function createGuestSignals(
   environment: GuestSignalsEnvironment,
   assignment: () => VmAssignment | undefined,
-  logger: Logger,
+  { logger, tasks }: Pick<Telemetry, "logger" | "tasks">,
 ): GuestSignals {
   const { clock } = environment;
   let attached: Attached | undefined;
@@ -90,7 +92,8 @@ export function createGuestSignals(
     const wantsJournal = spec.guestTelemetry === "journal";
     attached = { machine, endpoint, ended: new AbortController(), wantsJournal, reportedAtMs: -Infinity };
     machine.guest.acceptTelemetry((connection) => endpoint.accept(connection));
-    void watchThrottling(attached);
+    const { ended } = attached;
+    tasks.run({ name: "guest_throttling", vmId }, () => watchThrottling(machine, ended.signal));
   }
 
   function detach(): void {
@@ -99,7 +102,7 @@ export function createGuestSignals(
     attached = undefined;
   }
 
-  async function watchThrottling({ machine, ended }: Attached): Promise<void> {
+  async function watchThrottling(machine: Machine, signal: AbortSignal): Promise<void> {
     if (machine.throttledSeconds === undefined) return;
     let last: { readonly seconds: number; readonly timeMs: number } | undefined;
     do {
@@ -115,15 +118,22 @@ export function createGuestSignals(
       const reason = `the VM reached its CPU limit of ${limit}`;
       const cause = limitTrace ?? origin;
       history.add({ kind: "throttled", startTimeMs: before.timeMs, endTimeMs: timeMs, share, reason, cause });
-    } while (await pause(clock, THROTTLING_INTERVAL_MS, ended.signal));
+    } while (await pause(clock, THROTTLING_INTERVAL_MS, signal));
   }
 
-  async function startJournal(guest: Attached): Promise<void> {
+  function startJournal(guest: Attached): void {
     guest.wantsJournal = false;
-    if (await followJournal(guest.machine.guest, guest.endpoint.inlet, clock, guest.ended.signal)) return;
-    logger.warn("the guest has no journalctl, so its journal is not forwarded", {
-      "blixard.vm.id": guest.machine.vmId,
+    const { machine, endpoint, ended } = guest;
+    const { vmId } = machine;
+    // No warning: the guest was saved or has ended, or its agent does not answer yet.
+    const task = { name: "guest_journal", vmId, clock, backoff: JOURNAL_RETRY, signal: ended.signal } as const;
+    const following = tasks.repeat(task, async (signal, onProgress) => {
+      if (await followJournal(machine.guest, endpoint.inlet, signal, onProgress))
+        throw new BlixardError("GUEST_STREAM_INTERRUPTED", "journalctl has ended");
+      logger.warn("the guest has no journalctl, so its journal is not forwarded", { "blixard.vm.id": vmId });
+      return "done";
     });
+    following.start();
   }
 
   function halted(
@@ -143,7 +153,7 @@ export function createGuestSignals(
     if (event.kind === "paused" && current !== undefined && !isReceiver(current)) halted(event, current, faultTrace);
     // A suspended guest continues in a new machine.
     if (event.kind === "resumed" || event.kind === "ready") history.continued(event.timeMs);
-    if (event.kind === "ready" && attached?.wantsJournal === true) void startJournal(attached);
+    if (event.kind === "ready" && attached?.wantsJournal === true) startJournal(attached);
     if (event.kind !== "copy_waited") return;
     const { startTimeMs, timeMs: endTimeMs, copy } = event;
     const reason = `the copy of the disks on ${copy.nodeId} was slow`;

@@ -7,7 +7,7 @@
  *   the VM is gone ──► all parts go to its node, and are deleted here when that node has stored them
  */
 import type { Clock } from "#base/clock.ts";
-import { atMost, backoffMs, pause } from "#base/waiting.ts";
+import { atMost, backoffMs } from "#base/waiting.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
 import {
   type LogFile,
@@ -44,7 +44,7 @@ export interface LogCourierOptions {
   readonly controlPlane: Pick<ControlPlane, "findLogDestination">;
   readonly peerNodes: Pick<PeerNodes, "appendLog">;
   readonly clock: Clock;
-  readonly telemetry: Pick<Telemetry, "logger" | "tracing">;
+  readonly telemetry: Pick<Telemetry, "logger" | "tasks">;
   readonly stopped: AbortSignal;
 }
 
@@ -60,10 +60,13 @@ const FAILURES_BEFORE_WARNING = 8;
 
 export function createLogCourier(options: LogCourierOptions): LogCourier {
   const { logFiles, findVm, controlPlane, peerNodes, clock, stopped } = options;
-  const { logger, tracing } = options.telemetry;
+  const { logger, tasks } = options.telemetry;
   const changes = createVmQueues();
   const passes = createVmQueues();
-  const timers = new Map<string, AbortController>();
+  /** By VM: ends its passes. */
+  const followed = new Map<string, AbortController>();
+  /** VMs whose next pass has not begun yet. */
+  const waiting = new Set<string>();
   /** By VM: what its successor was sent last. */
   const mirrored = new Map<string, string>();
   /** VMs about which another node has asked since their hand-over began. That node relies on the answer. */
@@ -127,32 +130,33 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
     });
   }
 
-  /** Never rejects. */
-  async function pass(vmId: string, failures = 0, hasLeft = false): Promise<void> {
+  /** Replaces the earlier passes of this VM. @param left called after the first pass, for a VM that has left */
+  function follow(vmId: string, delayMs = 0, left?: () => void): void {
+    const replaced = new AbortController();
+    followed.get(vmId)?.abort();
+    followed.set(vmId, replaced);
+    waiting.add(vmId);
+    const warning = "could not send the log of a VM to another node; trying again";
+    const signal = AbortSignal.any([replaced.signal, stopped]);
+    const task = { name: "vm_log", vmId, warning, toleratedFailures: FAILURES_BEFORE_WARNING, signal } as const;
+    let retries = 0;
     const work = (): Promise<NextPass> => {
-      const vm = hasLeft ? undefined : findVm(vmId);
+      const vm = left === undefined ? findVm(vmId) : undefined;
       return vm === undefined ? handOver(vmId) : keep(vmId, vm.assignment);
     };
-    const next = await passes(vmId, work, stopped).catch((error: unknown): NextPass => {
-      if (failures === FAILURES_BEFORE_WARNING && !stopped.aborted) {
-        logger.warn("could not send the log of a VM to another node; trying again", { "blixard.vm.id": vmId }, error);
-      }
-      return "retry";
-    });
-    if (next === "retry") schedule(vmId, backoffMs(failures, RETRY), failures + 1);
-    else if (next !== "never") schedule(vmId, next.delayMs);
-  }
-
-  function schedule(vmId: string, delayMs: number, failures = 0): void {
-    const timer = new AbortController();
-    timers.get(vmId)?.abort();
-    timers.set(vmId, timer);
-    // It outlives the call that caused it, so it belongs to no span.
-    void tracing.run(undefined, async () => {
-      if (!(await pause(clock, delayMs, AbortSignal.any([timer.signal, stopped])))) return;
-      if (timers.get(vmId) === timer) timers.delete(vmId);
-      await pass(vmId, failures);
-    });
+    async function pass(): Promise<number | "done"> {
+      waiting.delete(vmId);
+      const next = await passes(vmId, work, stopped).finally(() => {
+        left?.();
+        left = undefined;
+      });
+      if (next === "retry") return backoffMs(retries++, RETRY);
+      retries = 0;
+      if (next !== "never") return next.delayMs;
+      if (followed.get(vmId) === replaced) followed.delete(vmId);
+      return "done";
+    }
+    tasks.repeat({ ...task, clock, backoff: RETRY }, pass).start(delayMs);
   }
 
   async function endOwnPart(vmId: string, epoch: number): Promise<void> {
@@ -164,17 +168,16 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
   }
 
   async function resume(): Promise<void> {
-    for (const vmId of await logFiles.vmIds()) void pass(vmId);
+    for (const vmId of await logFiles.vmIds()) follow(vmId);
   }
 
   return {
     follow(event) {
       if (event.kind === "withdrawn") return;
       for (const assignment of event.kind === "snapshot" ? event.assignments : [event.assignment]) {
-        if (successorAddressOf(assignment) !== undefined) void pass(assignment.vmId);
+        if (successorAddressOf(assignment) !== undefined) follow(assignment.vmId);
       }
-      if (event.kind === "snapshot")
-        resume().catch((error: unknown) => logger.warn("could not list the logs of VMs", {}, error));
+      if (event.kind === "snapshot") tasks.run({ name: "vm_log", warning: "could not list the logs of VMs" }, resume);
     },
     async leave(assignment) {
       const { vmId, operationKind } = assignment;
@@ -184,11 +187,12 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
       await changes(vmId, close).catch((error: unknown) => {
         logger.warn("could not keep the log of a VM that leaves this node", { "blixard.vm.id": vmId }, error);
       });
-      await atMost(clock, LEAVE_MS, pass(vmId, 0, true));
+      if (!stopped.aborted) await atMost(clock, LEAVE_MS, new Promise<void>((resolve) => follow(vmId, 0, resolve)));
     },
     async receive(vmId, piece) {
       asked.add(vmId);
-      if (!timers.has(vmId)) schedule(vmId, RETRY.initialMs);
+      // A pass that has begun may not see what arrives now.
+      if (!waiting.has(vmId)) follow(vmId, RETRY.initialMs);
       const ownEpoch = epochHere(vmId);
       await changes(vmId, async () => {
         // The other node has these bytes from this one.

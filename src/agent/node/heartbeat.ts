@@ -10,7 +10,7 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { PLANNED_ABSENCE_MS } from "#model/cluster/fencing.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { heartbeatTiming } from "#model/cluster/lease-timing.ts";
-import { atMost, pause, untilNextIntervalMs } from "#base/waiting.ts";
+import { atMost, untilNextIntervalMs } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { AgentRegistration, ControlPlane, Heartbeat } from "../control-plane.ts";
 import type { Fencing } from "./fencing.ts";
@@ -67,7 +67,7 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
    */
   let isKnownAsFenced = false;
   let knownAs = "";
-  let loop: Promise<void> | undefined;
+  let startMs = 0;
   let misses = 0;
   /** Other failures do not count: while the store is down, no lease ends. */
   let refusals = 0;
@@ -114,29 +114,30 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
     options.onReturned();
   }
 
-  async function run(): Promise<void> {
-    const startMs = clock.monotonicMs();
-    let delayMs = intervalMs();
-    while (await pause(clock, delayMs, stopped.signal)) {
-      try {
-        await beat();
-        if (misses > 0) telemetry.logger.info(`heartbeats are confirmed again; ${misses} were missed`);
-        misses = 0;
-        delayMs = untilNextIntervalMs(clock, startMs, intervalMs());
-      } catch (error) {
-        if (stopped.signal.aborted) return;
-        const failure = toBlixardError(error);
-        telemetry.metrics.bind(nodeHeartbeatMissed, { "error.type": failure.code }).add(1);
-        if (misses++ === 0) telemetry.logger.warn("a heartbeat was not confirmed", {}, failure);
-        const isLost = failure.code === "LEASE_LOST" && leaseId !== undefined;
-        if (isLost) {
-          leaseId = undefined;
-          isAway = true;
-          await options.onLeaseLost();
-        }
-        delayMs = isLost ? 0 : heartbeatTiming.retryMs;
-      }
+  const warning = "a heartbeat was not confirmed";
+  const loop = telemetry.tasks.repeat(
+    { name: "heartbeat", warning, clock, backoff: heartbeatTiming.retryMs, signal: stopped.signal },
+    pass,
+  );
+
+  async function pass(): Promise<number> {
+    try {
+      await beat();
+    } catch (error) {
+      stopped.signal.throwIfAborted();
+      const failure = toBlixardError(error);
+      telemetry.metrics.bind(nodeHeartbeatMissed, { "error.type": failure.code }).add(1);
+      misses++;
+      if (failure.code !== "LEASE_LOST" || leaseId === undefined) throw failure;
+      if (misses === 1) telemetry.logger.warn(warning, {}, failure);
+      leaseId = undefined;
+      isAway = true;
+      await options.onLeaseLost();
+      return 0;
     }
+    if (misses > 0) telemetry.logger.info(`heartbeats are confirmed again; ${misses} were missed`);
+    misses = 0;
+    return untilNextIntervalMs(clock, startMs, intervalMs());
   }
 
   async function tryToRegister(failures: number): Promise<boolean> {
@@ -159,14 +160,15 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
   return {
     async start(signal) {
       for (let failures = 0; !(await tryToRegister(failures)); failures++) await clock.delay(START_RETRY_MS, signal);
-      loop = telemetry.tracing.run(undefined, run);
+      startMs = clock.monotonicMs();
+      loop.start(intervalMs());
     },
     get last() {
       return last;
     },
     async stop() {
       stopped.abort();
-      await loop;
+      await loop.stop();
       if (!isKnownAsFenced || leaseId === undefined) return;
       const farewell = register(true, PLANNED_ABSENCE_MS);
       // Without this request, the lease ends as if the node had crashed.

@@ -2,13 +2,12 @@
 import { fromBinary, type Message } from "@bufbuild/protobuf";
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Clock } from "#base/clock.ts";
-import { BlixardError } from "#base/errors.ts";
-import { backoffMs, type Repetition, repeatUntilStopped } from "#base/waiting.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
+import { backoffMs } from "#base/waiting.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import { allKinds, derivedKinds } from "#kinds/all-kinds.ts";
 import { type DeliveredObject, isSameValue, keyOf, type ObjectUpdate } from "#kinds/delivered-object.ts";
 import type { KindMessage, ObjectOf } from "#kinds/kind.ts";
-import type { Logger } from "#telemetry/port.ts";
 import type { ControlPlane } from "../control-plane.ts";
 
 /** A kind or a derived kind. */
@@ -43,7 +42,7 @@ export interface NodeObjectsOptions {
   readonly clock: Clock;
   /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
-  readonly logger: Logger;
+  readonly tasks: Tasks;
   /** Default: all. */
   readonly kinds?: readonly DeliveredKind[];
 }
@@ -58,12 +57,11 @@ export function changesOf<T extends Message>(
 }
 
 export function followObjects(options: NodeObjectsOptions): NodeObjects {
-  const { controlPlane, clock, random, logger, kinds = [...allKinds, ...derivedKinds] } = options;
+  const { controlPlane, clock, random, tasks, kinds = [...allKinds, ...derivedKinds] } = options;
   const received = new Map<string, DeliveredObject>();
   const tables = new Map(kinds.map(({ name, schema }) => [name, { schema, messages: new Map<string, Message>() }]));
   const subscribers = new Set<{ readonly pending: Map<string, ObjectChange>; readonly wake: WakeSignal }>();
   let isSynced = false;
-  let failures = 0;
 
   function apply({ isSnapshot, objects }: ObjectUpdate): void {
     const named = new Set(objects.map(keyOf));
@@ -113,18 +111,13 @@ export function followObjects(options: NodeObjectsOptions): NodeObjects {
     }
   }
 
-  const following = repeatUntilStopped(clock, async (signal) => {
-    try {
-      for await (const update of controlPlane.watchObjects(signal)) {
-        apply(update);
-        failures = 0;
-      }
-    } catch (error) {
-      // Heartbeats report problems with servers.
-      if (!(error instanceof BlixardError) && !signal.aborted)
-        logger.warn("objects could not be read; retrying", {}, error);
+  // No warning: heartbeats report problems with servers.
+  const following = tasks.repeat({ name: "objects", clock, backoff: RETRY, random }, async (signal, onProgress) => {
+    for await (const update of controlPlane.watchObjects(signal)) {
+      apply(update);
+      onProgress();
     }
-    return backoffMs(failures++, RETRY, random);
+    return backoffMs(0, RETRY, random);
   });
 
   return {

@@ -5,10 +5,10 @@
 import type { VolumeFile } from "#gen/api/blixard/v1/volume_pb.ts";
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
-import { backoffMs, pause } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
+import { pause } from "#base/waiting.ts";
 import { completeFilesOf, dataOf, volumeKind, type VolumeObject } from "#kinds/volume.ts";
 import type { VolumeFiles } from "#runtime/volumes.ts";
-import type { Logger } from "#telemetry/port.ts";
 import type { ControlPlane, PeerNodes } from "../control-plane.ts";
 import { changesOf, type NodeObjects } from "./node-objects.ts";
 
@@ -19,14 +19,14 @@ export interface NodeVolumesOptions {
   readonly controlPlane: Pick<ControlPlane, "changeVolume">;
   readonly peerNodes: Pick<PeerNodes, "readVolume">;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly tasks: Tasks;
 }
 
 const CONCURRENT_COPIES = 2;
 const CHECK_MS = 60_000;
 const RETRY = { initialMs: 200, maximumMs: 15_000 };
 
-interface Task {
+interface KeptVolume {
   /** Of the volume's record, as far as it concerns this node. */
   readonly key: string;
   readonly over: AbortController;
@@ -35,8 +35,8 @@ interface Task {
 
 /** Ends when the signal is aborted. */
 export async function followVolumeFiles(options: NodeVolumesOptions, stopped: AbortSignal): Promise<void> {
-  const { nodeId, objects, files, controlPlane, peerNodes, clock, logger } = options;
-  const tasks = new Map<string, Task>();
+  const { nodeId, objects, files, controlPlane, peerNodes, clock, tasks } = options;
+  const kept = new Map<string, KeptVolume>();
   const slots = createSlots(CONCURRENT_COPIES);
   const ownFilesOf = (volume: VolumeObject | undefined): readonly VolumeFile[] =>
     volume === undefined ? [] : dataOf(volume).files.filter((file) => file.nodeId === nodeId);
@@ -65,37 +65,46 @@ export async function followVolumeFiles(options: NodeVolumesOptions, stopped: Ab
 
   async function keep(id: string, earlier: Promise<void> | undefined, signal: AbortSignal): Promise<void> {
     await earlier;
-    for (let failures = 0; !signal.aborted;) {
+    const name = objects.list(volumeKind).get(id)?.metadata.name;
+    const warning = `cannot keep the copy of volume ${name}; retrying`;
+    const task = { name: "volume_files", subject: `volume ${name}`, warning, toleratedFailures: 1, signal } as const;
+    let attempt = 0;
+    async function check(): Promise<boolean> {
       const volume = objects.list(volumeKind).get(id);
-      if (volume === undefined) return;
-      try {
-        // What is obsolete may be the space for the next one.
-        const own = ownFilesOf(volume).toSorted((a, b) => Number(a.state === "wanted") - Number(b.state === "wanted"));
-        for (const file of own) await followFile(volume, file, failures, signal);
-        failures = 0;
-        await pause(clock, CHECK_MS, signal);
-      } catch (error) {
-        if (failures === 1) logger.warn(`cannot keep the copy of volume ${volume.metadata.name}; retrying`, {}, error);
-        await pause(clock, backoffMs(failures++, RETRY), signal);
-      }
+      if (volume === undefined) return false;
+      // What is obsolete may be the space for the next one.
+      const own = ownFilesOf(volume).toSorted((a, b) => Number(a.state === "wanted") - Number(b.state === "wanted"));
+      const source = attempt++;
+      for (const file of own) await followFile(volume, file, source, signal);
+      return true;
     }
+    while (await tasks.retry({ ...task, clock, backoff: RETRY }, check)) await pause(clock, CHECK_MS, signal);
   }
 
+  // Also after a bug, because the next call starts all work again.
+  const ended = new AbortController();
+  await using cleanup = new AsyncDisposableStack();
+  cleanup.defer(async () => {
+    ended.abort();
+    await Promise.all(kept.values().map(({ done }) => done));
+  });
   for await (const changes of objects.subscribe(stopped)) {
     for (const { id, after } of changesOf(volumeKind, changes)) {
       const own = ownFilesOf(after).map(({ version, state }) => `${version} ${state}`);
       // A file that waits for a source needs to hear of one.
       const sources = after === undefined ? [] : completeFilesOf(dataOf(after)).map(({ address }) => address);
       const key = [...own, ...sources].join();
-      const before = tasks.get(id);
+      const before = kept.get(id);
       if (before?.key === key) continue;
       before?.over.abort();
       const over = new AbortController();
-      const done = keep(id, before?.done, AbortSignal.any([over.signal, stopped])).finally(() => {
-        if (tasks.get(id)?.over === over) tasks.delete(id);
-      });
-      tasks.set(id, { key, over, done });
+      const signal = AbortSignal.any([over.signal, ended.signal, stopped]);
+      const keeping = tasks.run({ name: "volume_files", signal }, () =>
+        keep(id, before?.done, signal).finally(() => {
+          if (kept.get(id)?.over === over) kept.delete(id);
+        }),
+      );
+      kept.set(id, { key, over, done: keeping.ended });
     }
   }
-  await Promise.all(tasks.values().map(({ done }) => done));
 }

@@ -7,7 +7,6 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
-import { backoffMs, pause } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { StatusReport } from "../control-plane.ts";
@@ -42,18 +41,25 @@ export function createStatusReporter(options: StatusReporterOptions): StatusRepo
   const wake = createWakeSignal(clock);
   const stopped = new AbortController();
   const idle = new Set<() => void>();
-  let failures = 0;
   let sequence = 0;
-  const loop = run();
-
-  async function run(): Promise<void> {
-    while (!stopped.signal.aborted) {
-      sendWaiting();
-      if (pending.size === 0 && underWay.size === 0) tellIdle();
-      await wake.wait(stopped.signal);
-      if (failures > 0) await pause(clock, backoffMs(failures - 1, RETRY), stopped.signal);
-    }
-  }
+  /** Why reports were put back. Undefined again when one is stored, or none is left. */
+  let failure: { readonly error: unknown } | undefined;
+  const warning = "the control plane does not accept status reports; they stay queued";
+  const loop = telemetry.tasks.repeat(
+    { name: "status_reports", warning, clock, backoff: RETRY, signal: stopped.signal },
+    async (_, onProgress) => {
+      while (!stopped.signal.aborted) {
+        sendWaiting();
+        if (pending.size === 0 && underWay.size === 0) tellIdle();
+        await wake.wait(stopped.signal);
+        if (pending.size === 0 && underWay.size === 0) failure = undefined;
+        if (failure !== undefined) throw failure.error;
+        onProgress();
+      }
+      return "done";
+    },
+  );
+  loop.start();
 
   function sendWaiting(): void {
     for (const [vmId, entry] of pending) {
@@ -73,16 +79,14 @@ export function createStatusReporter(options: StatusReporterOptions): StatusRepo
   async function send(vmId: string, entry: Pending): Promise<void> {
     try {
       await telemetry.tracing.run(entry.context, () => options.reportStatus(entry, stopped.signal));
-      failures = 0;
+      failure = undefined;
     } catch (error) {
       if (stopped.signal.aborted) return;
       if (!isTransient(error)) {
         telemetry.logger.warn("a status report was refused and dropped", { "blixard.vm.id": vmId }, error);
         return;
       }
-      failures++;
-      if (failures === 1)
-        telemetry.logger.warn("the control plane does not accept status reports; they stay queued", {}, error);
+      failure = { error };
       // A newer status may have arrived meanwhile.
       if (!pending.has(vmId)) pending.set(vmId, entry);
     }
@@ -112,7 +116,7 @@ export function createStatusReporter(options: StatusReporterOptions): StatusRepo
     },
     async stop() {
       stopped.abort();
-      await loop;
+      await loop.stop();
       await Promise.allSettled(underWay.values());
       tellIdle();
     },

@@ -14,7 +14,7 @@ import { hasDifferences } from "#model/vm/older-disks.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
 import type { VmAssignment } from "#model/vm/vm.ts";
-import { backoffMs, pause, succeeds } from "#base/waiting.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { CopyAtRest, CopyRoute, Machine } from "#runtime/runtime.ts";
 import { type CopiedMachine, createDiskScrubber } from "./disk-scrubber.ts";
 import type { VmEnvironment } from "./vm-environment.ts";
@@ -78,7 +78,9 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     over = new AbortController();
     const signal = AbortSignal.any([over.signal, stopped]);
     task = wanted;
-    last = wanted === undefined ? endAfter(last, machine) : keepAfter(last, wanted, signal);
+    const work = (): Promise<void> =>
+      wanted === undefined ? endAfter(last, machine) : keepAfter(last, wanted, signal);
+    last = telemetry.tasks.run({ name: "disk_copy", vmId: assignment?.vmId, signal }, work).ended;
   }
 
   async function keepAfter(previous: Promise<void>, wanted: CopiedMachine, signal: AbortSignal): Promise<void> {
@@ -108,7 +110,6 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
     }
   }
 
-  /** Never rejects. */
   async function keep(current: CopiedMachine, signal: AbortSignal): Promise<void> {
     const { copy, machine: target } = current;
     const attributes = { ...vmTelemetry.identify(current.assignment), "blixard.vm.target_node": copy.toNodeId };
@@ -166,19 +167,12 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
   }
 
   /** Repeats the request until there is an answer. */
-  async function ask(vmId: string, change: DiskCopyChange, signal: AbortSignal): Promise<boolean> {
-    for (let failures = 0; ; failures++) {
-      signal.throwIfAborted();
-      try {
-        return await environment.changeDiskCopy(vmId, change);
-      } catch (error) {
-        if (failures === 3) {
-          const message = "cannot store the state of a disk copy; writes of the guest may wait";
-          telemetry.logger.warn(message, { "blixard.vm.id": vmId }, error);
-        }
-      }
-      await pause(clock, backoffMs(failures, RETRY), signal);
-    }
+  function ask(vmId: string, change: DiskCopyChange, signal: AbortSignal): Promise<boolean> {
+    const warning = "cannot store the state of a disk copy; writes of the guest may wait";
+    return telemetry.tasks.retry(
+      { name: "disk_copy", vmId, warning, toleratedFailures: 3, clock, backoff: RETRY, signal },
+      () => environment.changeDiskCopy(vmId, change),
+    );
   }
 
   return {

@@ -1,6 +1,5 @@
 /** Compares a VM's disks with their complete copy, regularly and on request, and reports the result. */
 import { vmDiskCopyScrubbed } from "#gen/telemetry/events.ts";
-import { backoffMs } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { type DiskCopyChange, nextScrubTimeMs } from "#model/vm/disk-copy.ts";
 import type { VmDiskCopy } from "#model/vm/vm-placement.ts";
@@ -30,7 +29,7 @@ export function createDiskScrubber(
   { clock, vmTelemetry, scrubIntervalMs }: VmEnvironment,
   store: (vmId: string, change: DiskCopyChange, signal: AbortSignal) => Promise<unknown>,
 ): DiskScrubber {
-  const { logger } = vmTelemetry.telemetry;
+  const { logger, tasks } = vmTelemetry.telemetry;
   const changed = createWakeSignal(clock);
   let assigned: VmDiskCopy | undefined;
   let hurried = new AbortController();
@@ -58,23 +57,33 @@ export function createDiskScrubber(
     async run(copied, signal) {
       /** The copy that was assigned at the last result. The next assignment contains that result. */
       let reported: VmDiskCopy | undefined;
-      for (let failures = 0; !signal.aborted;) {
+      /** Returns the time until the next scrub in ms. */
+      async function scrubIfDue(): Promise<number> {
         const copy = assigned;
         const isNews = copy?.state === "complete" && copy !== reported;
         const leftMs = isNews ? nextScrubTimeMs(copy, scrubIntervalMs) - clock.now() : Infinity;
-        if (copy === undefined || leftMs > 0) {
-          await changed.wait(signal, clock.monotonicMs() + Math.min(leftMs, POLL_MS));
-          continue;
-        }
+        if (copy === undefined || leftMs > 0) return leftMs;
         try {
           await scrub(copied, copy.scrubRequestTimeMs, signal);
-          [reported, failures] = [copy, 0];
+          reported = copy;
         } catch (error) {
-          if (signal.aborted) return;
-          if (assigned?.scrubRequestTimeMs !== copy.scrubRequestTimeMs) continue;
-          logger.warn("could not compare the copies of a VM's disks", { "blixard.vm.id": copied.machine.vmId }, error);
-          await changed.wait(signal, clock.monotonicMs() + backoffMs(failures++, RETRY));
+          if (assigned?.scrubRequestTimeMs === copy.scrubRequestTimeMs) throw error;
         }
+        return 0;
+      }
+      const warning = "could not compare the copies of a VM's disks";
+      const task = {
+        name: "disk_scrub",
+        vmId: copied.machine.vmId,
+        warning,
+        clock,
+        backoff: RETRY,
+        wake: changed,
+        signal,
+      } as const;
+      while (!signal.aborted) {
+        const leftMs = await tasks.retry(task, scrubIfDue).catch(() => 0);
+        if (leftMs > 0) await changed.wait(signal, clock.monotonicMs() + Math.min(leftMs, POLL_MS));
       }
     },
   };

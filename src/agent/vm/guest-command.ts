@@ -4,7 +4,6 @@ import { posix } from "node:path";
 import { vmExec } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { TraceContext } from "#base/trace-context.ts";
-import { succeeds } from "#base/waiting.ts";
 import { exitCodeOf } from "#model/vm/guest-command.ts";
 import type { GuestChannel, GuestCommand, GuestProcess, GuestProcessExit } from "#runtime/guest-channel.ts";
 import { formatTraceparent } from "#trace/w3c-trace-context.ts";
@@ -27,7 +26,8 @@ export function createGuests(vmTelemetry: VmTelemetry, requireVm: (vmId: string)
     async runCommand(vmId, command, signal) {
       const [process, id] = [await runInSpan(vmTelemetry, requireVm(vmId), command, signal), randomUUID()];
       running.set(`${vmId}/${id}`, process);
-      void succeeds(process.exit).then(() => running.delete(`${vmId}/${id}`));
+      const forget = (): boolean => running.delete(`${vmId}/${id}`);
+      process.exit.then(forget, forget);
       return Object.assign(process, { id });
     },
     findCommand: (vmId, id) => running.get(`${vmId}/${id}`),

@@ -1,7 +1,7 @@
 /** Steps by which guests move between nodes. */
 import { momentOf } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError, withContext } from "#base/errors.ts";
-import { backoffMs, NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
+import { NOT_NEEDED, retryWhile, succeeds, unlessAborted } from "#base/waiting.ts";
 import { bootTimeoutOf } from "#model/vm/guest-timeouts.ts";
 import { exitMeanings } from "#model/vm/vm-exit.ts";
 import { vmOperationDuration } from "#gen/telemetry/metrics.ts";
@@ -121,7 +121,7 @@ const EXPECTATION_MS = 15_000;
 const phaseSpans = { disks: vmMigrateDisks, memory: vmMigrateMemory };
 const RETRY = { initialMs: 50, maximumMs: 2_000 };
 
-/** Never rejects. @param mayMove the guest runs */
+/** A failure calls the move off. @param mayMove the guest runs */
 async function sendGuest(
   environment: VmEnvironment,
   { assignment, trace }: StepOrder,
@@ -208,17 +208,13 @@ async function prepareReceiver(
   signal: AbortSignal,
 ): Promise<void> {
   const untilMs = clock.monotonicMs() + EXPECTATION_MS;
-  for (let failures = 0; ; failures++) {
+  const isEarly = (error: unknown): boolean =>
+    toBlixardError(error).code === "VM_NOT_ON_NODE" && clock.monotonicMs() < untilMs;
+  const prepare = (): Promise<void> => peerNodes.prepareMigration(vmId, migration, state, signal);
+  await retryWhile({ clock, backoff: RETRY, signal }, isEarly, prepare).catch((error: unknown) => {
     signal.throwIfAborted();
-    try {
-      return await peerNodes.prepareMigration(vmId, migration, state, signal);
-    } catch (error) {
-      const isEarly = toBlixardError(error).code === "VM_NOT_ON_NODE" && clock.monotonicMs() < untilMs;
-      signal.throwIfAborted();
-      if (!isEarly) throw withContext(error, `${migration.toNodeId} could not take the guest`);
-    }
-    await pause(clock, backoffMs(failures, RETRY), signal);
-  }
+    throw withContext(error, `${migration.toNodeId} could not take the guest`);
+  });
 }
 
 /**
@@ -231,16 +227,9 @@ async function endMigration(
   how: MigrationEnd,
   stopped: AbortSignal,
 ): Promise<boolean> {
-  for (let failures = 0; ; failures++) {
-    stopped.throwIfAborted();
-    try {
-      return await vmTelemetry.telemetry.tracing.run(migration?.trace, () => end(vmId, migration?.epoch ?? 0, how));
-    } catch (error) {
-      if (failures === 0) {
-        const message = "cannot find out who has the guest of a migration; trying again";
-        vmTelemetry.telemetry.logger.warn(message, { "blixard.vm.id": vmId }, error);
-      }
-    }
-    await pause(clock, backoffMs(failures, RETRY), stopped);
-  }
+  const { tasks, tracing } = vmTelemetry.telemetry;
+  const warning = "cannot find out who has the guest of a migration; trying again";
+  return tasks.retry({ name: "migration", vmId, warning, clock, backoff: RETRY, signal: stopped }, () =>
+    tracing.run(migration?.trace, () => end(vmId, migration?.epoch ?? 0, how)),
+  );
 }

@@ -122,15 +122,14 @@ export async function stopMachine(
   { purpose, force }: { readonly purpose: StopPurpose; readonly force: boolean },
   hurry: AbortSignal,
 ): Promise<VmExit> {
-  const { logger, tracing } = environment.vmTelemetry.telemetry;
+  const { tasks, tracing } = environment.vmTelemetry.telemetry;
   const { vmId } = order.assignment;
   const timeoutMs = force
     ? 0
     : stopTimeoutOf(order.assignment, (machine.hardware ?? environment.capabilities).accelerator);
+  const warning = "could not kill a guest that was asked to shut down";
   const kill = (): void =>
-    void machine.shutdown({ timeoutMs: 0, force: true }).catch((error: unknown) => {
-      logger.warn("could not kill a guest that was asked to shut down", { "blixard.vm.id": vmId }, error);
-    });
+    void tasks.run({ name: "hypervisor", vmId, warning }, () => machine.shutdown({ timeoutMs: 0, force: true }));
   return tracing.span(vmStop, spanOf(environment, order), async (span) => {
     span.setAttributes({
       "blixard.vm.instance_id": machine.instanceId,

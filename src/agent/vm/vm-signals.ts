@@ -51,7 +51,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
   let faultSpan: ManualSpan | undefined;
   let currentMachine: Machine | undefined;
   let { goal: currentGoal } = first;
-  const guest = createGuestSignals(environment, () => currentGoal.assignment, vmTelemetry.telemetry.logger);
+  const guest = createGuestSignals(environment, () => currentGoal.assignment, vmTelemetry.telemetry);
 
   appear(first);
   report(first);

@@ -11,6 +11,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { isBug } from "#base/tasks.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
@@ -19,7 +20,6 @@ import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { createDiskCopier, type DiskCopier } from "./disk-copier.ts";
 import { executeStep } from "./execute-step.ts";
 import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
@@ -100,6 +100,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   const { environment, vmId, reported } = options;
   const { clock, reporter, runtime, vmTelemetry } = environment;
   const { telemetry } = vmTelemetry;
+  const { tasks } = telemetry;
   const stopped = new AbortController();
   const wake = createWakeSignal(clock);
   const checks = environment.services.checksOf(vmId) ?? reported?.checks;
@@ -129,8 +130,10 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     machineEnded,
   };
   const context: StepContext = { vm, environment, signals, image: createVmImage(environment) };
-  // The loop outlives the call that started it, so it belongs to no span.
-  const loop = telemetry.tracing.run(undefined, run);
+  let hasBegun = false;
+  let isGone = false;
+  const loop = tasks.repeat({ name: "vm_supervisor", vmId, clock, backoff: STEP_RETRY, signal: stopped.signal }, run);
+  loop.start();
 
   /** The only function that changes the state. */
   function update(change: Partial<Omit<VmLife, "vmId">>): void {
@@ -153,8 +156,11 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     machine = next;
     followCopy();
     signals.machineChanged(next);
-    // Listening continues for as long as the machine lives, so it belongs to no span.
-    void telemetry.tracing.run(undefined, () => listen(next, onMachineEvent, telemetry));
+    const task = { name: "vm_events", vmId } as const;
+    tasks.run(task, async () => {
+      // After a failure, the next events must still be heard, above all the end of the guest.
+      for await (const event of next.events) tasks.run(task, async () => onMachineEvent(next, event));
+    });
   }
 
   function onMachineEvent(from: Machine, event: MachineEvent): void {
@@ -177,34 +183,45 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     }
   }
 
-  async function run(): Promise<void> {
+  async function begin(): Promise<void> {
+    hasBegun = true;
     // An earlier daemon may have crashed before it reported them.
-    void succeeds(readSnapshots(context));
+    tasks.run({ name: "vm_snapshots", vmId, signal: stopped.signal }, () => readSnapshots(context));
     if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
     await succeeds(readSetAsideDisks(context));
-    while (!stopped.signal.aborted) {
+  }
+
+  /** After a bug, it is called again, and goes on from the current state. */
+  async function run(signal: AbortSignal, onProgress: () => void): Promise<"done"> {
+    if (!hasBegun) await begin();
+    while (!signal.aborted) {
       const { goal, observed } = life;
       if (observed.removed && (isRemoving || goal.kind === "orphaned")) break;
       const step = planVmStep(goal, observed, clock.monotonicMs());
-      if (step.kind === "none") await wake.wait(stopped.signal);
-      else if (step.kind === "wait") await wake.wait(stopped.signal, step.untilMs);
-      else await take(step);
+      if (step.kind === "none" || (step.kind === "wait" && observed.failedSteps === 0)) onProgress();
+      if (step.kind === "none") await wake.wait(signal);
+      else if (step.kind === "wait") await wake.wait(signal, step.untilMs);
+      else await take(step, onProgress);
     }
+    if (signal.aborted) return "done";
     signals.end(life);
-    if (stopped.signal.aborted) return;
     // The last report of an orphan, which says that it is gone, must still be stored.
     if (life.goal.kind === "assigned") reporter.forget(vmId);
+    isGone = true;
     options.onGone();
+    return "done";
   }
 
-  async function take(step: VmAction): Promise<void> {
+  async function take(step: VmAction, onProgress: () => void): Promise<void> {
     const superseded = new AbortController();
     current = { step, superseded };
     try {
       if (step.kind === "keep") await keep();
       else await executeStep(context, step, signals.orderOf(assignmentOf(life.goal)), superseded.signal);
+      onProgress();
     } catch (error) {
       if (!stopped.signal.aborted) retryLater(step, toBlixardError(error));
+      if (isBug(error)) throw error;
     } finally {
       current = undefined;
     }
@@ -292,7 +309,8 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     },
     async stop() {
       stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
-      await loop;
+      await loop.stop();
+      if (!isGone) signals.end(life);
     },
   };
 }
@@ -331,21 +349,6 @@ function unlessArriving({ observed }: VmLife, machine: Machine | undefined): Mac
 function observeEnd({ goal, observed }: VmLife, exit: VmExit, now: Moment): VmObservation {
   const isAsWanted = observed.state === "stopping" || goal.kind === "orphaned";
   return isAsWanted ? machineStopped(observed, exit) : guestEnded(observed, goal.assignment, exit, now);
-}
-
-async function listen(
-  machine: Machine,
-  onEvent: (from: Machine, event: MachineEvent) => void,
-  { logger }: Telemetry,
-): Promise<void> {
-  for await (const event of machine.events) {
-    try {
-      onEvent(machine, event);
-    } catch (error) {
-      // The next events must still be heard, above all the end of the guest.
-      logger.error("an event of a VM is ignored", { "blixard.vm.id": machine.vmId }, error);
-    }
-  }
 }
 
 function assignmentOf(goal: VmGoal): VmAssignment {

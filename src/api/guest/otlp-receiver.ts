@@ -11,6 +11,7 @@ import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { Code } from "@connectrpc/connect";
 import type { Clock } from "#base/clock.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
+import { isBug, type Tasks } from "#base/tasks.ts";
 import { createTokenBucket } from "#base/token-bucket.ts";
 import {
   type GuestAnswer,
@@ -32,6 +33,7 @@ export interface OtlpReceiverOptions {
   /** The VM's limit. */
   readonly bytesPerSecond: number;
   readonly clock: Clock;
+  readonly tasks: Tasks;
 }
 
 type Format = "grpc" | GuestRequest["encoding"];
@@ -88,7 +90,8 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceive
       idleTimeoutMs: IDLE_TIMEOUT_MS,
     },
     host: "localhost",
-    onRequest: (request, response) => void serve(request, response),
+    onRequest: (request, response) =>
+      void options.tasks.run({ name: "guest_telemetry" }, () => serve(request, response)),
     onOverload: () => inlet.countRefusal("rate_limited"),
   });
 
@@ -104,9 +107,10 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceive
       if (signal !== undefined) return respond(response, format, signal, await answer(request, format, signal, body));
       const unknown = refuse("unsupported", "send POST to /v1/traces, /v1/metrics or /v1/logs");
       respond(response, format, "traces", unknown, 404);
-    } catch {
+    } catch (error) {
       // The program has closed its connection.
       response.destroy();
+      if (isBug(error)) throw error;
     } finally {
       openRequests--;
       heldBytes -= held.bytes;

@@ -10,10 +10,12 @@ const LEAST_CHUNK_BYTES = 1_024;
 /** @param bytes has one token for each byte */
 export function throttleReading(connection: Duplex, bytes: TokenBucket, clock: Clock): Duplex {
   const closed = new AbortController();
-  const throttled = new Duplex({
+  const throttled: Duplex = new Duplex({
     // One piece at a time. Thousands of tiny ones would need far more memory than their bytes.
     readableHighWaterMark: 1,
-    read: () => void resume(),
+    read() {
+      resume().catch((error: Error) => throttled.destroy(error));
+    },
     write: (chunk: Buffer, _encoding, done) => void connection.write(chunk, done),
     final: (done) => void connection.end(done),
     destroy(error, done) {

@@ -53,7 +53,8 @@ export async function* followVmLog(source: FollowVmLogOptions, signal: AbortSign
   for (let hasBegun = false; ; hasBegun = true) {
     const { nodeId, epoch } = placementOf() ?? {};
     const moved = new AbortController();
-    void waitUntil(() => nodeOf() !== nodeId || placementOf()?.epoch !== epoch, moved.signal).then(() => moved.abort());
+    const leave = (): void => moved.abort();
+    waitUntil(() => nodeOf() !== nodeId || placementOf()?.epoch !== epoch, moved.signal).then(leave, leave);
     try {
       for await (const chunk of readOnNode(source, options, AbortSignal.any([signal, moved.signal]))) {
         options = { follow: true, tailBytes: 0, after: chunk.end ?? options.after };

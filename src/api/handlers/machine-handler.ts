@@ -5,6 +5,7 @@ import { imageFileRoleCodec } from "#wire/enum-codec.ts";
 import { savedMachineFromMessage, savedMachineToMessage } from "#wire/template-codec.ts";
 import { projectsFromMessage, spanToMessage, traceSummaryToMessage } from "#wire/span-message.ts";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { LoopPass } from "#model/cluster/loop-pass.ts";
 import type { TraceQuery } from "#model/telemetry/trace-search.ts";
 import { CLIENT_SERVICE_NAME } from "#model/telemetry/recorded-span.ts";
@@ -12,6 +13,7 @@ import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
+import { taskToMessage } from "#wire/task-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
 import type { Machines } from "#agent/machines.ts";
 import type { NodeDiagnosis } from "#peer/node-doctor.ts";
@@ -25,6 +27,7 @@ export interface MachineHandlerOptions {
   readonly controlLoops: () => readonly LoopPass[];
   /** Runs both doctors on this node. */
   readonly diagnose: (signal: AbortSignal) => Promise<NodeDiagnosis>;
+  readonly tasks: Pick<Tasks, "failing">;
   readonly nodeId: string;
   readonly clock: Pick<Clock, "now">;
 }
@@ -32,6 +35,7 @@ export interface MachineHandlerOptions {
 export function createMachineHandler(options: MachineHandlerOptions): ServiceImpl<typeof MachineService> {
   const { machines, traces, images } = options;
   return {
+    listFailingTasks: () => ({ tasks: options.tasks.failing().map(taskToMessage) }),
     listControlLoops: () => ({ controlLoops: options.controlLoops().map(loopToMessage) }),
     async *readLog({ vmId, follow, tailBytes, tailLines, after, earlier }, { signal }) {
       const request = {

@@ -12,8 +12,9 @@ import { nodeToMessage } from "#wire/node-message.ts";
 import { callerOf, principalOf } from "../call/call.ts";
 import { findNode } from "#store/cache/find.ts";
 import { type DrainSource, hideOtherProjects, readDrain } from "./read-drain.ts";
+import { readFailingTasks, type TaskSource } from "./read-failing-tasks.ts";
 
-export interface NodeHandlerOptions extends DrainSource {
+export interface NodeHandlerOptions extends DrainSource, TaskSource {
   readonly nodeAdmission: NodeAdmission;
   readonly clock: Clock;
   /** From this node to others. */
@@ -46,10 +47,15 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
     };
 
   return {
-    getNode(request) {
+    async getNode(request, { signal, values }) {
       const node = findNode(cache.snapshot(), request.node);
-      // It is too large for lists.
-      return { node: { ...toMessage(node), processor: node.processor && processorToMessage(node.processor) } };
+      const tasks = await readFailingTasks(options, node, principalOf(values), signal);
+      return {
+        // The processor is too large for lists.
+        node: { ...toMessage(node), processor: node.processor && processorToMessage(node.processor) },
+        failingTasks: tasks ?? [],
+        tasksUnknown: tasks === undefined,
+      };
     },
     async listNodes(_request, { signal }) {
       const nodes = cache

@@ -29,7 +29,8 @@ export async function registerImage<T>(imported: ImportedImage, clock: Clock, wr
     else await imported.discard();
     throw error;
   } finally {
-    void clock.delay(releaseAfterMs).then(() => imported[Symbol.dispose]());
+    const release = (): void => imported[Symbol.dispose]();
+    clock.delay(releaseAfterMs).then(release, release);
   }
 }
 

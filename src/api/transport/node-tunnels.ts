@@ -65,7 +65,7 @@ export function createTunnelGate(): TunnelGate {
 export function afterCheck(holder: CertificateHolder | undefined, proceed: () => void): void {
   const check = holder?.pendingCheck?.();
   if (check === undefined) proceed();
-  else void check.then(proceed);
+  else check.then(proceed, proceed);
 }
 
 /** Undefined for callers that are not nodes, or no longer belong to the cluster. */

@@ -1,10 +1,12 @@
 /** What each job has. */
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { Repository } from "../format/repository.ts";
 
 export interface Job {
   readonly repository: Repository;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly signal: AbortSignal;
   /** The job counts here. */
   readonly progress: { totalBytes: number; doneBytes: number };

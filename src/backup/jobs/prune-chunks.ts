@@ -51,7 +51,7 @@ export async function pruneChunks(job: Job, chunksInRound = CHUNKS_IN_ROUND): Pr
 /** @returns false if it gave way to a backup */
 async function deleteUnused(job: Job, round: Round, result: { removedChunks: number; freedBytes: number }) {
   const { objects } = job.repository;
-  await using lock = await takeLock(objects, "prune", job.clock);
+  await using lock = await takeLock(objects, "prune", job);
   if (await lock.hasOpponent()) return false;
   await keepNeeded(job, round);
   // Otherwise, a deleted manifest could return after a power failure, without its chunks.

@@ -10,7 +10,7 @@ import { hash, randomBytes } from "node:crypto";
 import { readlinkSync } from "node:fs";
 import { type Clock, momentOf } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { repeatUntilStopped, succeeds } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { isAlive, readBootId, readIdentity } from "#process/identity.ts";
 import { BACKUPS, CHUNKS } from "../format/repository.ts";
 import type { TargetObjects } from "../stores/target-objects.ts";
@@ -32,7 +32,11 @@ export const ABANDONED_MS = 15 * 60_000;
 const SETTLED_MS = RENEWAL_MS + 90_000;
 const LOCK_NAME = /^(backup|prune)-([0-9a-f]{16})-(\d+)-(\d+)-[0-9a-f]{16}$/;
 
-export async function takeLock(objects: TargetObjects, kind: "backup" | "prune", clock: Clock): Promise<TargetLock> {
+export async function takeLock(
+  objects: TargetObjects,
+  kind: "backup" | "prune",
+  { clock, tasks }: { readonly clock: Clock; readonly tasks: Tasks },
+): Promise<TargetLock> {
   const machine = readMachine();
   const holder = `${machine}-${process.pid}-${readIdentity(process.pid)?.startTicks ?? 0}`;
   const name = `${kind}-${holder}-${randomBytes(8).toString("hex")}`;
@@ -91,7 +95,9 @@ export async function takeLock(objects: TargetObjects, kind: "backup" | "prune",
     await objects.discard(key);
     throw error;
   });
-  const renewals = repeatUntilStopped(clock, () => succeeds(renew()).then(() => RENEWAL_MS));
+  const renewals = tasks.repeat({ name: "backup_lock", clock, backoff: RENEWAL_MS }, () =>
+    renew().then(() => RENEWAL_MS),
+  );
   renewals.start();
   return {
     hasOpponent,

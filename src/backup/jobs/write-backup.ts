@@ -43,7 +43,7 @@ export async function writeBackup(job: Job, request: WriteRequest): Promise<Back
   if (existing !== undefined) return summaryOf(existing);
   progress.totalBytes = request.parts.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 
-  await using lock = await takeLock(repository.objects, "backup", clock);
+  await using lock = await takeLock(repository.objects, "backup", job);
   await awaitPrunes(job, lock);
   await repository.loadDamage();
   const earlier = await findEarlier(job, hint);

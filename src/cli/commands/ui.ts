@@ -45,8 +45,10 @@ export const ui = defineCommand({
       node: calls,
       readVmForm,
       sources: io,
-      onSession: (nextLink: string) =>
-        void io.stdout.write(`A browser is connected. For another one: ${inProject(nextLink)}\n`),
+      onSession(nextLink: string) {
+        // The console works without its output.
+        io.stdout.write(`A browser is connected. For another one: ${inProject(nextLink)}\n`).catch(() => undefined);
+      },
     };
     await using server = await startConsoleServer({ ...options, port: port ?? DEFAULT_PORT }).catch(
       (error: unknown) => {

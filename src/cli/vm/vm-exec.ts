@@ -46,9 +46,8 @@ export async function execInGuest(
       cleanup.use(io.stdout.onResize?.(() => void send({ case: "resize", value: size() })));
     }
     // Input that cannot be read has ended, as for a program on this machine.
-    void sendInput()
-      .catch(() => undefined)
-      .then(() => send({ case: "closeStdin", value: true }));
+    const closeInput = (): boolean => send({ case: "closeStdin", value: true });
+    sendInput().then(closeInput, closeInput);
   }
 
   let hasStarted = false;

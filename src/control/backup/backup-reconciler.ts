@@ -51,26 +51,37 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
   let nextRunAtMs = Infinity;
   let metrics: Disposable | undefined;
 
-  async function keepRunning(environment: JobEnvironment, term: LeaderTerm, first: BackupJob): Promise<void> {
+  function keepRunning(environment: JobEnvironment, term: LeaderTerm, first: BackupJob): void {
     const cancelled = new AbortController();
     running.set(first.id, cancelled);
     const run = { ...environment, catalog, term, signal: AbortSignal.any([term.signal, cancelled.signal]), job: first };
     const kind = kindOfJob(first);
-    for (let failures = 0; kind !== undefined && cache.snapshot().backups.activeJobs.has(first.id); failures++) {
-      try {
+    const isActive = (): boolean => !hasEnded(run.job) && cache.snapshot().backups.activeJobs.has(first.id);
+    const warning = "a backup job was interrupted; retrying";
+    const task = {
+      name: "backup_job",
+      subject: `job ${first.id}`,
+      warning,
+      clock,
+      backoff: RETRY_MS,
+      signal: term.signal,
+    } as const;
+    async function runUntilEnded(): Promise<void> {
+      while (kind !== undefined && isActive()) {
         await runJob(run, kind);
-      } catch (error) {
-        if (!term.signal.aborted && failures === 0)
-          telemetry.logger.warn("a backup job was interrupted; retrying", { "blixard.backup.job.id": first.id }, error);
+        if (hasEnded(run.job) || !(await pause(clock, RETRY_MS, term.signal))) return;
       }
-      if (hasEnded(run.job) || !(await pause(clock, RETRY_MS, term.signal))) break;
     }
-    if (running.get(first.id) === cancelled) running.delete(first.id);
+    telemetry.tasks.run(task, () =>
+      telemetry.tasks.retry(task, runUntilEnded).finally(() => {
+        if (running.get(first.id) === cancelled) running.delete(first.id);
+      }),
+    );
   }
 
   function runJobs(environment: JobEnvironment, term: LeaderTerm, view: StoreView): void {
     for (const job of planRunningJobs(view, new Set(running.keys()), clock.now())) {
-      if (!running.has(job.id)) void telemetry.tracing.run(undefined, () => keepRunning(environment, term, job));
+      if (!running.has(job.id)) keepRunning(environment, term, job);
       else if (job.failure !== undefined)
         running.get(job.id)?.abort(new BlixardError("CANCELLED", job.failure.message));
     }
@@ -117,9 +128,14 @@ export function createBackupReconciler(options: BackupReconcilerOptions): Reconc
       const isDue = nowMs >= lastMs + intervalMs;
       refreshedMs.set(key, isDue ? nowMs : lastMs);
       if (!isDue) continue;
-      catalog.refresh(target, term.signal).catch((error: unknown) => {
-        if (!term.signal.aborted) telemetry.logger.warn("the list of a backup target could not be stored", {}, error);
-      });
+      const warning = "the list of a backup target could not be stored";
+      const task = {
+        name: "backup_list",
+        subject: `target ${target.metadata.name}`,
+        warning,
+        signal: term.signal,
+      } as const;
+      telemetry.tasks.run(task, () => catalog.refresh(target, term.signal));
     }
   }
 

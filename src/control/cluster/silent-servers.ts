@@ -3,8 +3,8 @@
  * leader. The leader then handles the loss. See `model/cluster/silence.ts`.
  */
 import type { Clock } from "#base/clock.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import { isSilent, silentInMs } from "#model/cluster/silence.ts";
-import { type Repetition, repeatUntilStopped } from "#base/waiting.ts";
 import { CONTROL_ROLE } from "#store/writes/leadership.ts";
 import type { NodeRepository, SilentNode } from "#store/repositories/node-repository.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -16,19 +16,17 @@ export interface SilentServersOptions {
   readonly view: () => Pick<StoreView, "heartbeats" | "leader">;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tasks: Tasks;
 }
 
 const LOOK_INTERVAL_MS = 500;
 
-export function watchSilentServers({ nodes, view, nodeId, clock, logger }: SilentServersOptions): Repetition {
-  return repeatUntilStopped(clock, async (signal) => {
+export function watchSilentServers({ nodes, view, nodeId, clock, logger, tasks }: SilentServersOptions): Repetition {
+  // No warning: other parts report problems of the store.
+  return tasks.repeat({ name: "silent_servers", clock, backoff: LOOK_INTERVAL_MS }, async (signal) => {
     for (const silent of findSilentServers(view(), nodeId, clock.monotonicMs())) {
-      try {
-        const isGivenUp = await nodes.giveUp(silent, { signal });
-        if (isGivenUp) logger.warn(`${silent.nodeId} stopped sending heartbeats; its lease was revoked`);
-      } catch {
-        // The store has a problem, which other parts report. The next check follows soon.
-      }
+      const isGivenUp = await nodes.giveUp(silent, { signal });
+      if (isGivenUp) logger.warn(`${silent.nodeId} stopped sending heartbeats; its lease was revoked`);
     }
     return untilNextLook(view(), clock.monotonicMs());
   });

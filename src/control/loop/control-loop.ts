@@ -13,7 +13,7 @@ import { type Clock, type Moment, momentOf } from "#base/clock.ts";
 import { type BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import type { LoopChanges, LoopPass } from "#model/cluster/loop-pass.ts";
 import { createTurns, type Turns } from "#base/turns.ts";
-import { backoffMs, pause } from "#base/waiting.ts";
+import { pause } from "#base/waiting.ts";
 import { createWakeSignal, type WakeSignal } from "#base/wake-signal.ts";
 import type { LeaderTerm } from "#store/kv/leader-term.ts";
 import type { StoreChange, StoreView } from "#store/cache/store-view.ts";
@@ -79,30 +79,36 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
   async function runUntil(run: Run, term: LeaderTerm): Promise<void> {
     /** Also in a cluster that changes all the time. */
     let fullScanMs = clock.monotonicMs();
-    for (let failures = 0; !term.signal.aborted;) {
+    const { name } = run.reconciler;
+    const warning = `the ${name} loop failed; retrying`;
+    const task = { name: "control_loop", subject: name, warning, clock, backoff: RETRY, signal: term.signal } as const;
+    /** Resolves with the error that has ended the term. */
+    async function passUntilDeposed(signal: AbortSignal, onProgress: () => void): Promise<unknown> {
       try {
-        if (clock.monotonicMs() >= fullScanMs) run.noteEverything();
-        if (run.isFull()) fullScanMs = Number.POSITIVE_INFINITY;
-        const startMs = clock.monotonicMs();
-        const { revision } = await pass(run, term);
-        const restMs = REST.factor * (clock.monotonicMs() - startMs);
-        const lookAgainMs = clock.monotonicMs() + (run.reconciler.lookAgainAfterMs?.() ?? periodMs);
-        fullScanMs = Math.min(fullScanMs, lookAgainMs);
-        failures = 0;
-        if (revision !== undefined) {
-          await cache.waitForRevision(revision, term.signal);
-          await pause(clock, Math.min(Math.max(restMs, REST.minimumMs), REST.maximumMs), term.signal);
+        for (;;) {
+          signal.throwIfAborted();
+          if (clock.monotonicMs() >= fullScanMs) run.noteEverything();
+          if (run.isFull()) fullScanMs = Number.POSITIVE_INFINITY;
+          const startMs = clock.monotonicMs();
+          const { revision } = await pass(run, term);
+          const restMs = REST.factor * (clock.monotonicMs() - startMs);
+          const lookAgainMs = clock.monotonicMs() + (run.reconciler.lookAgainAfterMs?.() ?? periodMs);
+          fullScanMs = Math.min(fullScanMs, lookAgainMs);
+          onProgress();
+          if (revision !== undefined) {
+            await cache.waitForRevision(revision, signal);
+            await pause(clock, Math.min(Math.max(restMs, REST.minimumMs), REST.maximumMs), signal);
+          }
+          await run.wake.wait(signal, fullScanMs);
         }
-        await run.wake.wait(term.signal, fullScanMs);
       } catch (error) {
-        if (term.signal.aborted) return;
-        const failure = toBlixardError(error);
-        if (failure.code === "NOT_LEADER") throw failure;
-        if (failures === 0) telemetry.logger.warn(`the ${run.reconciler.name} loop failed; retrying`, {}, failure);
+        if (toBlixardError(error).code === "NOT_LEADER") return error;
         run.noteEverything();
-        await pause(clock, backoffMs(failures++, RETRY), term.signal);
+        throw error;
       }
     }
+    const deposed = await telemetry.tasks.retry(task, passUntilDeposed).catch(() => undefined);
+    if (!term.signal.aborted) throw deposed;
   }
 
   async function pass(run: Run, term: LeaderTerm): Promise<PassOutcome> {

@@ -16,20 +16,21 @@ export function followDelivered(
   { plane, files }: { readonly plane: NetworkPlane; readonly files: VolumeFiles },
   lifecycle: Lifecycle,
 ): { readonly services: NodeServices; readonly objects: NodeObjects } {
-  const objects = followObjects({ controlPlane, clock, random, logger: telemetry.logger });
+  const { tasks } = telemetry;
+  const objects = followObjects({ controlPlane, clock, random, tasks });
   const networks = createNodeNetworks({ nodeId: identity.nodeId, plane, objects, clock });
-  const stopping = new AbortController();
-  const following = telemetry.tracing.run(undefined, () => {
-    objects.start();
-    const volumes = { nodeId: identity.nodeId, objects, files, controlPlane, clock, logger: telemetry.logger };
-    return Promise.all([
-      networks.follow(stopping.signal),
-      followVolumeFiles({ ...volumes, peerNodes: createPeerNodes(peers) }, stopping.signal),
-    ]);
-  });
+  const volumes = { nodeId: identity.nodeId, objects, files, controlPlane, clock, tasks };
+  const lasting = { clock, stableAfterMs: 5_000 };
+  const following = [
+    objects,
+    tasks.repeat({ name: "networks", ...lasting }, (signal) => networks.follow(signal).then(() => "done")),
+    tasks.repeat({ name: "volume_files", ...lasting }, (signal) =>
+      followVolumeFiles({ ...volumes, peerNodes: createPeerNodes(peers) }, signal).then(() => "done"),
+    ),
+  ];
+  for (const each of following) each.start();
   async function stop(): Promise<void> {
-    stopping.abort();
-    await Promise.all([following, objects.stop()]);
+    await Promise.all(following.map((each) => each.stop()));
   }
   lifecycle.started({ name: "delivered objects", stop, stopTimeoutMs: 2_000 });
   return { services: networks, objects };

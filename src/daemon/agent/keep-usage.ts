@@ -2,7 +2,6 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
-import { pause } from "#base/waiting.ts";
 import { usageFigures } from "#model/usage.ts";
 import { replaceVolatileFile } from "#process/durable-file.ts";
 import type { UsageHistories } from "#agent/usage/usage-recorder.ts";
@@ -38,21 +37,14 @@ export function keepUsage(
   histories: UsageHistories,
   lifecycle: Lifecycle,
 ): void {
-  const stopped = new AbortController();
-
-  async function saveUntilStopped(): Promise<void> {
-    do {
-      await pause(clock, SAVE_INTERVAL_MS, stopped.signal);
-      await replaceVolatileFile(join(config.node.dataDir, FILE), encode(histories)).catch((error: unknown) =>
-        telemetry.logger.warn("could not save the history of usage", {}, error),
-      );
-    } while (!stopped.signal.aborted);
-  }
-
-  const saving = telemetry.tracing.run(undefined, saveUntilStopped);
+  const { tasks } = telemetry;
+  const task = { name: "usage", warning: "could not save the history of usage" } as const;
+  const save = (): Promise<void> => replaceVolatileFile(join(config.node.dataDir, FILE), encode(histories));
+  const saving = tasks.repeat({ ...task, clock, backoff: SAVE_INTERVAL_MS }, () => save().then(() => SAVE_INTERVAL_MS));
+  saving.start(SAVE_INTERVAL_MS);
   async function stop(): Promise<void> {
-    stopped.abort();
-    await saving;
+    await saving.stop();
+    await tasks.run(task, save).ended;
   }
   lifecycle.started({ name: "history of usage", stop, stopTimeoutMs: 2_000 });
 }

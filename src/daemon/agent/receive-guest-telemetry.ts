@@ -18,22 +18,17 @@ export function receiveGuestTelemetry(
   objects: NodeObjects,
   lifecycle: Lifecycle,
 ): (source: GuestSource) => GuestEndpoint {
-  const { guests, tracing } = telemetry;
-  const stopping = new AbortController();
-
-  async function followProjects(): Promise<void> {
-    for await (const changes of objects.subscribe(stopping.signal)) {
+  const { guests, tasks } = telemetry;
+  const following = tasks.repeat({ name: "guest_telemetry", clock }, async (signal, onProgress) => {
+    for await (const changes of objects.subscribe(signal)) {
       if (guests.routes.isReady && changesOf(projectKind, changes).length === 0) continue;
       await guests.routes.setProjects([...objects.list(projectKind).values().map(destinationOf)]);
+      onProgress();
     }
-  }
-
-  const following = tracing.run(undefined, followProjects);
-  const stop = (): Promise<void> => {
-    stopping.abort();
-    return following;
-  };
-  lifecycle.started({ name: "destinations of projects", stop, stopTimeoutMs: 2_000 });
+    return "done";
+  });
+  following.start();
+  lifecycle.started({ name: "destinations of projects", stop: following.stop, stopTimeoutMs: 2_000 });
 
   return (source) => {
     const inlet = guests.open(source);
@@ -44,7 +39,7 @@ export function receiveGuestTelemetry(
       inlet,
       accept(connection) {
         if (!isOpen) return void connection.on("error", () => undefined).destroy();
-        receiver ??= createOtlpReceiver({ inlet, bytesPerSecond: guests.bytesPerSecond, clock });
+        receiver ??= createOtlpReceiver({ inlet, bytesPerSecond: guests.bytesPerSecond, clock, tasks });
         receiver.accept(connection);
       },
       [Symbol.dispose]() {

@@ -7,7 +7,6 @@ import type { AgentRegistration } from "#agent/control-plane.ts";
 import { observeNode } from "#agent/node/node-metrics.ts";
 import { measureNodeResources, type MeasuredResources } from "#agent/node/node-resources.ts";
 import { observeVmUsage } from "#agent/usage/vm-usage-metrics.ts";
-import { repeatUntilStopped, succeeds } from "#base/waiting.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { recentUsage } from "#model/usage.ts";
@@ -81,12 +80,12 @@ export async function startAgent(
   keepUsage(environment, agent.usage.histories, lifecycle);
   if (ports !== undefined) {
     lifecycle.started({ name: "forwarded ports", stop: () => ports.stop(), stopTimeoutMs: 2_000 });
-    telemetry.tracing.run(undefined, () => ports.start());
+    ports.start();
   }
   const node = { agent, resources, capabilities, link };
   telemetry.tracing.run(undefined, () => observe(environment, node, lifecycle));
   // Finding leftovers of a crash takes a while, so nothing waits for it.
-  images.collectGarbage().catch((error: unknown) => telemetry.logger.warn("images could not be cleaned up", {}, error));
+  telemetry.tasks.run({ name: "image_cleanup" }, () => images.collectGarbage());
   return agent;
 }
 
@@ -172,12 +171,11 @@ function observe(
   groups.use(observeVmUsage({ vms, recorder: agent.usage, clock, telemetry }));
   // Usually the collection of these metrics measures the usage.
   if (!config.observability.metrics.enabled) {
-    const measuring = repeatUntilStopped(clock, async (signal) => {
-      await succeeds(agent.usage.measure(signal));
-      return recentUsage.stepMs;
-    });
-    measuring.start();
-    groups.defer(() => void measuring.stop());
+    const stopping = new AbortController();
+    const { stepMs } = recentUsage;
+    const task = { name: "usage", clock, backoff: stepMs, signal: stopping.signal } as const;
+    telemetry.tasks.repeat(task, (signal) => agent.usage.measure(signal).then(() => stepMs)).start();
+    groups.defer(() => stopping.abort());
   }
   groups.use(
     observeNode({

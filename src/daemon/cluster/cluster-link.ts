@@ -112,7 +112,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     },
     ask: (keys, signal) => checkKeys({ peers, servers, clock }, keys, signal),
   });
-  telemetry.tracing.run(undefined, () => callers.start());
+  callers.start();
   lifecycle.started({ name: "link to the cluster", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
 
   /** The only server waits for itself while it starts. */
@@ -156,7 +156,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
   };
 
   /** Only when the role is known, because it decides who renews the certificate. */
-  const startRenewals = (): void => telemetry.tracing.run(undefined, () => keeper?.start());
+  const startRenewals = (): void => keeper?.start();
 
   async function stop(): Promise<void> {
     await Promise.all([callers.stop(), keeper?.stop()]);

@@ -8,7 +8,7 @@
  * majority. Meanwhile the node works through other servers.
  */
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
-import { atMost, pause, succeeds, unlessAborted } from "#base/waiting.ts";
+import { atMost, pause, unlessAborted } from "#base/waiting.ts";
 import type { ImageStore } from "#image/image-store.ts";
 import type { MemberInvitation } from "#model/cluster/consensus.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
@@ -139,7 +139,8 @@ export async function keepRole(
   const serving = unlessAborted(Promise.race([firstServing.promise, first]), signal);
   if (servers.length === 0 || hasExternalStore) await serving;
   else if (kind === "server") await waitBriefly(environment, serving);
-  else void succeeds(serving);
+  // `run` reports its errors.
+  else serving.catch(() => undefined);
   await link.loadCertificate();
   isStarted = true;
 

@@ -5,43 +5,45 @@
 import type { ImageStore } from "#image/image-store.ts";
 import { keyOfImage } from "#image/kept-manifests.ts";
 import type { Clock } from "#base/clock.ts";
+import { type BlixardError, withContext } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { ImageManifest } from "#model/image/image.ts";
-import { pause } from "#base/waiting.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
-import type { Logger } from "#telemetry/port.ts";
 
 export interface ReplicateImagesOptions {
   readonly cache: Pick<WatchCache, "snapshot" | "subscribe">;
   readonly images: Pick<ImageStore, "replicate" | "materialize">;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly tasks: Tasks;
 }
 
 const RETRY_MS = 30_000;
 
 /** Resolves when `signal` is aborted. */
 export async function replicateImages(options: ReplicateImagesOptions, signal: AbortSignal): Promise<void> {
-  const { cache, clock } = options;
+  const { cache, clock, tasks } = options;
+  const warning = "this server does not have a copy of every image yet";
+  const task = { name: "image_copies", warning, clock, backoff: RETRY_MS, signal } as const;
   const done = new Set<string>();
   for await (const change of cache.subscribe(signal)) {
     if (!change.everything && change.images.size === 0) continue;
-    while (!(await replicateMissing(options, done, signal))) await pause(clock, RETRY_MS, signal);
+    await tasks.retry(task, () => replicateMissing(options, done, signal)).catch(() => undefined);
   }
 }
 
-/** False if an image could not be copied now. */
+/** @throws the first error, after it has tried all images */
 async function replicateMissing(
-  { cache, images, logger }: ReplicateImagesOptions,
+  { cache, images }: ReplicateImagesOptions,
   done: Set<string>,
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<void> {
   const manifests: readonly ImageManifest[] = [...cache.snapshot().images.values()].map(({ value }) => value);
   // Not only by digest: each project's manifest is kept, so that it can be registered again if the store is lost.
   const keys = new Set(manifests.map(keyOfImage));
   for (const key of done) if (!keys.has(key)) done.delete(key);
-  let complete = true;
+  let failure: BlixardError | undefined;
   for (const manifest of manifests) {
-    if (signal.aborted) return true;
+    if (signal.aborted) return;
     if (done.has(keyOfImage(manifest))) continue;
     try {
       await images.replicate(manifest, signal);
@@ -49,10 +51,8 @@ async function replicateMissing(
       if (manifest.files.every(({ role }) => role !== "disk")) await images.materialize(manifest, signal);
       done.add(keyOfImage(manifest));
     } catch (error) {
-      if (signal.aborted) return true;
-      complete = false;
-      logger.warn(`this server has no copy of image ${manifest.name} yet`, {}, error);
+      failure ??= withContext(error, `cannot copy image ${manifest.name}`);
     }
   }
-  return complete;
+  if (failure !== undefined) throw failure;
 }

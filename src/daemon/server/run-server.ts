@@ -59,7 +59,7 @@ export async function runServer(environment: StartEnvironment, options: RunServe
     const server = await outlastStoreTrouble({ clock, signal, limitMs: Number.POSITIVE_INFINITY, onTrouble }, () =>
       startServer(environment, { link, images, supervisor, clients, duties }, signal),
     );
-    void link.setServer(server);
+    telemetry.tasks.run({ name: "server_role" }, () => link.setServer(server));
     options.onServing();
     await aborted(AbortSignal.any([stopping, memberEnded.signal]));
     // Without another server, the node has nothing better to work through, and its API shows why the store is down.
@@ -74,8 +74,9 @@ export async function runServer(environment: StartEnvironment, options: RunServe
     const failures = [...(await duties.stop())];
     // The removed member may have left it at 0, and an agent would never set it again.
     telemetry.metrics.bind(storeReachable, {}).remove();
-    const stopClients = callsEnded.then(() => clients.stop());
-    if (stopping.aborted) failures.push(...(await stopClients));
+    const stopClients = () => callsEnded.then(() => clients.stop());
+    if (stopping.aborted) failures.push(...(await stopClients()));
+    else telemetry.tasks.run({ name: "server_role" }, stopClients);
     failures.push(...(await member.stop()));
     if (stopping.aborted && failures.length > 0) throw describeFailures(failures);
   }

@@ -1,12 +1,11 @@
 /** Starts work that follows the store for as long as the node runs. After an error, it begins again. */
 import type { Clock } from "#base/clock.ts";
-import { repeatUntilStopped } from "#base/waiting.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 
 export interface Follower {
   readonly name: string;
-  /** Resolves when the signal is aborted. */
+  /** Resolves when the signal is aborted.  */
   readonly follow: (signal: AbortSignal) => Promise<void>;
 }
 
@@ -18,13 +17,16 @@ export function startFollower(
   lifecycle: Pick<Lifecycle, "started">,
   { name, follow }: Follower,
 ): void {
-  const following = repeatUntilStopped(clock, async (signal) => {
-    await follow(signal).catch((error: unknown) => {
-      if (!signal.aborted) telemetry.logger.error(`following ${name} failed; trying again`, {}, error);
-    });
-    return RETRY_MS;
-  });
-  // It outlives the start, so it does not belong to its trace.
-  telemetry.tracing.run(undefined, () => following.start());
+  const warning = `following ${name} failed; trying again`;
+  const task = {
+    name: "store_follower",
+    subject: name,
+    warning,
+    clock,
+    backoff: RETRY_MS,
+    stableAfterMs: RETRY_MS,
+  } as const;
+  const following = telemetry.tasks.repeat(task, (signal) => follow(signal).then(() => RETRY_MS));
+  following.start();
   lifecycle.started({ name, stop: () => following.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
 }

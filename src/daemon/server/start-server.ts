@@ -113,7 +113,7 @@ export async function startServer(
   const backups = startBackups(environment, nodeStore, link.peers, duties);
   const controlLoops = startControl(environment, nodeStore, link.peers, backups.reconciler, duties);
   const silence = watchSilentServers({ nodeId, nodes: createNodeRepository(store), view, clock, logger });
-  telemetry.tracing.run(undefined, () => silence.start());
+  silence.start();
   duties.started({ name: "silent servers", stop: () => silence.stop(), stopTimeoutMs: 1_000 });
   const figures = telemetry.tracing.run(undefined, () => observeCluster({ cache, telemetry }));
   duties.started({ name: "cluster metrics", stop: () => figures[Symbol.dispose](), stopTimeoutMs: 1_000 });
@@ -123,7 +123,7 @@ export async function startServer(
     { name: "trace rules", follow: (until) => followTraceRules({ cache, recorder: telemetry.recorder }, until) },
     { name: "published ports", follow: (until) => portRoutes.follow(until) },
     { name: "objects", follow: (until) => objects.follow(until) },
-    { name: "images", follow: (until) => replicateImages({ cache, images, clock, logger }, until) },
+    { name: "images", follow: (until) => replicateImages({ cache, images, clock, tasks: telemetry.tasks }, until) },
   ];
   for (const follower of followers) startFollower(environment, duties, follower);
 
@@ -272,6 +272,7 @@ function createServices(
         .filter(({ id, alive }) => alive && id !== nodeId),
     ),
     logLevel: telemetry,
+    tasks: telemetry.tasks,
     doctor: node.doctor,
     diagnose: node.diagnose,
     diagnoseNode: (asked, signal) => (asked.id === nodeId ? node.diagnose(signal) : diagnosePeer(peers, asked, signal)),
@@ -344,7 +345,7 @@ function startControl(
     instanceId,
   });
   // Loops outlive the start, so they do not belong to its trace.
-  telemetry.tracing.run(undefined, () => leadership.start((term) => loop.act(term)));
+  leadership.start((term) => loop.act(term));
   lifecycle.started({ name: "control loops", stop: () => leadership.stop(), stopTimeoutMs: 5_000 });
   return () => loop.passes();
 }

@@ -73,7 +73,7 @@ export async function useOtherMembers(
     clock,
     logger: telemetry.logger,
   });
-  telemetry.tracing.run(undefined, () => choosing.start());
+  choosing.start();
   const stop = async (): Promise<void> => {
     await choosing.stop();
     probe.close();

@@ -129,7 +129,7 @@ export async function startStore(
   const cache = createWatchCache({ store, clock, random, logger: telemetry.logger });
   clients.started({ name: "watch cache", stop: () => cache.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
   // It follows the store for as long as the node runs, so it does not belong to the trace of the start.
-  await telemetry.tracing.run(undefined, () => cache.start(signal));
+  await cache.start(signal);
   if (external) {
     const [maintenance, members] = [createEtcdMaintenance(connection), createEtcdMembers(connection)];
     const parts = { store, electionStore: store, heartbeatStore: store, cache, maintenance, members };
@@ -173,7 +173,7 @@ function startAuthorityReloader(
   lifecycle: Lifecycle,
 ): void {
   const reloader = createAuthorityReloader({ ...member, clock, logger: telemetry.logger });
-  telemetry.tracing.run(undefined, () => reloader.start());
+  reloader.start();
   lifecycle.started({ name: "peers' authorities", stop: () => reloader.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
 }
 

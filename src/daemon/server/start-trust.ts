@@ -104,7 +104,7 @@ export async function startTrust(
     forgetCertificates(environment.telemetry.metrics, "peer");
   };
   lifecycle.started({ name: "peer certificate", stop, stopTimeoutMs: STOP_TIMEOUT_MS });
-  environment.telemetry.tracing.run(undefined, () => keeper.start());
+  keeper.start();
   const access = createAccess({
     repository,
     issuer,

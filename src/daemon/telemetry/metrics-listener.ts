@@ -9,7 +9,7 @@ import { formatSocketAddress, isWildcardHost } from "#config/value-kinds.ts";
 import type { Clock } from "#base/clock.ts";
 import type { MetricsEndpoint } from "#model/cluster/node.ts";
 import { Secret } from "#base/secret.ts";
-import { pause } from "#base/waiting.ts";
+import type { Repetition } from "#base/tasks.ts";
 import type { TelemetryRuntime } from "#telemetry/create-telemetry.ts";
 import type { MetricsServer, MetricsServerTls } from "#telemetry/http/metrics-server.ts";
 import { DISCOVERY_PATH, type KnownNodes } from "#telemetry/http/prometheus-discovery.ts";
@@ -72,8 +72,8 @@ export async function startMetricsListener(options: MetricsListenerOptions): Pro
     created: config.created,
   });
   if (tls !== undefined) report(options, tls);
-  const stopping = new AbortController();
-  const watching = files === undefined ? undefined : watch(files, before, server, options, stopping.signal);
+  const watching = files === undefined ? undefined : watch(files, before, server, options);
+  watching?.start(WATCH_INTERVAL_MS);
   const { scheme, address } = server;
   const listening = { host: config.bind.host, port: address.port };
   const advertised = planAdvertisedAddress(config.advertise, listening, machine);
@@ -82,8 +82,7 @@ export async function startMetricsListener(options: MetricsListenerOptions): Pro
     advertised: { address: advertised, scheme, path: PAGE_PATH },
     discoveryUrl: `${scheme}://${advertised}${DISCOVERY_PATH}`,
     async close() {
-      stopping.abort();
-      await watching;
+      await watching?.stop();
       await server.close();
     },
   };
@@ -113,35 +112,26 @@ function report({ telemetry: { metrics } }: MetricsListenerOptions, tls: Metrics
   reportCertificates(metrics, "metrics_client_ca", [tls.clientAuthorities]);
 }
 
-/** Loads new files until the signal is aborted. Never rejects. */
-async function watch(
-  files: TlsFiles,
-  before: string,
-  server: MetricsServer,
-  options: MetricsListenerOptions,
-  signal: AbortSignal,
-): Promise<void> {
+/** Loads new files. */
+function watch(files: TlsFiles, before: string, server: MetricsServer, options: MetricsListenerOptions): Repetition {
   const { clock, telemetry } = options;
   let known = before;
-  let complained: string | undefined;
-  while (await pause(clock, WATCH_INTERVAL_MS, signal)) {
-    try {
+  const warning = "the metrics listener keeps its old certificate";
+  return telemetry.tasks.repeat(
+    { name: "metrics_certificate", warning, clock, backoff: WATCH_INTERVAL_MS },
+    async () => {
       const present = await fingerprintOf(files);
-      if (present === known) continue;
+      if (present === known) return WATCH_INTERVAL_MS;
       const tls = await readTls(files);
       // If files change while they are read, they are read again.
-      if ((await fingerprintOf(files)) !== present) continue;
+      if ((await fingerprintOf(files)) !== present) return WATCH_INTERVAL_MS;
       server.renewTls(tls);
       report(options, tls);
       known = present;
-      complained = undefined;
       telemetry.logger.info("the metrics listener uses its renewed certificate");
-    } catch (error) {
-      const message = error instanceof Error ? error.message : String(error);
-      if (message !== complained) telemetry.logger.warn("the metrics listener keeps its old certificate", {}, error);
-      complained = message;
-    }
-  }
+      return WATCH_INTERVAL_MS;
+    },
+  );
 }
 
 /** Changes when any of the files changes, including through symbolic links. */

@@ -83,6 +83,8 @@ export const attributes = {
   "blixard.store.succeeded": { type: "boolean", brief: "Whether the conditions of a transaction were met." },
   "blixard.store.operation_count": { type: "int", brief: "Operations in a transaction." },
   "blixard.store.entry_count": { type: "int", brief: "Entries that were read." },
+  "blixard.task.name": { type: "string", brief: "Name of a background task, from a fixed list." },
+  "blixard.task.subject": { type: "string", brief: "What a background task works on, unless that is a VM. Only in logs." },
   "blixard.telemetry.baggage_drop_reason": { type: "string", brief: "Reason why a baggage entry was not passed on.", values: ["untrusted","malformed","not_allowed","limit"] },
   "blixard.telemetry.attribute": { type: "string", brief: "Key of an attribute." },
   "blixard.audit.action": { type: "string", brief: "Action, as the name of the API method." },

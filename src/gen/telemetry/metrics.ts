@@ -1270,6 +1270,32 @@ export const storeMemberRestarts = {
   attributes: {},
 } as const;
 
+/** Failed attempts of background tasks. `blixard node get` shows the last errors. */
+export const nodeTaskFailures = {
+  name: "blixard.node.task.failures",
+  prometheusName: "blixard_node_task_failures_total",
+  instrument: "counter",
+  unit: "{failure}",
+  valueType: "int",
+  brief: "Failed attempts of background tasks. `blixard node get` shows the last errors.",
+  attributes: {
+    "blixard.task.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
+/** Background tasks whose last attempt has failed, and that are being retried. */
+export const nodeTaskFailing = {
+  name: "blixard.node.task.failing",
+  prometheusName: "blixard_node_task_failing",
+  instrument: "updowncounter",
+  unit: "{task}",
+  valueType: "int",
+  brief: "Background tasks whose last attempt has failed, and that are being retried.",
+  attributes: {
+    "blixard.task.name": { type: "string", requirement: "required" },
+  },
+} as const;
+
 /** Baggage entries from callers that were not passed on. */
 export const telemetryBaggageDropped = {
   name: "blixard.telemetry.baggage.dropped",

@@ -2,7 +2,7 @@
 import { rm } from "node:fs/promises";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
-import { backoffMs, pause } from "#base/waiting.ts";
+import { retryWhile } from "#base/waiting.ts";
 import { findTool } from "#process/find-tool.ts";
 import { runCommand, type RunOptions } from "#process/run.ts";
 import { hostFailureOf, type ToolResult } from "#process/tool-failure.ts";
@@ -35,15 +35,12 @@ export async function runTool(
   options: ToolOptions,
   signal: AbortSignal,
 ): Promise<ToolResult | undefined> {
-  for (let failures = 0; ; failures++) {
-    try {
-      return await runOnce(run, options, signal);
-    } catch (error) {
-      if (toBlixardError(error).code !== "RESOURCES_EXHAUSTED" || failures + 1 === ATTEMPTS) throw error;
-    }
-    await pause(options.clock, backoffMs(failures, BACKOFF), signal);
-    if (run.output !== undefined) await rm(run.output, { recursive: true, force: true });
-  }
+  const mayRetry = (error: unknown, failures: number): boolean =>
+    toBlixardError(error).code === "RESOURCES_EXHAUSTED" && failures < ATTEMPTS;
+  return retryWhile({ clock: options.clock, backoff: BACKOFF, signal }, mayRetry, async (earlierFailures) => {
+    if (earlierFailures > 0 && run.output !== undefined) await rm(run.output, { recursive: true, force: true });
+    return runOnce(run, options, signal);
+  });
 }
 
 async function runOnce(run: ToolRun, options: ToolOptions, signal: AbortSignal): Promise<ToolResult | undefined> {

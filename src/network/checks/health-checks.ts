@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { pause, unlessAborted } from "#base/waiting.ts";
 import type { HealthCheck } from "#model/network/network.ts";
 
@@ -32,6 +33,7 @@ export interface HealthChecks {
 
 export interface HealthChecksOptions {
   readonly clock: Clock;
+  readonly tasks: Tasks;
   /** Returns why it fails. Never rejects. */
   run(wanted: WantedCheck): Promise<string | undefined>;
 }
@@ -45,7 +47,7 @@ const FAILURES_TO_FAIL = 3;
 const SUCCESSES_TO_RECOVER = 2;
 const MAXIMUM_CONCURRENT_CHECKS = 256;
 
-export function createHealthChecks({ clock, run }: HealthChecksOptions): HealthChecks {
+export function createHealthChecks({ clock, tasks, run }: HealthChecksOptions): HealthChecks {
   const running = new Map<string, { readonly runId: string; readonly stop: AbortController }>();
   const verdicts = new Map<string, Verdict>();
   const slots = createSlots(MAXIMUM_CONCURRENT_CHECKS);
@@ -93,8 +95,14 @@ export function createHealthChecks({ clock, run }: HealthChecksOptions): HealthC
       if (wanted === undefined) return;
       const stop = new AbortController();
       running.set(key, { runId: wanted.runId, stop });
-      // It only rejects when it is stopped.
-      repeat(wanted, stop.signal).catch(() => {});
+      const task = {
+        name: "health_checks",
+        clock,
+        backoff: INTERVAL_MS,
+        stableAfterMs: INTERVAL_MS,
+        signal: stop.signal,
+      } as const;
+      tasks.repeat(task, (signal) => repeat(wanted, signal).then(() => "done")).start();
     },
     async verdictsAfter(known, signal) {
       if (known === revision) await unlessAborted(changed.promise, signal);

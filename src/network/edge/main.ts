@@ -7,6 +7,7 @@
  */
 import { causeChain } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
+import { createStderrTasks } from "#process/stderr-tasks.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { serveQuestions } from "../programs/control-socket.ts";
 import { followJournal } from "../programs/journal.ts";
@@ -21,6 +22,7 @@ const READ_INTERVAL_MS = 1_000;
 const HAND_OVER_MS = 3_600_000;
 
 const clock = createSystemClock({ keepsAlive: true });
+const tasks = createStderrTasks();
 
 async function run<Value>(role: Role<Value>, uid: number | undefined): Promise<void> {
   const startTimeMs = Date.now();
@@ -35,7 +37,10 @@ async function run<Value>(role: Role<Value>, uid: number | undefined): Promise<v
 
   const control = await serveQuestions(async (question, signal) => {
     await follow();
-    return question.kind === "status" ? { startTimeMs, ...role.status() } : role.answer?.(question, signal);
+    if (question.kind !== "status") return role.answer?.(question, signal);
+    const { counts, problems } = role.status();
+    const failing = tasks.failing().map(({ name, message }) => `the task ${name} has failed: ${message}`);
+    return { startTimeMs, counts, problems: [...problems, ...failing] };
   });
   await role.start();
   if (uid !== undefined) {
@@ -52,21 +57,27 @@ async function run<Value>(role: Role<Value>, uid: number | undefined): Promise<v
     process.exit(0);
   }
 
-  process.once("SIGTERM", () => void stop());
-  setInterval(() => void follow(), READ_INTERVAL_MS);
+  process.once("SIGTERM", () => {
+    stop().catch(exitWith);
+  });
+  tasks
+    .repeat({ name: "network_programs", clock }, () => follow().then(() => READ_INTERVAL_MS, exitWith))
+    .start(READ_INTERVAL_MS);
   process.stdout.on("error", () => {}).write("ready\n");
 }
 
-process.on("uncaughtException", (error) => {
-  // The daemon reports the last line.
+/** The daemon reports the last line, and starts the program again. */
+function exitWith(error: Error): never {
   process.stderr.write(`${error.stack}\n${causeChain(error).join(": ")}\n`);
   process.exit(1);
-});
+}
+
+process.on("uncaughtException", exitWith);
 
 const [roleName, dir = ".", user] = process.argv.slice(2);
 // Its user cannot reach the directory by its path.
 process.chdir(dir);
 const uid = user === undefined ? undefined : Number(user);
-if (roleName === "responder") await run(createResponder(clock), uid);
-else if (roleName === "proxy") await run(createProxy(clock), uid);
-else await run(createFloatingAddress(clock), uid);
+if (roleName === "responder") await run(createResponder(clock, tasks), uid);
+else if (roleName === "proxy") await run(createProxy(clock, tasks), uid);
+else await run(createFloatingAddress(clock, tasks), uid);

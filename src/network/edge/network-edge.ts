@@ -1,8 +1,8 @@
 /** Turns what the cluster wants of one network into its programs and their journals, and follows its health checks. */
+import { basename } from "node:path";
 import { randomUUID } from "node:crypto";
 import * as z from "zod/mini";
 import { causeChain } from "#base/errors.ts";
-import { pause } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import {
   type CheckResult,
@@ -62,7 +62,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   const programs = openNetworkPrograms(options.dir, options.namespacePath, host);
   const isAdopted = programs.list().length > 0;
   const responder = programs.want({ role: "responder" });
-  const released = new AbortController();
+
   const changed = createWakeSignal(clock);
   let commitProblem: string | undefined;
   let isApplied = false;
@@ -176,39 +176,41 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     changed.wake();
   }
 
-  async function commitChanges(): Promise<void> {
-    while (!released.signal.aborted) {
-      try {
-        if (isApplied || isAdopted) await programs.commit();
-        commitProblem = undefined;
-      } catch (error) {
-        if (commitProblem === undefined) logger.error("cannot update the programs of a network", {}, error);
-        commitProblem = `names and published services are not up to date: ${causeChain(error).join(": ")}`;
-      }
-      await changed.wait(released.signal, commitProblem === undefined ? undefined : clock.monotonicMs() + RETRY_MS);
+  async function commitChanges(): Promise<number> {
+    try {
+      if (isApplied || isAdopted) await programs.commit();
+      commitProblem = undefined;
+      return Infinity;
+    } catch (error) {
+      commitProblem = `names and published services are not up to date: ${causeChain(error).join(": ")}`;
+      throw error;
     }
   }
 
-  async function followChecks(): Promise<void> {
-    let revision = "";
-    while (!released.signal.aborted) {
-      try {
-        const answer = await askProgram(responder.dir, { kind: "checks", revision }, verdictsSchema, released.signal);
-        // A responder that has just started has no verdicts yet. Until it has, the last ones count.
-        const kept = [...checks.values()]
-          .flat()
-          .flatMap(({ runId }) => (verdicts[runId] ? [[runId, verdicts[runId]] as const] : []));
-        verdicts = { ...Object.fromEntries(kept), ...answer.verdicts };
-        revision = answer.revision;
-        for (const vmId of checks.keys()) report(vmId);
-      } catch {
-        // The responder is being started. If it cannot be, that is one of the problems.
-        await pause(clock, RECONNECT_MS, released.signal);
-      }
-    }
+  let revision = "";
+  async function followChecks(signal: AbortSignal): Promise<number> {
+    const answer = await askProgram(responder.dir, { kind: "checks", revision }, verdictsSchema, signal);
+    // A responder that has just started has no verdicts yet. Until it has, the last ones count.
+    const kept = [...checks.values()]
+      .flat()
+      .flatMap(({ runId }) => (verdicts[runId] ? [[runId, verdicts[runId]] as const] : []));
+    verdicts = { ...Object.fromEntries(kept), ...answer.verdicts };
+    revision = answer.revision;
+    for (const vmId of checks.keys()) report(vmId);
+    return 0;
   }
 
-  const loops = Promise.all([commitChanges(), followChecks()]);
+  const task = { subject: `network ${basename(options.dir)}`, clock };
+  const warning = "cannot update the programs of a network";
+  const loops = [
+    host.tasks.repeat(
+      { ...task, name: "network_programs", warning, isUrgent: true, backoff: RETRY_MS, wake: changed },
+      commitChanges,
+    ),
+    // No warning: the responder is being started. If it cannot be, that is one of the problems.
+    host.tasks.repeat({ ...task, name: "health_checks", backoff: RECONNECT_MS, stableAfterMs: RETRY_MS }, followChecks),
+  ];
+  for (const loop of loops) loop.start();
   return {
     list: () => programs.list(),
     applyAll,
@@ -222,8 +224,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     probePort: (address, port, signal) =>
       askProgram(responder.dir, { kind: "probe", address, port }, z.enum(portStates), signal),
     async release() {
-      released.abort();
-      await loops;
+      await Promise.all(loops.map((loop) => loop.stop()));
       await programs.release();
     },
   };

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
@@ -66,6 +67,7 @@ export interface ProgramHost {
   readonly codeVersion: string;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tasks: Tasks;
   onRestart(role: ProgramSpec["role"]): void;
 }
 
@@ -200,7 +202,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
           writeFileSync(join(dir, `${SPEC_NAME}.new`), JSON.stringify(spec));
           renameSync(join(dir, `${SPEC_NAME}.new`), join(dir, SPEC_NAME));
         }
-        if (journal.flush()) void kept?.readStatus();
+        if (journal.flush()) host.tasks.run({ name: "network_programs" }, async () => kept?.readStatus());
         program.kept ??= keep(program);
       }
     },

@@ -1,5 +1,6 @@
 /** The program that each network has on each of its nodes: DNS, DHCP and health checks. */
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { gatewayOf } from "#model/network/address-range.ts";
 import { createHealthChecks, type WantedCheck } from "../checks/health-checks.ts";
 import { probePort, runCheck } from "../checks/probes.ts";
@@ -10,7 +11,7 @@ import type { Role } from "../programs/role.ts";
 export type ResponderEntry = ({ readonly kind: "settings" } & ZoneSettings) | Host | CheckEntry;
 export type CheckEntry = { readonly kind: "check"; readonly vmId: string; readonly serviceId: string } & WantedCheck;
 
-export function createResponder(clock: Clock): Role<ResponderEntry> {
+export function createResponder(clock: Clock, tasks: Tasks): Role<ResponderEntry> {
   const zone = createZone({ domain: "", range: "" });
   const counts: Record<string, number> = {};
   const count = (name: string): void => void (counts[name] = (counts[name] ?? 0) + 1);
@@ -23,6 +24,7 @@ export function createResponder(clock: Clock): Role<ResponderEntry> {
   });
   const checks = createHealthChecks({
     clock,
+    tasks,
     async run(wanted) {
       await started.promise;
       const failure = await runCheck(targetOf(wanted), wanted.check);
@@ -42,6 +44,7 @@ export function createResponder(clock: Clock): Role<ResponderEntry> {
       close = await startNameServer({
         zone,
         clock,
+        tasks,
         onDns: (result) => count(`dns.${result}`),
         onDhcp: (result) => count(`dhcp.${result}`),
       });

@@ -14,7 +14,7 @@ import { readFile } from "node:fs/promises";
 import { isIPv4 } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { pause } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
@@ -39,6 +39,7 @@ export interface EgressGuardOptions {
   readonly tunnelPorts?: () => readonly number[];
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tasks: Tasks;
   /** For tests. */
   readonly resolverPath?: string;
   /** Interval of the checks. Default 10 s. */
@@ -50,10 +51,9 @@ const NFT_TIMEOUT_MS = 10_000;
 const DEFAULT_INTERVAL_MS = 10_000;
 
 export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
-  const { tools, isRoot, tunnelPorts = () => [], clock, logger } = options;
+  const { tools, isRoot, tunnelPorts = () => [], clock, logger, tasks, intervalMs = DEFAULT_INTERVAL_MS } = options;
   const resolverPath = options.resolverPath ?? "/etc/resolv.conf";
   const stopped = new AbortController();
-  let isWatching = false;
 
   function runNft(args: readonly string[], input?: string): Promise<RunResult> {
     const command = findTool("nft", tools);
@@ -75,22 +75,21 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     return stdout.includes("jump guests") && stdout.includes("reject") && hasPorts;
   }
 
-  function startWatching(): void {
-    if (!isWatching) void watch();
-    isWatching = true;
-  }
-
-  async function watch(): Promise<void> {
-    while (await pause(clock, options.intervalMs ?? DEFAULT_INTERVAL_MS, stopped.signal)) {
-      try {
-        if (await isInForce()) continue;
-        await apply();
-        logger.warn("restored the firewall rules that keep guests away from this host");
-      } catch (error) {
-        logger.error("guests with egress may reach this host's own services", {}, error);
-      }
-    }
-  }
+  const warning = "guests with egress may reach this host's own services";
+  const task = {
+    name: "egress_rules",
+    warning,
+    isUrgent: true,
+    clock,
+    backoff: intervalMs,
+    signal: stopped.signal,
+  } as const;
+  const watch = tasks.repeat(task, async () => {
+    if (await isInForce()) return intervalMs;
+    await apply();
+    logger.warn("restored the firewall rules that keep guests away from this host");
+    return intervalMs;
+  });
 
   return {
     async close(guestsNetwork, guestsRun = false) {
@@ -98,9 +97,9 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
       if (guestsNetwork !== readNetworkNamespace()) {
         throw unprotected("the guardian runs in another network namespace than the node");
       }
-      if (guestsRun) startWatching();
+      if (guestsRun) watch.start(intervalMs);
       await apply();
-      startWatching();
+      watch.start(intervalMs);
     },
     stop: () => stopped.abort(),
   };

@@ -6,6 +6,7 @@ import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { atMost } from "#base/waiting.ts";
 import { gatewayOf } from "#model/network/address-range.ts";
 import { answerDhcp, type DhcpResult } from "./dhcp-message.ts";
@@ -18,6 +19,7 @@ export const dhcpResults = ["answered", "refused", "ignored", "unknown", "malfor
 export interface NameServerOptions {
   readonly zone: Zone;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   onDns(result: (typeof dnsResults)[number]): void;
   onDhcp(result: DhcpResult["kind"]): void;
 }
@@ -31,7 +33,7 @@ const QUERIES_PER_CONNECTION = 100;
 const CONNECTION_IDLE_MS = 10_000;
 
 /** Returns a function that closes the ports. @throws errors of the sockets */
-export async function startNameServer({ zone, clock, onDns, onDhcp }: NameServerOptions): Promise<() => void> {
+export async function startNameServer({ zone, clock, tasks, onDns, onDhcp }: NameServerOptions): Promise<() => void> {
   const takeForward = createShares(FORWARDS_PER_GUEST);
   const takeConnection = createShares(CONNECTIONS_PER_GUEST);
 
@@ -80,7 +82,10 @@ export async function startNameServer({ zone, clock, onDns, onDhcp }: NameServer
 
   const gateway = gatewayOf(zone.settings.range);
   const udp = createSocket("udp4", (message, { address, port }) => {
-    void answerDns(message, address, exchangeOverUdp).then((answer) => answer && send(udp, answer, port, address));
+    tasks.run({ name: "name_server" }, async () => {
+      const answer = await answerDns(message, address, exchangeOverUdp);
+      if (answer !== undefined) send(udp, answer, port, address);
+    });
   });
   const tcp = createServer({ allowHalfOpen: true }, (socket) => {
     const close = (): void => void socket.destroy();

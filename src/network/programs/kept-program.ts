@@ -18,6 +18,7 @@ import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, succeeds, withDeadline } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import { isAlive, type ProcessIdentity } from "#process/identity.ts";
@@ -55,6 +56,7 @@ export interface KeepProgramOptions {
   onRestart(): void;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tasks: Tasks;
 }
 
 const recordSchema = z.object({
@@ -97,7 +99,7 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
     closeSync(stderr);
     const child = await starting;
     child.unref();
-    void child.ended.then(() => ended.wake());
+    child.ended.then(ended.wake, ended.wake);
     try {
       write(child.identity, "");
       const isReady = new Promise((resolve) => {
@@ -172,13 +174,15 @@ export function keepProgram(options: KeepProgramOptions): KeptProgram {
     }
   }
 
-  const kept = keep();
+  const task = { name: "network_programs", subject: title, clock, stableAfterMs: ANSWER_TIMEOUT_MS } as const;
+  const keeping = options.tasks.repeat(task, () => keep().then(() => "done"));
+  keeping.start();
   return {
     problem: () => problem,
     readStatus,
     release() {
       released.abort();
-      return kept;
+      return keeping.stop();
     },
   };
 }

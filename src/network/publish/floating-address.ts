@@ -7,7 +7,7 @@ import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { matchJson, omittable } from "#base/json.ts";
-import { pause, repeatUntilStopped } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { rangeContains, readRange } from "#model/network/address-range.ts";
 import type { NetworkPeer } from "#model/network/network.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
@@ -46,7 +46,7 @@ const MAXIMUM_PROXY_FAILURES = 2;
 const PROXY_TIMEOUT_MS = 6_000;
 const MAXIMUM_UNHEALTHY_PEERS = 16;
 
-export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
+export function createFloatingAddress(clock: Clock, tasks: Tasks): Role<FloatingEntry> {
   const peers = new Map<string, FloatingPeer>();
   let settings: FloatingSettings = { kind: "settings", address: "", nodeId: "", proxyDir: "", tools: { path: "" } };
   /** The interface that has the address. */
@@ -152,7 +152,8 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
     return Math.min(MAXIMUM_INTERVAL_MS, (rank + 1) * INTERVAL_PER_RANK_MS);
   }
 
-  const rounds = repeatUntilStopped(clock, async () => {
+  const task = { name: "floating_address", clock, backoff: RENEWAL_MS } as const;
+  const rounds = tasks.repeat(task, async () => {
     try {
       await runRound();
     } catch (error) {
@@ -162,9 +163,7 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
     return intervalMs();
   });
 
-  async function renew(): Promise<void> {
-    while (await pause(clock, RENEWAL_MS)) await keep().catch(() => {});
-  }
+  const renewals = tasks.repeat(task, () => keep().then(() => RENEWAL_MS));
 
   return {
     set(key, entry) {
@@ -175,8 +174,8 @@ export function createFloatingAddress(clock: Clock): Role<FloatingEntry> {
     async start() {
       const { hasAddress } = await findLan(settings.address, settings.tools).catch(() => ({ hasAddress: false }));
       // All nodes learn of a new service at the same time.
-      void pause(clock, hasAddress ? 0 : intervalMs()).then(() => rounds.start());
-      void renew();
+      rounds.start(hasAddress ? 0 : intervalMs());
+      renewals.start(RENEWAL_MS);
     },
     status: () => ({ counts: { held: held === undefined ? 0 : 1 }, problems: problem === undefined ? [] : [problem] }),
     remove() {

@@ -6,6 +6,7 @@ import { createSocket, type RemoteInfo, type Socket as UdpSocket } from "node:dg
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { probePort } from "../checks/probes.ts";
 import type { Role } from "../programs/role.ts";
 import { createMemberChoice, type MemberChoice } from "./member-choice.ts";
@@ -24,6 +25,7 @@ export const proxyResults = ["connected", "retried", "no_member", "unreachable",
 
 interface ProxyContext {
   readonly members: MemberChoice;
+  readonly tasks: Tasks;
   settings(): ProxySettings;
   count(result: (typeof proxyResults)[number]): void;
 }
@@ -48,13 +50,14 @@ const UDP_IDLE_MS = 60_000;
 /** Finds connections whose other end has vanished. */
 const STREAM_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 };
 
-export function createProxy(clock: Clock): Role<ProxyEntry> {
+export function createProxy(clock: Clock, tasks: Tasks): Role<ProxyEntry> {
   const members = createMemberChoice(clock);
   const counts: Record<string, number> = {};
   let settings: ProxySettings = { kind: "settings", protocol: "tcp", targetPort: 0, source: "" };
   let listener: Listener | undefined;
   const context: ProxyContext = {
     members,
+    tasks,
     settings: () => settings,
     count: (result) => void (counts[result] = (counts[result] ?? 0) + 1),
   };
@@ -89,7 +92,15 @@ export function createProxy(clock: Clock): Role<ProxyEntry> {
 async function listenForTcp(context: ProxyContext): Promise<Listener> {
   const server = createServer({ ...STREAM_OPTIONS, pauseOnConnect: true }, (client) => {
     client.on("error", () => {});
-    void connectToMember(context).then((member) => (member === undefined ? reset(client) : join(client, member)));
+    context.tasks.run({ name: "proxy" }, async () => {
+      let member: Socket | undefined;
+      try {
+        member = await connectToMember(context);
+      } finally {
+        if (member === undefined) reset(client);
+        else join(client, member);
+      }
+    });
   });
   server.maxConnections = MAXIMUM_CONNECTIONS;
   await once(server.listen({ fd: LISTENER_DESCRIPTOR, backlog: 4096 }), "listening");

@@ -108,17 +108,20 @@ export function withPreparedGuests(runtime: QemuRuntime, options: PreparedGuests
   function startPreparing(key: string, request: LaunchRequest, model: QemuMachine): void {
     if (attempted.has(key) || attempted.size >= MAXIMUM_ATTEMPTS) return;
     attempted.add(key);
-    last = last
-      .then(() => prepare(key, request, model))
-      .then(
-        () => void attempted.delete(key),
-        (error: unknown) => {
-          if (stopping.signal.aborted) return;
-          const attributes = { "blixard.image.name": request.spec.image };
-          telemetry.logger.warn("could not prepare a guest, so VMs of this kind boot", attributes, error);
-          void pause(clock, RETRY_MS, stopping.signal).then(() => attempted.delete(key));
-        },
-      );
+    const { signal } = stopping;
+    const warning = "could not prepare a guest, so VMs of this kind boot";
+    const task = { name: "prepared_guest", subject: `image ${request.spec.image}`, signal } as const;
+    const earlier = last;
+    last = telemetry.tasks.run({ ...task, warning }, async () => {
+      await earlier;
+      try {
+        await prepare(key, request, model);
+        attempted.delete(key);
+      } catch (error) {
+        telemetry.tasks.run(task, () => pause(clock, RETRY_MS, signal).then(() => attempted.delete(key)));
+        throw error;
+      }
+    }).ended;
   }
 
   async function discard(vmId: string, machine: Machine | undefined): Promise<void> {

@@ -2,7 +2,8 @@
 import { readdir } from "node:fs/promises";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { repeatUntilStopped, succeeds } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { DiskBackups, DiskReading } from "../disk-backups.ts";
 import type { VmQueues } from "../vm-queues.ts";
 import { copyToQcow2 } from "./backup/export-disk.ts";
@@ -31,6 +32,7 @@ export interface QemuBackupsOptions {
   readonly settleDisks: (vmId: string) => Promise<unknown>;
   readonly inOrder: VmQueues;
   readonly clock: Clock;
+  readonly tasks: Tasks;
 }
 
 /** A reading or a restore. */
@@ -43,7 +45,7 @@ interface Use {
 const SPACE_POLL_MS = 200;
 
 export function createQemuBackups(options: QemuBackupsOptions): QemuBackups {
-  const { vmsDir, host, findMachine, inOrder, clock } = options;
+  const { vmsDir, host, findMachine, inOrder, clock, tasks } = options;
   const uses = new Map<string, Use>();
   const filesOf = (vmId: string): VmFiles => ({ vmId, directory: vmDirectoryOf(vmsDir, vmId), host });
 
@@ -93,7 +95,7 @@ export function createQemuBackups(options: QemuBackupsOptions): QemuBackups {
             if (machine === undefined || findMachine(vmId) !== machine)
               await removeScratchFolder(files.directory.guest);
           });
-          return toReading(held, use, files, clock);
+          return toReading(held, use, files, options);
         },
         signal,
       ),
@@ -114,7 +116,7 @@ export function createQemuBackups(options: QemuBackupsOptions): QemuBackups {
       for (const vmId of (await readdir(vmsDir)).filter(isVmId)) {
         const { directory } = filesOf(vmId);
         const machine = findMachine(vmId);
-        if (machine !== undefined) void machine.backups.recover();
+        if (machine !== undefined) tasks.run({ name: "backup_cleanup", vmId }, () => machine.backups.recover());
         else await succeeds(Promise.all([removeScratchFolder(directory.guest), discardRestore(directory)]));
       }
     },
@@ -124,11 +126,11 @@ export function createQemuBackups(options: QemuBackupsOptions): QemuBackups {
   };
 }
 
-function toReading(held: HeldDisks, use: Use, files: VmFiles, clock: Clock): DiskReading {
+function toReading(held: HeldDisks, use: Use, files: VmFiles, { clock, tasks }: QemuBackupsOptions): DiskReading {
   const { timeMs, guest, parts, hint, commit } = held;
   const lackOfSpace = (): Promise<BlixardError | undefined> =>
     findLackOfSpace(files.directory.guest).catch(() => undefined);
-  const watch = repeatUntilStopped(clock, async () => {
+  const watch = tasks.repeat({ name: "backup_transfer", vmId: files.vmId, clock, backoff: SPACE_POLL_MS }, async () => {
     const lack = await lackOfSpace();
     if (lack !== undefined) await use.end(lack);
     return SPACE_POLL_MS;

@@ -110,7 +110,8 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       if (machines.has(report.instanceId)) continue;
       // The launch of this guest failed because the connection was lost.
       if (report.exit !== undefined) ended.addReplaced(report);
-      else if (!launching.has(report.vmId)) void endUnknown(report, client, telemetry);
+      else if (!launching.has(report.vmId))
+        telemetry.tasks.run({ name: "hypervisor", vmId: report.vmId }, () => endUnknown(report, client, telemetry));
     }
   }
 
@@ -124,7 +125,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       if (!isWatched) await machine.adopt();
       isWatched = true;
     };
-    await connectAgain({ machine, connect, clock, logger: telemetry.logger });
+    await connectAgain({ machine, connect, clock, telemetry });
     return { kind: "running", vmId: report.vmId, machine };
   }
 

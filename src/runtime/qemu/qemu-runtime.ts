@@ -17,7 +17,7 @@ import { ensureGuardian, type GuardianProgram } from "#guardian/ensure-guardian.
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import { nodeStartGuardian } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
-import { type Repetition, succeeds } from "#base/waiting.ts";
+import type { Repetition } from "#base/tasks.ts";
 import type { SnapshotChange } from "#model/vm/vm-snapshot.ts";
 import type { GuestInterfaces } from "#network/guest-interface.ts";
 import type { Telemetry } from "#telemetry/port.ts";
@@ -259,29 +259,28 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
 
 async function recover(parts: RuntimeParts): Promise<readonly RecoveredMachine[]> {
   const { vmsDir, host, machines, inOrder, captures } = parts;
+  const { tasks } = host.telemetry;
   const client = await host.client();
   const recovered = await machines.recover(client, parts.probes.takeOut(await client.list()));
   await parts.backups.recover();
   for (const { vmId } of recovered) {
-    void inOrder(vmId, () => recoverSnapshots(parts, vmId));
+    // What fails is repeated before the next start or change.
+    const warning = "could not complete a change of a VM's snapshots";
+    tasks.run({ name: "vm_snapshots", vmId, warning }, () => inOrder(vmId, () => recoverSnapshots(parts, vmId)));
     // If this fails, the next template of the guest or its removal does it.
-    void succeeds(captures(vmId, () => discardCapture(machines.find(vmId), vmDirectoryOf(vmsDir, vmId), host.clock)));
+    const discard = (): Promise<void> => discardCapture(machines.find(vmId), vmDirectoryOf(vmsDir, vmId), host.clock);
+    tasks.run({ name: "template", vmId }, () => captures(vmId, discard));
   }
   return recovered;
 }
 
-/** Never rejects. What fails is repeated before the next start or change. */
 async function recoverSnapshots(parts: RuntimeParts, vmId: string): Promise<void> {
   const disks = snapshotDisksOf(parts, vmId);
-  try {
-    const { tagCount } = await disks.readRecord();
-    // The guest may not have answered before the earlier daemon ended.
-    if (tagCount > 0) void succeeds(parts.machines.find(vmId)?.snapshots.thaw() ?? Promise.resolve());
-    await finishSnapshots(disks);
-  } catch (error) {
-    const { logger } = parts.host.telemetry;
-    logger.warn("could not complete a change of a VM's snapshots", { "blixard.vm.id": vmId }, error);
-  }
+  const { tagCount } = await disks.readRecord();
+  const thaw = async (): Promise<void> => parts.machines.find(vmId)?.snapshots.thaw();
+  // The guest may not have answered before the earlier daemon ended.
+  if (tagCount > 0) parts.host.telemetry.tasks.run({ name: "guest_agent", vmId }, thaw);
+  await finishSnapshots(disks);
 }
 
 async function launch(parts: RuntimeParts, request: LaunchRequest, signal: AbortSignal): Promise<QemuMachine> {
@@ -298,7 +297,7 @@ async function launch(parts: RuntimeParts, request: LaunchRequest, signal: Abort
   await refuseHalfRestored(directory, request.vmName);
   const machine = await launchVm(request, directory, await hostFor(parts, request, directory), signal);
   const connect = async (): Promise<void> => machine.connect(await host.client());
-  void stayConnected({ machine, connect, clock: host.clock, logger });
+  stayConnected({ machine, connect, clock: host.clock, telemetry: host.telemetry });
   await ended.acknowledge(vmId, host.client, instanceId).catch((error: unknown) => {
     logger.warn("could not acknowledge an earlier exit to the guardian", { "blixard.vm.id": vmId }, error);
   });

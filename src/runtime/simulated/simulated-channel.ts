@@ -42,7 +42,8 @@ export function createSimulatedChannel(clock: Clock, memoryBytes: number, lifeti
       if (commands >= MAXIMUM_COMMANDS) throw new BlixardError("TOO_MANY_REQUESTS", "the guest runs 128 commands");
       commands++;
       const process = startCommand(command, { clock, files, lifetime, signal });
-      void process.exit.catch(() => undefined).then(() => commands--);
+      const forget = (): number => commands--;
+      process.exit.then(forget, forget);
       return process;
     },
     files: () => files,

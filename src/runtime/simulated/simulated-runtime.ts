@@ -134,7 +134,8 @@ export function createSimulatedRuntime(options: SimulatedRuntimeOptions): Simula
       });
       // Set before the wait, so that a second launch is refused.
       machines.set(request.vmId, machine);
-      void machine.exited.then(() => machines.delete(request.vmId));
+      const forget = (): boolean => machines.delete(request.vmId);
+      machine.exited.then(forget, forget);
       try {
         await clock.delay(launchDelayMs, signal);
       } catch (error) {

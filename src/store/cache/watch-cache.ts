@@ -11,7 +11,8 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { backoffMs, pause } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
+import { pause } from "#base/waiting.ts";
 import { createTurns, type Turns } from "#base/turns.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createChangeFeed } from "./change-feed.ts";
@@ -27,6 +28,7 @@ export interface WatchCacheOptions {
   /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
   readonly logger: Logger;
+  readonly tasks: Tasks;
   /** Maximum number of IDs per subscriber. Above it, the change becomes "everything". Default 10,000. */
   readonly maximumPendingIds?: number;
 }
@@ -75,14 +77,14 @@ const listedPrefixes = [
 const LIST_TIMEOUT_MS = 60_000;
 
 export function createWatchCache(options: WatchCacheOptions): WatchCache {
-  const { store, clock, random, logger } = options;
+  const { store, clock, random, logger, tasks } = options;
   const feed = createChangeFeed({
     maximumPendingIds: options.maximumPendingIds ?? DEFAULT_MAXIMUM_PENDING_IDS,
   });
   const gate = createRevisionGate();
   const stopping = new AbortController();
   let tables = createStoreTables(() => clock.monotonicMs());
-  let running: Promise<void> | undefined;
+
   let isFollowing = false;
   /** Last response of the store, by the wall clock. */
   let heardTimeMs = clock.now();
@@ -157,43 +159,40 @@ export function createWatchCache(options: WatchCacheOptions): WatchCache {
     }
   }
 
-  async function run(signal: AbortSignal, listed: () => void): Promise<void> {
-    for (let failures = 0; !signal.aborted;) {
-      try {
-        await follow(signal, () => {
-          failures = 0;
-          listed();
-        });
-      } catch (error) {
-        isFollowing = false;
-        if (signal.aborted) return;
-        if (isCompacted(error)) {
-          logger.info("the store's history was compacted; listing all records again");
-          continue;
-        }
-        logger.warn("the watch cache cannot follow the store; retrying", {}, error);
-        await pause(clock, backoffMs(failures++, RETRY, random), signal);
-      }
+  const firstListing = Promise.withResolvers<void>();
+  const warning = "the watch cache cannot follow the store; retrying";
+  const task = { name: "watch_cache", warning, clock, backoff: RETRY, random, signal: stopping.signal } as const;
+  const following = tasks.repeat(task, async (signal, onProgress) => {
+    try {
+      await follow(signal, () => {
+        onProgress();
+        firstListing.resolve();
+      });
+    } catch (error) {
+      isFollowing = false;
+      if (!isCompacted(error)) throw error;
+      logger.info("the store's history was compacted; listing all records again");
     }
-  }
+    return 0;
+  });
 
   async function stop(): Promise<void> {
     stopping.abort();
     feed.close();
     gate.close();
-    await running;
+    await following.stop();
   }
 
   return {
     async start(signal) {
-      const { promise, resolve, reject } = Promise.withResolvers<void>();
+      const { promise, reject } = firstListing;
       const abort = (): void => {
         stopping.abort();
         reject(new BlixardError("CANCELLED", "the start of the watch cache was cancelled"));
       };
       signal?.addEventListener("abort", abort, { once: true });
       if (signal?.aborted === true) abort();
-      running ??= run(stopping.signal, resolve);
+      following.start();
       try {
         await promise;
       } finally {

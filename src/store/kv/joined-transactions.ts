@@ -24,7 +24,11 @@ export function joinTransactions(store: KeyValueStore, tracing: Telemetry["traci
   function sendWaiting(): void {
     const groups = planGroups(waiting);
     waiting = [];
-    for (const group of groups) void send(group);
+    for (const group of groups) {
+      send(group).catch((error: unknown) => {
+        for (const { reject } of group) reject(error);
+      });
+    }
   }
 
   async function send(group: readonly Waiting[]): Promise<void> {

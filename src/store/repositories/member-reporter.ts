@@ -3,7 +3,7 @@
  * its client socket is local.
  */
 import type { Clock } from "#base/clock.ts";
-import { type Repetition, repeatUntilStopped } from "#base/waiting.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import type { MemberStatus } from "../kv/key-value-store.ts";
 import type { ServerRepository } from "./server-repository.ts";
 
@@ -12,6 +12,7 @@ export interface MemberReporterOptions {
   readonly maintenance: { status(signal?: AbortSignal): Promise<MemberStatus> };
   readonly servers: Pick<ServerRepository, "report">;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   /** Default 15 s. */
   readonly intervalMs?: number;
 }
@@ -19,7 +20,7 @@ export interface MemberReporterOptions {
 export const MEMBER_REPORT_INTERVAL_MS = 15_000;
 
 export function createMemberReporter(options: MemberReporterOptions): Repetition {
-  const { nodeId, maintenance, servers, clock } = options;
+  const { nodeId, maintenance, servers, clock, tasks, intervalMs = MEMBER_REPORT_INTERVAL_MS } = options;
 
   async function report(signal: AbortSignal): Promise<void> {
     const { memberId, version, raftTerm, raftIndex, raftAppliedIndex, databaseSizeBytes, alarms } =
@@ -28,10 +29,9 @@ export function createMemberReporter(options: MemberReporterOptions): Repetition
     await servers.report({ nodeId, ...status, timeMs: clock.now() }, { signal });
   }
 
-  return repeatUntilStopped(clock, async (signal) => {
-    // Without a quorum, reports cannot be written. The age of the last report shows this, and so do metrics of the
-    // store.
-    await report(signal).catch(() => undefined);
-    return options.intervalMs ?? MEMBER_REPORT_INTERVAL_MS;
-  });
+  // No warning: without a quorum, reports cannot be written. The age of the last report shows this, and so do metrics of
+  // the store.
+  return tasks.repeat({ name: "member_report", clock, backoff: intervalMs }, (signal) =>
+    report(signal).then(() => intervalMs),
+  );
 }

@@ -11,6 +11,7 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { settle } from "../kv/compare-and-swap.ts";
@@ -26,6 +27,7 @@ export interface LeadershipOptions {
   /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
   readonly logger: Logger;
+  readonly tasks: Tasks;
   readonly nodeId: string;
   /** New for every start of the daemon. */
   readonly instanceId: string;
@@ -53,32 +55,31 @@ const REVOKE_TIMEOUT_MS = 2_000;
 const RETRY = { initialMs: 100, maximumMs: 5000 };
 
 export function createLeadership(options: LeadershipOptions): Leadership {
-  const { store, clock, random, logger, nodeId, instanceId } = options;
+  const { store, clock, random, logger, tasks, nodeId, instanceId } = options;
   const role = options.role ?? CONTROL_ROLE;
   const key = leadershipKey(role);
   const office = role === CONTROL_ROLE ? "leader" : `leader for ${role}`;
   const leaseTtlMs = options.leaseTtlMs ?? DEFAULT_LEASE_TTL_MS;
   const stopping = new AbortController();
   let term: LeaderTerm | undefined;
-  let running: Promise<void> | undefined;
+  let campaigning: Repetition | undefined;
 
-  async function campaign(act: (term: LeaderTerm) => Promise<void>): Promise<void> {
+  async function campaign(act: (term: LeaderTerm) => Promise<void>, onProgress: () => void): Promise<number> {
     const { signal } = stopping;
-    for (let failures = 0; !signal.aborted;) {
-      try {
-        const holder = await store.get(key, { signal });
-        if (holder === undefined) {
-          await takeOffice(act);
-          await pause(clock, RETRY.initialMs, signal);
-        } else if (isOwn(holder)) await endTermOf(holder);
-        else await watchUntilFree(holder, signal);
-        failures = 0;
-      } catch (error) {
-        if (signal.aborted) return;
-        logger.warn("the leader election failed; retrying", {}, error);
-        await pause(clock, backoffMs(failures++, RETRY, random), signal);
-      }
+    const holder = await store.get(key, { signal });
+    if (holder === undefined) {
+      await takeOffice((won) => {
+        onProgress();
+        return act(won);
+      });
+      return RETRY.initialMs;
     }
+    if (isOwn(holder)) await endTermOf(holder);
+    else {
+      onProgress();
+      await watchUntilFree(holder, signal);
+    }
+    return 0;
   }
 
   /** This node is campaigning, so it is not the leader, and a key with its name is old. */
@@ -197,7 +198,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
 
   async function stop(): Promise<void> {
     stopping.abort();
-    await running;
+    await campaigning?.stop();
   }
 
   return {
@@ -205,7 +206,10 @@ export function createLeadership(options: LeadershipOptions): Leadership {
       return term;
     },
     start(act) {
-      running ??= campaign(act);
+      const warning = "the leader election failed; retrying";
+      const task = { name: "election", warning, clock, backoff: RETRY, random, signal: stopping.signal } as const;
+      campaigning ??= tasks.repeat(task, (_, onProgress) => campaign(act, onProgress));
+      campaigning.start();
     },
     stop,
     [Symbol.asyncDispose]: stop,

@@ -147,7 +147,7 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
       if (isSending) return;
       isSending = true;
       // Belongs to none of the callers' traces.
-      void tracing.run(undefined, sendWaiting);
+      tracing.run(undefined, sendWaiting).catch(reject);
     });
   }
 

@@ -145,7 +145,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     keeper.keep(stamped);
     const lagMs = source.interruptionLagMs();
     if (lagMs === 0) yield* addHostSpans(stamped);
-    else void addHostSpansLater(stamped, lagMs);
+    else addHostSpansLater(stamped, lagMs).catch(refuseFor);
     return stamped;
   }
 

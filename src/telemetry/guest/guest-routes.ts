@@ -142,7 +142,7 @@ function openOutlet(
         cell.add(items);
       },
     });
-    void created.spool?.tidy();
+    options.tasks.run({ name: "telemetry_export" }, async () => created.spool?.tidy());
     return created.routes.map(({ route, destination: { requestLimits } }) => {
       route.start();
       return { signal, route, forwarder: createForwarder({ signal, sender: route.sender, requestLimits }) };

@@ -182,7 +182,7 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
       ),
     keepExemplars(source) {
       keeper.start(source);
-      if (keeper.epoch > 0) void countEpochs();
+      if (keeper.epoch > 0) countEpochs().catch((error: unknown) => options.onCollectionError?.("exemplars", error));
     },
     cardinality: () => reportCardinality(byName.values()),
     families,

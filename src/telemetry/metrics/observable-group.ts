@@ -72,7 +72,7 @@ export class ObservableGroup {
   }
 
   start(): void {
-    void this.#run();
+    this.#run().catch((error: unknown) => this.#context.onError(this.#task.name, error));
   }
 
   /** Stops collecting and aborts a running collection. The series stay. */

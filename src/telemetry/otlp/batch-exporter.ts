@@ -12,6 +12,7 @@ import {
   otelSdkProcessorSpanQueueSize,
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { Metrics } from "../port.ts";
 import type { BatchOptions } from "../telemetry-options.ts";
@@ -70,6 +71,7 @@ export interface BatchExporterOptions<T> {
   readonly requestLimits?: RequestLimits | undefined;
   readonly signals: BatchSignals;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly limits?: BatchLimits;
 }
 
@@ -108,19 +110,18 @@ export function createBatchExporter<T>(options: BatchExporterOptions<T>): BatchE
     }
   }
 
-  function start(): Promise<void> {
+  function start(): void {
     waiting?.abort();
     waiting = undefined;
-    draining ??= drain().finally(() => {
+    draining ??= options.tasks.run({ name: "telemetry_export" }, drain).ended.finally(() => {
       draining = undefined;
       if (queue.items > 0) schedule();
     });
-    return draining;
   }
 
   function schedule(): void {
     if (draining !== undefined) return;
-    if (queue.hasCompleteRequest) void start();
+    if (queue.hasCompleteRequest) start();
     else if (waiting === undefined) {
       waiting = new AbortController();
       clock.delay(limits.batchDelayMs, waiting.signal).then(start, () => {
@@ -142,7 +143,10 @@ export function createBatchExporter<T>(options: BatchExporterOptions<T>): BatchE
       schedule();
     },
     async flush() {
-      while (queue.items > 0 || draining !== undefined) await start();
+      while (queue.items > 0 || draining !== undefined) {
+        start();
+        await draining;
+      }
     },
     get queued() {
       return queue.items;

@@ -10,6 +10,7 @@ import {
   telemetrySpoolUsage,
 } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { Logger, Metrics } from "../port.ts";
 import { startReplay, type Replay } from "./spool/replay.ts";
 import type { SpoolPlace } from "./spool/signal-spool.ts";
@@ -42,6 +43,7 @@ export interface DestinationRouteOptions {
   /** Absent: nothing is stored on disk. */
   readonly spool?: SpoolPlace | undefined;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly random: () => number;
   readonly metrics: Metrics;
   readonly stderrLogger: Logger;
@@ -52,7 +54,7 @@ export interface DestinationRouteOptions {
 }
 
 export function createDestinationRoute(options: DestinationRouteOptions): DestinationRoute {
-  const { destination, signal, clock, random } = options;
+  const { destination, signal, clock, random, tasks } = options;
   const signals = createExporterSignals({
     destination,
     signal,
@@ -104,11 +106,12 @@ export function createDestinationRoute(options: DestinationRouteOptions): Destin
     signals,
     start() {
       if (folder === undefined || replay !== undefined) return;
-      void noteLeftovers(folder);
+      tasks.run({ name: "telemetry_export" }, () => noteLeftovers(folder));
       replay = startReplay({
         folder,
         sender,
         clock,
+        tasks,
         random,
         backoff: options.timing?.backoff,
         onReplayed: (items) => spoolSignals?.replayed(items),

@@ -10,8 +10,8 @@
 import { setImmediate } from "node:timers/promises";
 import { otelSdkMetricReaderCollectionDuration, telemetryTombstonesDropped } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
-import { pause } from "#base/waiting.ts";
 import type { EndedSeries, MetricFamily, MetricsReader, Series } from "../metrics/snapshot.ts";
 import type { Metrics } from "../port.ts";
 import type { MetricTemporality } from "../telemetry-options.ts";
@@ -37,6 +37,7 @@ export interface MetricsExporterOptions {
   readonly sender: SignalSender;
   readonly metrics: Metrics;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly encoder: Omit<MetricsEncoderOptions, "now" | "deltas" | "writer" | "onOversized">;
   /** Default: cumulative. */
   readonly temporality?: MetricTemporality | undefined;
@@ -152,21 +153,24 @@ export function createMetricsExporter(options: MetricsExporterOptions): MetricsE
     return running;
   }
 
-  async function run(): Promise<void> {
-    let nextMs = clock.monotonicMs() + Math.min(FIRST_DELAY_MS, options.intervalMs);
-    while (await pause(clock, nextMs - clock.monotonicMs(), stopped.signal)) {
-      await exportNow();
-      // Counted from the end of a slow export, to avoid more load on a slow collector.
-      nextMs = Math.max(nextMs + options.intervalMs, clock.monotonicMs());
-    }
-  }
+  let nextMs = 0;
+  const exports = options.tasks.repeat({ name: "telemetry_export", clock, signal: stopped.signal }, async () => {
+    await exportNow();
+    // Counted from the end of a slow export, to avoid more load on a slow collector.
+    nextMs = Math.max(nextMs + options.intervalMs, clock.monotonicMs());
+    return nextMs - clock.monotonicMs();
+  });
 
   return {
     async flush() {
       await running;
       await exportNow();
     },
-    start: () => void run(),
+    start() {
+      const delayMs = Math.min(FIRST_DELAY_MS, options.intervalMs);
+      nextMs = clock.monotonicMs() + delayMs;
+      exports.start(delayMs);
+    },
     stop: () => stopped.abort(),
   };
 }

@@ -11,6 +11,7 @@
 import { join } from "node:path";
 import { telemetryGap } from "#gen/telemetry/events.ts";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { RecordedSpan, SpanResource, SpanScope } from "#model/telemetry/recorded-span.ts";
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import type { LogRecord } from "../logging/log-record.ts";
@@ -77,6 +78,7 @@ export interface RoutesOptions {
   readonly selfMetrics: Metrics;
   /** Writes to stderr only. */
   readonly stderrLogger: Logger;
+  readonly tasks: Tasks;
   /** For events that are also exported, such as the one about an outage. Called when needed. */
   readonly logger: () => Logger;
   /** Whose data the routes carry, if not the node's. It becomes part of their names. */
@@ -116,7 +118,7 @@ export function createOtlpClient(options: OtlpClientOptions): OtlpClient {
     },
     start() {
       for (const exporter of metrics) exporter.start();
-      for (const { spool } of signals) void spool?.tidy();
+      for (const { spool } of signals) options.tasks.run({ name: "telemetry_export" }, async () => spool?.tidy());
       for (const { route } of routes) route.start();
     },
     async flush() {
@@ -174,6 +176,7 @@ export function createRoutes(
       index,
       transport: createTransport(destination, signal, `${options.scope.name}/${options.scope.version}`),
       clock: options.clock,
+      tasks: options.tasks,
       random: Math.random,
       metrics: options.selfMetrics,
       stderrLogger: options.stderrLogger,
@@ -241,6 +244,7 @@ function createQueue<T>(
     encoding,
     requestLimits: destination.requestLimits,
     clock: options.clock,
+    tasks: options.tasks,
     limits,
     signals: {
       ...own,
@@ -268,6 +272,7 @@ function createPoints(
     sender: route.sender,
     metrics: options.selfMetrics,
     clock: options.clock,
+    tasks: options.tasks,
     encoder: {
       resource: options.resource,
       scope: options.scope,

@@ -92,8 +92,13 @@ export async function startConsoleServer(options: ConsoleOptions): Promise<Conso
       return sendJson(response, status, error);
     }
     if (path === SESSION_PATH) return beginSession(request, response);
-    if (path === `${API_PATH}${VM_FORM_PATH}`) return void readForm(request, response).catch(() => response.destroy());
-    if (path.startsWith(`${API_PATH}/`)) return void forward(path.slice(API_PATH.length), request, response);
+    if (path.startsWith(`${API_PATH}/`)) {
+      const method = path.slice(API_PATH.length);
+      const answered = method === VM_FORM_PATH ? readForm(request, response) : forward(method, request, response);
+      // The browser has closed the page, or does not read.
+      answered.catch(() => response.destroy());
+      return;
+    }
     const file = files.get(path) ?? files.get("/");
     response.setHeader("content-type", file?.type ?? "text/plain");
     response.end(request.method === "HEAD" ? undefined : file?.content);

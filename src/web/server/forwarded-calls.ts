@@ -93,13 +93,8 @@ export function createForwarder(node: CalledNode): Forwarder {
   return async (path, request, response) => {
     const handler = handlers.get(path);
     if (handler === undefined) return void response.writeHead(404).end();
-    try {
-      const answer = await handler(universalRequestFromNodeRequest(request, response, undefined, undefined));
-      await writeResponse(answer, response, { stallTimeoutMs: STALL_TIMEOUT_MS, onBytes: () => undefined });
-    } catch {
-      // The browser has closed the page, or does not read.
-      response.destroy();
-    }
+    const answer = await handler(universalRequestFromNodeRequest(request, response, undefined, undefined));
+    await writeResponse(answer, response, { stallTimeoutMs: STALL_TIMEOUT_MS, onBytes: () => undefined });
   };
 }
 

@@ -64,7 +64,8 @@ export function bridgeTerminal(socket: WebSocket, node: CalledNode, isSessionOpe
     if (isOpen === (request?.type === "open")) throw invalidMessage("only the first one opens the terminal");
     if (request?.type === "open") {
       isOpen = true;
-      return void relay(request).catch(fail);
+      relay(request).catch(fail);
+      return;
     }
     if (request?.type === "shown") {
       unshownBytes = Math.max(0, unshownBytes - request.bytes);

@@ -39,7 +39,9 @@ export const clusterRecover = defineCommand({
       await say("Later changes would be lost. Other servers would start empty. The data from before would be kept.");
       usageError("nothing was changed", "To perform the recovery, repeat the command with --yes.");
     }
-    const onMessage = (message: string): void => void io.stderr.write(`${printable(message)}\n`).catch(() => undefined);
+    const onMessage = (message: string): void => {
+      io.stderr.write(`${printable(message)}\n`).catch(() => undefined);
+    };
     const { name, vmCount, keptAt } = await recoverCluster({ config, snapshotFile, signal, onMessage });
     await say(
       `Cluster ${name} is recovered in ${dataDir}, with ${vmCount} ${vmCount === 1 ? "VM" : "VMs"}. Start this node now, then the others.`,

@@ -7,7 +7,7 @@ import { nodeDetails } from "./node-view.ts";
 
 export const nodeGet = defineCommand({
   description:
-    "Also lists the processor models that the node can give to guests, the best first. With `-o json`, it shows the features of its processor, and what it lacks for other models.",
+    "Also lists the background tasks that are failing, and the processor models that the node can give to guests, the best first. With `-o json`, it shows the features of its processor, and what it lacks for other models.",
   arguments: { node: nodeArgument },
   options: { ...nodeOptions },
   examples: [{ command: "blixard node get node-1", explanation: "Show a node and the values for `--cpu`" }],
@@ -16,7 +16,7 @@ export const nodeGet = defineCommand({
     const nodes = await node.client(NodeService);
     const response = await nodes.getNode({ node: nodeId }, { signal });
     await printer.message(GetNodeResponseSchema, response, (layout) =>
-      response.node === undefined ? [] : nodeDetails(response.node, io.now(), layout),
+      response.node === undefined ? [] : nodeDetails(response.node, response, io.now(), layout),
     );
   },
 });

@@ -1,5 +1,5 @@
 /** Formats nodes for humans. */
-import type { Node, ProcessorModel, SwitchOff } from "#gen/api/blixard/v1/node_pb.ts";
+import type { FailingTask, GetNodeResponse, Node, ProcessorModel, SwitchOff } from "#gen/api/blixard/v1/node_pb.ts";
 import {
   clockText,
   hasWrongClock,
@@ -15,6 +15,7 @@ import {
   switchOffTitle,
   whyInState,
 } from "#view/node-texts.ts";
+import { lastFailureText, nextAttemptText, taskErrorText } from "#view/task-texts.ts";
 import { ageText } from "#view/time.ts";
 import { renderProperties, renderTable, type TableLayout } from "../../output/table.ts";
 import { printable } from "../../output/text.ts";
@@ -56,7 +57,12 @@ export function nodeTable(nodes: readonly Node[], nowMs: number, layout: TableLa
   );
 }
 
-export function nodeDetails(node: Node, nowMs: number, layout: TableLayout): readonly string[] {
+export function nodeDetails(
+  node: Node,
+  { failingTasks, tasksUnknown }: Pick<GetNodeResponse, "failingTasks" | "tasksUnknown">,
+  nowMs: number,
+  layout: TableLayout,
+): readonly string[] {
   const { allocated, capacity, processor } = node;
   const properties: readonly (readonly [string, string])[] = [
     ["Node", node.id],
@@ -73,6 +79,7 @@ export function nodeDetails(node: Node, nowMs: number, layout: TableLayout): rea
     ["Labels", labelsText(node)],
     ["Version", node.version],
     ["Up", isUp(node) ? ageText(node.startTime, nowMs) : ""],
+    ["Failing tasks", tasksUnknown ? "unknown, because the node does not answer" : String(failingTasks.length)],
   ];
   const models = processor?.models.filter(({ missing }) => missing.length === 0) ?? [];
   const columns = [
@@ -81,8 +88,25 @@ export function nodeDetails(node: Node, nowMs: number, layout: TableLayout): rea
   ];
   return [
     ...renderProperties(properties, layout),
+    ...(failingTasks.length === 0 ? [] : ["", ...taskLines(failingTasks, nowMs, layout)]),
     ...(models.length === 0 ? [] : ["", ...renderTable(columns, models, layout)]),
   ];
+}
+
+/** Each error has a line of its own, because a table would shorten it. */
+function taskLines(tasks: readonly FailingTask[], nowMs: number, layout: TableLayout): readonly string[] {
+  const [header = "", ...rows] = renderTable(
+    [
+      { title: "FAILING TASK", value: ({ name }) => name },
+      { title: "FOR", value: ({ subject }) => subject },
+      { title: "IN A ROW", align: "right", value: ({ failures }) => String(failures) },
+      { title: "LAST FAILURE", value: (task) => lastFailureText(task, nowMs) },
+      { title: "NEXT ATTEMPT", value: (task) => nextAttemptText(task, nowMs) },
+    ],
+    tasks,
+    layout,
+  );
+  return [header, ...tasks.flatMap((task, index) => [rows[index] ?? "", `  ${printable(taskErrorText(task))}`])];
 }
 
 export function switchOffLines(nodeId: string, switchOff: SwitchOff): readonly string[] {

@@ -6,7 +6,8 @@ import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { pause, succeeds } from "#base/waiting.ts";
+import type { RunningTask, Tasks } from "#base/tasks.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { PartSource } from "#model/backup/archive.ts";
 import type { ReadRequest } from "../../disk-backups.ts";
 import { createVmQueues } from "../../vm-queues.ts";
@@ -32,7 +33,7 @@ export interface MachineBackups {
   hold(tracking: ReadRequest["tracking"]): Promise<HeldDisks>;
   /** Ends a reading, and refuses new ones until `work` is done. @param reason for example "a snapshot" */
   without<T>(reason: string, work: () => Promise<T>): Promise<T>;
-  /** Removes what an earlier daemon left, and tries until that works. Never rejects. */
+  /** Removes what an earlier daemon left, and tries until that works. */
   recover(): Promise<void>;
 }
 
@@ -47,6 +48,7 @@ export interface MachineBackupsOptions {
   readonly thaw: () => Promise<void>;
   readonly whileHalted: (work: () => Promise<void>) => Promise<void>;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortSignal;
 }
@@ -54,7 +56,8 @@ export interface MachineBackupsOptions {
 const RETRY_MS = 1_000;
 
 export function createMachineBackups(options: MachineBackupsOptions): MachineBackups {
-  const { place, execute, clock, lifetime } = options;
+  const { place, execute, clock, tasks, lifetime } = options;
+  const { vmId } = options.files;
   const queue = createVmQueues();
   const inOrder = <T>(work: () => Promise<T>): Promise<T> => queue("", work);
   const reasons: string[] = [];
@@ -68,15 +71,16 @@ export function createMachineBackups(options: MachineBackupsOptions): MachineBac
   }
 
   /** A filter that stays would fill its scratch file. */
-  async function keepReleasing(): Promise<void> {
+  function keepReleasing(): RunningTask {
     const releaseLeft = async (): Promise<void> => (current === undefined ? release() : undefined);
-    while (!lifetime.aborted && !(await succeeds(inOrder(releaseLeft)))) await pause(clock, RETRY_MS, lifetime);
+    const task = { name: "backup_cleanup", vmId, clock, backoff: RETRY_MS, signal: lifetime } as const;
+    return tasks.run(task, () => tasks.retry(task, () => inOrder(releaseLeft)));
   }
 
   async function end(reading: typeof current): Promise<void> {
     if (current !== reading) return;
     current = undefined;
-    if (!lifetime.aborted && !(await succeeds(release()))) void keepReleasing();
+    if (!lifetime.aborted && !(await succeeds(release()))) keepReleasing();
   }
 
   async function hold(tracking: ReadRequest["tracking"]): Promise<HeldDisks> {
@@ -114,7 +118,7 @@ export function createMachineBackups(options: MachineBackupsOptions): MachineBac
           current = undefined;
           await release();
         }).catch((error: unknown) => {
-          void keepReleasing();
+          keepReleasing();
           throw error;
         });
         return await work();
@@ -124,7 +128,7 @@ export function createMachineBackups(options: MachineBackupsOptions): MachineBac
     },
     async recover() {
       if (!(await exists(join(place.directory, SCRATCH_FOLDER)).catch(() => true))) return;
-      await Promise.all([succeeds(options.thaw()), keepReleasing()]);
+      await Promise.all([succeeds(options.thaw()), keepReleasing().ended]);
     },
   };
 }

@@ -228,7 +228,7 @@ class Session implements AgentSession {
     this.#streams.set(id, stream);
     this.#counts[kind]++;
     send("open", 0, request);
-    if (!this.#isWatched) void this.#watch();
+    if (!this.#isWatched) this.#watch().catch(() => this.#options.onSilence());
     return stream;
   }
 
@@ -257,7 +257,7 @@ class Session implements AgentSession {
     for (const stream of this.#streams.values()) stream.fail(reason);
   }
 
-  /** While somebody waits for the agent, it must show that it is alive. Never rejects. */
+  /** While somebody waits for the agent, it must show that it is alive. */
   async #watch(): Promise<void> {
     const { clock, isBusy, onSilence } = this.#options;
     this.#isWatched = true;

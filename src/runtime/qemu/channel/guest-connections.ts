@@ -5,7 +5,7 @@
 import { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { createSlots } from "#base/slots.ts";
-import { pause, succeeds } from "#base/waiting.ts";
+import { pause } from "#base/waiting.ts";
 import { type AgentSession, streamLimits } from "./agent-port.ts";
 import type { AgentStream } from "./agent-stream.ts";
 import { interrupted } from "./channel-errors.ts";
@@ -13,7 +13,7 @@ import { interrupted } from "./channel-errors.ts";
 /** Limits what a guest costs that connects without end. */
 const ACCEPT_INTERVAL_MS = 5;
 
-/** Resolves when the session has ended. Never rejects. */
+/** Resolves when the session has ended. */
 export async function acceptConnections(
   session: AgentSession,
   listener: (connection: Duplex) => void,
@@ -32,7 +32,7 @@ export async function acceptConnections(
       accepted.resolve(undefined);
       await closed;
     };
-    void succeeds(slots.run(session.signal, serve)).then(accepted.resolve);
+    slots.run(session.signal, serve).then(accepted.resolve, accepted.resolve);
     await accepted.promise;
   } while (await pause(clock, ACCEPT_INTERVAL_MS, session.signal));
 }

@@ -6,7 +6,7 @@
  * and clients skip them. The server only starts when the caller sends data, not for one that just reads this line.
  */
 import { BlixardError } from "#base/errors.ts";
-import { succeeds, unlessAborted } from "#base/waiting.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import type { MachineConsole } from "../../runtime.ts";
 import type { AgentStream } from "./agent-stream.ts";
 import { interrupted } from "./channel-errors.ts";
@@ -36,7 +36,8 @@ export async function connectSsh(open: OpenStream, signal: AbortSignal): Promise
 
   const wanted = Promise.withResolvers<void>();
   const server = unlessAborted(wanted.promise, ended).then(() => startHook("serve-ssh"));
-  void succeeds(server);
+  // Those who read or write get its error.
+  server.catch(() => undefined);
 
   async function* read(): AsyncGenerator<Uint8Array> {
     yield Buffer.from(`blixard-ssh 1 ${greeting}\r\n`);

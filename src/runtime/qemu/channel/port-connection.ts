@@ -60,7 +60,7 @@ export function createPortConnection(options: PortConnectionOptions): PortConnec
     allowance = Math.min(ALLOWANCE_BYTES, allowance + earned) - COST_OF_PIECE_BYTES;
     readAtMs = nowMs;
     options.onData(chunk);
-    if (allowance < 0) void throttle();
+    if (allowance < 0) throttle().catch((error: Error) => stream.destroy(error));
   });
   stream.on("drain", options.onRoom);
   stream.on("error", () => {});

@@ -111,7 +111,7 @@ export function createCopyServer(vmsDir: string, host: VmFiles["host"], ports: C
         copy.sessions.delete(near);
         if (copy.sessions.size === 0) closeClients(copy);
       });
-      void serveCopySession(near, (epoch, request, data) =>
+      serveCopySession(near, (epoch, request, data) =>
         inOrder(vmId, async () => {
           const isLate = CHANGES.has(request.kind) && session < copy.changingSession;
           if (copies.get(vmId) !== copy || epoch !== copy.epoch || isLate || near.destroyed) {
@@ -120,7 +120,7 @@ export function createCopyServer(vmsDir: string, host: VmFiles["host"], ports: C
           if (CHANGES.has(request.kind)) copy.changingSession = session;
           return answer(copy, request, data).finally(() => copy.sessions.size === 0 && closeClients(copy));
         }),
-      );
+      ).catch(() => near.destroy());
       return far;
     },
     async check(vmId, when) {

@@ -61,7 +61,9 @@ const NOTHING: Buffer = Buffer.alloc(0);
 export function openCopySession({ connect, epoch }: CopyRoute, clock: Clock, signal: AbortSignal): CopySession {
   let opening: Promise<{ stream: Duplex; reader: ByteReader }> | undefined;
   let transferredBytes = 0;
-  const close = (): void => void opening?.then(({ stream }) => stream.destroy()).catch(() => undefined);
+  function close(): void {
+    opening?.then(({ stream }) => stream.destroy()).catch(() => undefined);
+  }
 
   async function exchange(request: SessionRequest, data: Buffer) {
     opening ??= connect(COPY_CHANNEL).then((stream) => ({ stream, reader: createByteReader(stream) }));
@@ -92,24 +94,20 @@ export function openCopySession({ connect, epoch }: CopyRoute, clock: Clock, sig
   };
 }
 
-/** Answers requests until the connection ends. Never rejects. */
+/** Answers requests until the connection ends. @throws why it has ended */
 export async function serveCopySession(
   stream: Duplex,
   answer: (epoch: number, request: SessionRequest, data: Buffer) => Promise<SessionAnswer | void>,
 ): Promise<void> {
   const reader = createByteReader(stream);
   const envelope = z.object({ epoch: z.int(), request: z.unknown() });
-  try {
-    for (;;) {
-      const { text, data } = await readMessage(reader);
-      const { epoch, request } = parseJson(envelope, text, unreadable);
-      const result = await answer(epoch, parseValue(requestSchema, request, unreadable), data).catch(
-        (error: unknown): SessionAnswer => ({ error: causeChain(error).join(": ") }),
-      );
-      writeMessage(stream, { ...result, data: undefined }, result?.data ?? NOTHING);
-    }
-  } catch {
-    stream.destroy();
+  for (;;) {
+    const { text, data } = await readMessage(reader);
+    const { epoch, request } = parseJson(envelope, text, unreadable);
+    const result = await answer(epoch, parseValue(requestSchema, request, unreadable), data).catch(
+      (error: unknown): SessionAnswer => ({ error: causeChain(error).join(": ") }),
+    );
+    writeMessage(stream, { ...result, data: undefined }, result?.data ?? NOTHING);
   }
 }
 

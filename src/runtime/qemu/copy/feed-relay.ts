@@ -1,7 +1,8 @@
 /** What a daemon does for a relay: it starts it again, gets tickets for it, and finds out for how long writes wait. */
 import type { Clock } from "#base/clock.ts";
 import { causeChain } from "#base/errors.ts";
-import { backoffMs, succeeds } from "#base/waiting.ts";
+import type { Tasks } from "#base/tasks.ts";
+import { backoffMs } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { CopyRoute } from "../../runtime.ts";
 import { openCopySession } from "./copy-session.ts";
@@ -24,6 +25,8 @@ export interface RelayFeedOptions {
   readonly openRelay: () => Promise<RelayLink>;
   readonly onWait: (wait: RelayStatus["waits"][number]) => void;
   readonly clock: Clock;
+  readonly vmId: string;
+  readonly tasks: Tasks;
 }
 
 const POLL_MS = 200;
@@ -32,7 +35,9 @@ const TICKET_TIMEOUT_MS = 10_000;
 const RETRY = { initialMs: 50, maximumMs: 1_000 };
 
 /** Continues until the signal is aborted. */
-export function feedRelay({ route, openRelay, onWait, clock }: RelayFeedOptions, signal: AbortSignal): RelayFeed {
+export function feedRelay(options: RelayFeedOptions, signal: AbortSignal): RelayFeed {
+  const { route, openRelay, onWait, clock, vmId, tasks } = options;
+  const task = { name: "disk_copy", vmId, signal } as const;
   const wake = createWakeSignal(clock);
   let status: RelayStatus | undefined;
   /** When the relay last answered. */
@@ -70,16 +75,18 @@ export function feedRelay({ route, openRelay, onWait, clock }: RelayFeedOptions,
     if (status.waitingMs >= POLL_MS) onWait({ startTimeMs: clock.now() - status.waitingMs, timeMs: clock.now() });
     if (status.isConnected && status.waitingMs < POLL_MS) attempts = 0;
     // The other host may hang, and the waits must still be measured.
-    if (mayAsk && status.needTickets.length > 0) void getTickets(relay, status.needTickets);
+    const { needTickets } = status;
+    if (mayAsk && needTickets.length > 0) tasks.run(task, () => getTickets(relay, needTickets));
   }
 
-  void (async () => {
-    while (!signal.aborted) {
-      if (!(await succeeds(follow()))) status = undefined;
-      const isConnecting = status?.isConnected === false && attempts <= 1;
-      await wake.wait(signal, clock.monotonicMs() + (isConnecting ? CONNECTING_POLL_MS : POLL_MS));
-    }
-  })();
+  const following = tasks.repeat({ ...task, clock, backoff: POLL_MS, wake }, async () => {
+    await follow().catch((error: unknown) => {
+      status = undefined;
+      throw error;
+    });
+    return status?.isConnected === false && attempts <= 1 ? CONNECTING_POLL_MS : POLL_MS;
+  });
+  following.start();
 
   return {
     get waitingMs() {

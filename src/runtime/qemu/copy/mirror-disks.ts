@@ -10,6 +10,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { createSlots } from "#base/slots.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { NOT_NEEDED, pause, succeeds, unlessAborted } from "#base/waiting.ts";
 import type { ProcessIdentity } from "#process/identity.ts";
 import type { CopyRoute, MachineDiskCopy, MachineEvent } from "../../runtime.ts";
@@ -38,6 +39,7 @@ export interface DiskMirror extends MachineDiskCopy, RunningCopy {
 export interface DiskMirrorOptions extends jobs.MirrorHost {
   readonly files: VmFiles;
   readonly instanceId: string;
+  readonly tasks: Tasks;
   readonly hypervisor: ProcessIdentity | undefined;
   /** They do not change while there is a copy. */
   readonly disks: () => readonly (jobs.MirroredDisk & ServedDisk)[];
@@ -61,7 +63,7 @@ const SETTLE_MS = 1_000;
 const SCRUB_REST = 4;
 
 export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
-  const { files, disks, clock, lifetime } = options;
+  const { files, disks, clock, tasks, lifetime } = options;
   const { root } = files.directory;
   const state = openMirrorState(files.directory, options.instanceId);
   const relay = keepRelay(options);
@@ -77,7 +79,11 @@ export function createDiskMirror(options: DiskMirrorOptions): DiskMirror {
     const signal = AbortSignal.any([over.signal, lifetime]);
     const onWait = (wait: { startTimeMs: number; timeMs: number }): void =>
       options.report({ kind: "copy_waited", ...wait, copy: route });
-    current = { route, over, feed: feedRelay({ route, openRelay: () => relay.open(signal), onWait, clock }, signal) };
+    current = {
+      route,
+      over,
+      feed: feedRelay({ route, openRelay: () => relay.open(signal), onWait, clock, tasks, vmId: files.vmId }, signal),
+    };
     return current.feed;
   }
 
@@ -335,7 +341,7 @@ async function limitWaits<T>(
       over.abort(unreachable(`writes were not confirmed within ${MAXIMUM_WAIT_MS / 1000} s`, feed));
     }
   }
-  void watch();
+  watch().catch((error: unknown) => over.abort(error));
   try {
     return await unlessAborted(work(either), either);
   } finally {

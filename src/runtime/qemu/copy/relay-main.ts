@@ -159,7 +159,9 @@ async function listen(path: string, onConnection: (socket: Socket) => void): Pro
 }
 
 await listen(CONTROL_SOCKET, serveDaemon);
-await listen(`guest/${QEMU_SOCKET}`, (socket) => void greetQemu(socket).catch(() => socket.destroy()));
+await listen(`guest/${QEMU_SOCKET}`, (socket) => {
+  greetQemu(socket).catch(() => socket.destroy());
+});
 if (settings.user !== undefined) {
   const { uid, gid } = settings.user;
   chownSync(`guest/${QEMU_SOCKET}`, uid, gid);

@@ -9,6 +9,7 @@
 import type { Duplex } from "node:stream";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { succeeds } from "#base/waiting.ts";
 import type { GuestChannel, GuestFigures } from "../../guest-channel.ts";
 import type { GuestBoot, MachineConsole } from "../../runtime.ts";
@@ -30,6 +31,7 @@ export interface AgentLinkOptions {
   /** The highest possible uptime. */
   readonly ageSeconds: () => number;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly readiness: { readonly isReady: boolean };
   /** Time at which the virtual CPUs started. Unix time in ms. */
   readonly beginTimeMs: () => number;
@@ -82,7 +84,7 @@ export class AgentLink implements GuestChannel {
       clock,
       isExpected: note.expectsAgent,
       isBusy: () => this.#isFrozen || options.isHalted(),
-      onSession: (session) => void this.#begin(session),
+      onSession: (session) => this.#inBackground(() => this.#begin(session)),
       onOldAgent: () => {
         const { message, hint } = withOldAgent();
         options.onWarning(`Commands, files and SSH do not work: ${message}. ${hint}`);
@@ -149,7 +151,7 @@ export class AgentLink implements GuestChannel {
       await this.#agent.ask(["freeze"], FREEZE_TIMEOUT_MS);
     } catch (cause) {
       // A slow agent may still do it.
-      void succeeds(this.thaw());
+      this.#inBackground(() => this.thaw());
       if (!(cause instanceof BlixardError) || cause.code !== "GUEST_REQUEST_FAILED") throw cause;
       throw new BlixardError("GUEST_CHANNEL_UNAVAILABLE", "the guest's programs cannot be frozen", {
         cause,
@@ -239,7 +241,7 @@ export class AgentLink implements GuestChannel {
     return { hypervisorStartTimeMs: this.#options.beginTimeMs(), receivedTimeMs: this.#options.clock.now() };
   }
 
-  /** Never rejects. What a session leaves undone, the next one repeats. */
+  /** What a session leaves undone, the next one repeats. */
   async #begin(session: AgentSession): Promise<void> {
     const { note, readiness, onSsh, onRenewalFailed, warn } = this.#options;
     const isRenewal = this.#origin === "private" && !readiness.isReady;
@@ -261,7 +263,7 @@ export class AgentLink implements GuestChannel {
 
   async #identify(session: AgentSession): Promise<void> {
     // An earlier daemon may have ended while it saved the guest.
-    if (!this.#isFrozen) void succeeds(ask(session, "thaw"));
+    if (!this.#isFrozen) this.#inBackground(() => ask(session, "thaw"));
     this.correctClock();
     const { bootId, hasSentTelemetry } = parseStatus(await ask(session, "status"));
     this.#hasSentTelemetry ||= hasSentTelemetry;
@@ -319,7 +321,12 @@ export class AgentLink implements GuestChannel {
       this.#hasSentTelemetry = true;
       this.#listener?.(connection);
     };
-    void acceptConnections(this.#identified, accept, this.#options.clock);
+    const session = this.#identified;
+    this.#inBackground(() => acceptConnections(session, accept, this.#options.clock));
+  }
+
+  #inBackground(work: () => Promise<unknown>): void {
+    this.#options.tasks.run({ name: "guest_agent", vmId: this.#options.vmId }, work);
   }
 }
 

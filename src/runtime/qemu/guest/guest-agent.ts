@@ -69,7 +69,8 @@ export class GuestAgent {
     const stream = session.open(request);
     const close = (): void => stream.close(signal.reason);
     signal.addEventListener("abort", close, { once: true });
-    void succeeds(stream.result).then(() => signal.removeEventListener("abort", close));
+    const forget = (): void => signal.removeEventListener("abort", close);
+    stream.result.then(forget, forget);
     return stream;
   };
 

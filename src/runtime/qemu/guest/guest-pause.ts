@@ -10,6 +10,7 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { atMost, backoffMs, pause, succeeds } from "#base/waiting.ts";
 import type { MachineEvent } from "../../runtime.ts";
 import { findDiskFault, parseDiskFault } from "../disks/disk-fault.ts";
@@ -45,6 +46,8 @@ export interface GuestPause {
 export type HaltedWork = (execute: Execute) => Promise<void>;
 
 export interface GuestPauseOptions {
+  readonly vmId: string;
+  readonly tasks: Tasks;
   readonly clock: Clock;
   readonly execute: Execute;
   /** Names of the disks, in the order of the block nodes. */
@@ -66,7 +69,8 @@ const RETRY = { initialMs: 1_000, maximumMs: 30_000 };
 const PROOF_MS = 500;
 
 export function createGuestPause(options: GuestPauseOptions): GuestPause {
-  const { clock, execute, hasEnded, report, onRunning } = options;
+  const { vmId, tasks, clock, execute, hasEnded, report, onRunning } = options;
+  const task = { name: "hypervisor", vmId } as const;
   let state = notPaused;
   /** The last attempts to resume a blocked guest. */
   let retries: { readonly stop: AbortController; readonly ended: Promise<void> } | undefined;
@@ -94,7 +98,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
         return onRunning();
       case "start_retries": {
         const stop = new AbortController();
-        retries = { stop, ended: retry(stop.signal) };
+        retries = { stop, ended: tasks.run(task, () => retry(stop.signal)).ended };
       }
     }
   }
@@ -114,7 +118,7 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     else if (!isExplained && activity !== "running") dispatch({ kind: "halted" });
   }
 
-  /** Never rejects. Ends when the guest runs again, or when the signal is aborted. */
+  /** Ends when the guest runs again, or when the signal is aborted. */
   async function retry(signal: AbortSignal): Promise<void> {
     for (let failures = 0; state.phase.kind === "blocked";) {
       const isFull = state.phase.fault.reason === "disk_full";
@@ -171,8 +175,8 @@ export function createGuestPause(options: GuestPauseOptions): GuestPause {
     onEvent({ name, data }) {
       const fault = name === "BLOCK_IO_ERROR" ? parseDiskFault(data, options.disks) : undefined;
       if (fault !== undefined) dispatch({ kind: "disk_failed", fault });
-      if (name === "STOP") void onHalted();
-      if (name === "SUSPEND") void succeeds(execute("system_wakeup"));
+      if (name === "STOP") tasks.run(task, onHalted);
+      if (name === "SUSPEND") tasks.run(task, () => execute("system_wakeup"));
       if (name === "RESUME") dispatch({ kind: "continued" });
     },
     async pause() {

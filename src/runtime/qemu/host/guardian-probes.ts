@@ -9,6 +9,7 @@ import type { Duplex } from "node:stream";
 import type { GuardianClient } from "#guardian/guardian-client.ts";
 import type { GuestExit, GuestReport } from "#guardian/protocol.ts";
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { atMost, succeeds, unlessAborted } from "#base/waiting.ts";
 import type { RunResult } from "#process/run.ts";
 
@@ -38,6 +39,7 @@ export interface GuardianProbesOptions {
   readonly runDir: string;
   readonly client: () => Promise<GuardianClient>;
   readonly clock: Clock;
+  readonly tasks: Tasks;
 }
 
 const PREFIX = "probe-";
@@ -47,7 +49,7 @@ export function isProbe({ vmId }: Pick<GuestReport, "vmId">): boolean {
   return vmId.startsWith(PREFIX);
 }
 
-export function createGuardianProbes({ runDir, client, clock }: GuardianProbesOptions): GuardianProbes {
+export function createGuardianProbes({ runDir, client, clock, tasks }: GuardianProbesOptions): GuardianProbes {
   const waiting = new Map<string, (exit: GuestExit) => void>();
 
   /** The guardian ignores what does not apply: it neither kills what has ended nor forgets what runs. */
@@ -73,7 +75,7 @@ export function createGuardianProbes({ runDir, client, clock }: GuardianProbesOp
         await guardian.spawn({ ...place, ...rest, argv: [command, ...args], channels: talk ? ["probe"] : [] });
         const kill = async (): Promise<void> => guardian.kill(id, { reason: "forced", graceMs: 0 });
         // If this fails, the program's own output says why.
-        if (talk) void succeeds(guardian.openChannel(id, "probe").then(talk).catch(kill));
+        if (talk) tasks.run({ name: "host_offer" }, () => guardian.openChannel(id, "probe").then(talk).catch(kill));
         const inTime = await atMost(clock, timeoutMs, unlessAborted(ended, signal)).catch(() => undefined);
         if (inTime === undefined) await kill();
         const exit = inTime ?? (await atMost(clock, KILL_WAIT_MS, ended));
@@ -87,12 +89,12 @@ export function createGuardianProbes({ runDir, client, clock }: GuardianProbesOp
     },
     onExited({ instanceId, exit }) {
       const resolve = waiting.get(instanceId);
-      if (resolve === undefined) void succeeds(remove(instanceId));
+      if (resolve === undefined) tasks.run({ name: "host_offer" }, () => remove(instanceId));
       else if (exit !== undefined) resolve(exit);
     },
     takeOut(reports) {
       const left = reports.filter((report) => isProbe(report) && !waiting.has(report.instanceId));
-      for (const { instanceId } of left) void succeeds(remove(instanceId));
+      for (const { instanceId } of left) tasks.run({ name: "host_offer" }, () => remove(instanceId));
       return reports.filter((report) => !isProbe(report));
     },
   };

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { BlixardError, causeChain } from "#base/errors.ts";
-import { pause, succeeds } from "#base/waiting.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { Processor } from "#model/cluster/processor.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import { judgeProbe, type KvmVerdict, runProbeGuest } from "../host/accelerator-probe.ts";
@@ -110,13 +110,17 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
     missingLimits = describeMissingLimits(groupSupportOf((await host.client()).hello));
   }
 
-  async function followUpgrades(): Promise<void> {
-    while (await pause(clock, UPGRADE_CHECK_MS, signal)) {
-      // It may have been replaced. Nothing waits for one that is away.
-      void succeeds(askGuardian());
-      await succeeds(current());
-    }
+  async function followUpgrades(): Promise<number> {
+    // It may have been replaced. Nothing waits for one that is away.
+    host.telemetry.tasks.run({ name: "guardian", signal }, askGuardian);
+    await current();
+    return UPGRADE_CHECK_MS;
   }
+
+  const upgrades = host.telemetry.tasks.repeat(
+    { name: "host_offer", clock, backoff: UPGRADE_CHECK_MS, signal },
+    followUpgrades,
+  );
 
   return {
     async start() {
@@ -124,9 +128,9 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
       const isHostBooting = host.isRoot && readUptimeSeconds() < BOOT_SECONDS;
       const testing = { configured: options.accelerator, probe, hasVirtualization, isHostBooting, clock, logger };
       // Usually, the start then does not wait for the processor.
-      void succeeds(
-        processorOf(hasVirtualization && options.accelerator !== "tcg" ? "kvm" : "tcg", await readVersion()),
-      );
+      const version = await readVersion();
+      const likely = hasVirtualization && options.accelerator !== "tcg" ? "kvm" : "tcg";
+      host.telemetry.tasks.run({ name: "host_offer", signal }, () => processorOf(likely, version));
       await askGuardian();
       choice = await chooseAccelerator(testing);
       const live = { ...(await offerOf(choice)).capabilities };
@@ -134,14 +138,15 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
       const followKvm = async (): Promise<void> => {
         for await (choice of retryKvm(testing, choice, signal)) await succeeds(current());
       };
-      background = host.telemetry.tracing.run(undefined, () => Promise.all([followKvm(), followUpgrades()]));
+      background = host.telemetry.tasks.run({ name: "kvm", signal }, followKvm).ended;
+      upgrades.start(UPGRADE_CHECK_MS);
       return live;
     },
     current,
     emulated: () => offerOf({ ...choice, accelerator: "tcg" }),
     async stop() {
       stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
-      await Promise.allSettled([background, ...processors.values()]);
+      await Promise.allSettled([background, upgrades.stop(), ...processors.values()]);
     },
   };
 }

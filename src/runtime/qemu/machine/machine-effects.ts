@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 import { readSerialTail } from "#guardian/serial-log.ts";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { ReadinessSource } from "#model/vm/vm.ts";
 import type { MachineEvents } from "../../machine-events.ts";
 import type { AgentLink } from "../guest/agent-link.ts";
@@ -35,6 +36,8 @@ export interface MachineParts {
   /** Aborted when the guest has ended, or when the daemon stops. */
   readonly lifetime: AbortController;
   readonly clock: Clock;
+  readonly tasks: Tasks;
+  readonly vmId: string;
   readonly openChannel: (name: string) => Promise<Duplex>;
   readonly dispatch: (input: MachineInput) => void;
   readonly warn: (message: string, error: unknown) => void;
@@ -43,10 +46,8 @@ export interface MachineParts {
 /** Never waits: what takes time goes on in the background. */
 export function performEffect(parts: MachineParts, effect: MachineEffect): void {
   const { instanceId, directory, agent, clock, lifetime } = parts;
-  const inBackground = (work: Promise<unknown>, failure: string): void =>
-    void work.catch((error: unknown) => {
-      if (!lifetime.signal.aborted) parts.warn(failure, error);
-    });
+  const inBackground = (work: Promise<unknown>, warning: string): void =>
+    void parts.tasks.run({ name: "hypervisor", vmId: parts.vmId, warning, signal: lifetime.signal }, () => work);
   const awaitSign = (source: ReadinessSource, shown: Promise<void>): void =>
     inBackground(
       shown.then(() => parts.dispatch({ kind: "sign", source })),

@@ -130,7 +130,7 @@ export function createQemuMachine(launched: QemuMachineOptions): QemuMachine {
   const { execute } = link;
   const lifetime = parts.lifetime.signal;
   const place = { directory: directory.guest, user: options.user, basePath: directory.base };
-  const shared = { note, place, execute, openChannel, clock, lifetime };
+  const shared = { note, place, execute, openChannel, clock, tasks: parts.tasks, lifetime };
   const network = note.isInPrivateNetwork ? options.privateNetworks : undefined;
   const connections =
     network && createConnectionTransfer({ vmId, network, channel: () => note.disks.length + 1, clock, warn });
@@ -291,7 +291,7 @@ function createParts(
 ): MachineParts {
   const { report, note, directory, session, client, clock } = options;
   const { vmId, instanceId } = report;
-  const { logger } = options.telemetry;
+  const { logger, tasks } = options.telemetry;
   const attributes = { "blixard.vm.id": vmId, "blixard.vm.instance_id": instanceId };
   const warn = (message: string, error: unknown): void => logger.warn(message, attributes, error);
   const hasEnded = (): boolean => state().life === "ended";
@@ -318,6 +318,8 @@ function createParts(
     onAgentChannel: (stream) => agent.connect(stream),
   });
   const pause = createGuestPause({
+    vmId,
+    tasks,
     clock,
     execute: link.execute,
     get disks() {
@@ -338,6 +340,7 @@ function createParts(
     note,
     ageSeconds: () => ageSecondsOf(report),
     clock,
+    tasks,
     readiness: readinessOf(state),
     beginTimeMs: () => state().beginTimeMs,
     isHalted: () => pause.isHalted || hasEnded(),
@@ -354,7 +357,23 @@ function createParts(
   const ask = (timeoutMs: number): Promise<boolean> => askToPowerOff({ pause, agent, link, lifetime }, timeoutMs);
   const end = createMachineEnd({ instanceId, client, clock, askToPowerOff: ask, warn });
   const openChannel = async (name: string): Promise<Duplex> => (await client()).openChannel(instanceId, name);
-  return { instanceId, note, directory, link, pause, agent, end, events, lifetime, clock, openChannel, dispatch, warn };
+  return {
+    vmId,
+    tasks,
+    instanceId,
+    note,
+    directory,
+    link,
+    pause,
+    agent,
+    end,
+    events,
+    lifetime,
+    clock,
+    openChannel,
+    dispatch,
+    warn,
+  };
 }
 
 /** A guest may repeat its fault without end, so only the first of each kind is logged. */

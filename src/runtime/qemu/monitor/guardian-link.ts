@@ -9,7 +9,7 @@ import { guardianExited } from "#gen/telemetry/events.ts";
 import { nodeGuardianConnected, nodeGuardianExits } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
-import { backoffMs, pause, withDeadline } from "#base/waiting.ts";
+import { pause, withDeadline } from "#base/waiting.ts";
 import { isAlive, isSameProcess } from "#process/identity.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 
@@ -56,7 +56,9 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
     if (deadline !== undefined) await ensured.client.fence(deadline.uptimeSeconds);
     current = ensured.client;
     connected.set(1);
-    reconnecting = reconnectAfter(ensured.client);
+    reconnecting = telemetry.tasks.run({ name: "guardian", signal: stopped.signal }, () =>
+      reconnectAfter(ensured.client),
+    ).ended;
     return ensured;
   }
 
@@ -67,8 +69,10 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
     current = undefined;
     connected.set(0);
     let hasExited = false;
-    for (let failures = 0; !stopped.signal.aborted; failures++) {
-      try {
+    const warning = "the guardian cannot be reached; retrying";
+    await telemetry.tasks.retry(
+      { name: "guardian", warning, clock, backoff: RETRY, signal: stopped.signal },
+      async () => {
         hasExited ||= reportIfExited(client, isAlive(client.hello.identity));
         const next = await connect();
         // The kernel closes the sockets of a process before the process has ended, so a new guardian must first check
@@ -76,13 +80,8 @@ export function createGuardianLink(options: GuardianLinkOptions): GuardianLink {
         hasExited ||= reportIfExited(client, isSameProcess(next.client.hello.identity, client.hello.identity));
         if (!hasExited) telemetry.logger.warn("lost the connection to the guardian", describe(client));
         await tellGuests(next.client);
-        return;
-      } catch (error) {
-        if (stopped.signal.aborted) return;
-        telemetry.logger.error("the guardian cannot be reached; retrying", {}, error);
-      }
-      await pause(clock, backoffMs(failures, RETRY), stopped.signal);
-    }
+      },
+    );
   }
 
   /** If the guests cannot be listed, the connection is closed, and its follower reconnects. */

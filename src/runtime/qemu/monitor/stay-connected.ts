@@ -3,8 +3,7 @@
  * hypervisor hangs together with its disk, or the node may open no more files.
  */
 import type { Clock } from "#base/clock.ts";
-import { backoffMs, pause } from "#base/waiting.ts";
-import type { Logger } from "#telemetry/port.ts";
+import type { Telemetry } from "#telemetry/port.ts";
 
 export interface ConnectedGuest {
   readonly vmId: string;
@@ -19,42 +18,43 @@ export interface StayConnectedOptions {
   readonly machine: ConnectedGuest;
   readonly connect: () => Promise<void>;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly telemetry: Pick<Telemetry, "logger" | "tasks">;
 }
 
-const RETRY = { initialMs: 1_000, maximumMs: 30_000 };
+const FIRST_DELAY_MS = 1_000;
+const RETRY = { initialMs: 2_000, maximumMs: 30_000 };
 /** The first attempts usually fail because the guest has ended, and the guardian is about to report that. */
-const EXPECTED_FAILURES = 3;
+const EXPECTED_FAILURES = 2;
 
 /**
  * For a guest that an earlier daemon started. If it does not answer now, calls to it fail until it does.
  * @returns after the first attempt
  */
 export async function connectAgain(options: StayConnectedOptions): Promise<void> {
-  const { machine, connect, logger } = options;
+  const { machine, connect, telemetry } = options;
   await connect().catch((error: unknown) => {
     machine.disconnect();
     const attributes = { "blixard.vm.id": machine.vmId };
-    logger.error("a guest that an earlier daemon started does not answer; trying again", attributes, error);
+    telemetry.logger.error("a guest that an earlier daemon started does not answer; trying again", attributes, error);
   });
-  void stayConnected(options);
+  stayConnected(options);
 }
 
-/** Never rejects. Ends with the guest, or when the daemon stops. */
-export async function stayConnected({ machine, connect, clock, logger }: StayConnectedOptions): Promise<void> {
-  const { vmId, lifetime } = machine;
-  for (let failures = 0; !lifetime.aborted;) {
-    await machine.disconnected;
-    if (!(await pause(clock, backoffMs(failures, RETRY), lifetime))) return;
-    try {
-      await connect();
-      failures = 0;
-    } catch (error) {
+/** Ends with the guest, or when the daemon stops. */
+export function stayConnected({ machine, connect, clock, telemetry }: StayConnectedOptions): void {
+  const { vmId, lifetime: signal } = machine;
+  const warning = "a guest's hypervisor does not answer; trying again";
+  const task = { name: "hypervisor", vmId, warning, toleratedFailures: EXPECTED_FAILURES, signal } as const;
+  const reconnect = (): Promise<void> =>
+    connect().catch((error: unknown) => {
       machine.disconnect();
-      failures++;
-      if (failures === EXPECTED_FAILURES && !lifetime.aborted) {
-        logger.warn("a guest's hypervisor does not answer; trying again", { "blixard.vm.id": vmId }, error);
-      }
+      throw error;
+    });
+  telemetry.tasks.run(task, async () => {
+    for (;;) {
+      await machine.disconnected;
+      await clock.delay(FIRST_DELAY_MS, signal);
+      await telemetry.tasks.retry({ ...task, clock, backoff: RETRY }, reconnect);
     }
-  }
+  });
 }

@@ -5,7 +5,7 @@
 import { readlinkSync } from "node:fs";
 import { basename } from "node:path";
 import type { Clock } from "#base/clock.ts";
-import { type Repetition, repeatUntilStopped } from "#base/waiting.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { attachToBridge } from "./vm-network.ts";
@@ -21,11 +21,12 @@ export interface BridgeWatchOptions {
   readonly tools: FindToolOptions;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tasks: Tasks;
 }
 
 const INTERVAL_MS = 5_000;
 
-export function watchBridges({ guests, tools, clock, logger }: BridgeWatchOptions): Repetition {
+export function watchBridges({ guests, tools, clock, logger, tasks }: BridgeWatchOptions): Repetition {
   /** Tap interfaces whose loss was reported. */
   let detached = new Set<string>();
 
@@ -46,7 +47,7 @@ export function watchBridges({ guests, tools, clock, logger }: BridgeWatchOption
     return INTERVAL_MS;
   }
 
-  return repeatUntilStopped(clock, pass);
+  return tasks.repeat({ name: "bridges", clock, backoff: INTERVAL_MS }, pass);
 }
 
 function readBridge(tapName: string): string | undefined {

@@ -52,7 +52,9 @@ export function createConnectionTransfer(options: ConnectionTransferOptions): Co
           withDeadline(clock, TIMEOUT_MS, undefined, send).catch((error: unknown) => {
             warn("the guest's connections could not be sent; some of them may break", error);
           }),
-        [Symbol.dispose]: () => void opening.then((stream) => stream.destroy()).catch(() => undefined),
+        [Symbol.dispose]() {
+          opening.then((stream) => stream.destroy()).catch(() => undefined);
+        },
       };
     },
     receive(wanted) {

@@ -106,7 +106,9 @@ async function openRelay({ connect, clock, diskNodes, ...place }: SendGuestOptio
   }
 
   const names = Array.from({ length: diskNodes.length + 1 }, (_, channel) => socketName(channel));
-  const listeners = await listenToQemu(place, names, (near, channel) => void carry(near, channel));
+  const listeners = await listenToQemu(place, names, (near, channel) => {
+    carry(near, channel).catch((error: Error) => near.destroy(error));
+  });
   const reset = (why?: string): void => {
     if (why !== undefined) blame(why);
     for (const end of open) end.destroy();

@@ -10,7 +10,8 @@
  * only after long timeouts, and nothing else would lead the client back.
  */
 import type { Clock } from "#base/clock.ts";
-import { type Repetition, repeatUntilStopped, succeeds } from "#base/waiting.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
+import { succeeds } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { EtcdConnection } from "./connection.ts";
 import type { EtcdEndpoint } from "./endpoint.ts";
@@ -36,6 +37,7 @@ export interface MemberChoiceOptions {
   };
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tasks: Tasks;
 }
 
 const INTERVAL_MS = 1_000;
@@ -44,7 +46,7 @@ const MISSES_UNTIL_AWAY = 2;
 /** Number of good checks in a row before the own member is trusted again. */
 const CHECKS_UNTIL_HOME = 10;
 
-export function createMemberChoice({ connection, own, other, clock, logger }: MemberChoiceOptions): Repetition {
+export function createMemberChoice({ connection, own, other, clock, logger, tasks }: MemberChoiceOptions): Repetition {
   let goodChecks = 0;
   let misses = 0;
   let isAway = false;
@@ -63,7 +65,7 @@ export function createMemberChoice({ connection, own, other, clock, logger }: Me
     else logger.info("this node uses its own consensus member again");
   }
 
-  return repeatUntilStopped(clock, async (signal) => {
+  return tasks.repeat({ name: "member_choice", clock, backoff: INTERVAL_MS }, async (signal) => {
     const ownServes = await serves(own, signal);
     goodChecks = ownServes ? goodChecks + 1 : 0;
     misses = ownServes ? 0 : misses + 1;

@@ -4,7 +4,7 @@
  * because a new authority is trusted for a year before it signs anything.
  */
 import type { Clock } from "#base/clock.ts";
-import { type Repetition, repeatUntilStopped } from "#base/waiting.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { TakeTurn } from "./member-turn.ts";
 import type { EtcdSupervisor } from "./supervisor.ts";
@@ -14,6 +14,7 @@ export interface AuthorityReloaderOptions {
   readonly takeTurn: TakeTurn;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tasks: Tasks;
   /** Interval of checks for new authorities. Default 1 min. */
   readonly intervalMs?: number;
 }
@@ -21,20 +22,16 @@ export interface AuthorityReloaderOptions {
 const DEFAULT_INTERVAL_MS = 60_000;
 
 export function createAuthorityReloader(options: AuthorityReloaderOptions): Repetition {
-  const { supervisor, takeTurn, clock, logger } = options;
+  const { supervisor, takeTurn, clock, logger, tasks, intervalMs = DEFAULT_INTERVAL_MS } = options;
 
   async function restart(): Promise<void> {
     logger.info("the consensus member restarts to trust a new certificate authority of its peers");
     await supervisor.restart();
   }
 
-  return repeatUntilStopped(clock, async (signal) => {
-    try {
-      if (await supervisor.hasOldAuthorities()) await takeTurn(restart, signal);
-    } catch (error) {
-      if (!signal.aborted)
-        logger.warn("the consensus member could not take over a new certificate authority", {}, error);
-    }
-    return options.intervalMs ?? DEFAULT_INTERVAL_MS;
+  const warning = "the consensus member could not take over a new certificate authority";
+  return tasks.repeat({ name: "member_authorities", warning, clock, backoff: intervalMs }, async (signal) => {
+    if (await supervisor.hasOldAuthorities()) await takeTurn(restart, signal);
+    return intervalMs;
   });
 }

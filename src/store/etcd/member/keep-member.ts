@@ -7,6 +7,7 @@
  */
 import { existsSync } from "node:fs";
 import { BlixardError, withContext } from "#base/errors.ts";
+import type { Tasks } from "#base/tasks.ts";
 import { backoffMs, pause } from "#base/waiting.ts";
 import type { ExitStatus } from "#process/spawn.ts";
 import { isFinalProblem } from "./etcd-failure.ts";
@@ -27,6 +28,7 @@ export interface MemberExit {
 export interface KeepMemberOptions extends Pick<MemberOptions, "clock" | "logger"> {
   /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
+  readonly tasks: Tasks;
   /** Called after every unexpected exit, before the restart, and when it turns out that no restart can succeed. */
   readonly onExit?: (exit: MemberExit) => void;
 }
@@ -52,7 +54,7 @@ export function keepMember(
   member: PreparedMember,
   first: RunningMember,
   socketPath: string,
-  { clock, random, logger, onExit }: KeepMemberOptions,
+  { clock, random, logger, tasks, onExit }: KeepMemberOptions,
 ): KeptMember {
   const stopping = new AbortController();
   const { signal } = stopping;
@@ -63,10 +65,13 @@ export function keepMember(
   let failures = 0;
   const socketWatch = setInterval(restartWithoutSocket, SOCKET_CHECK_MS);
   socketWatch.unref();
-  const keeping = keepRunning().catch((error: unknown) => {
-    state = { kind: "failed", error: withContext(error, "stopped monitoring the consensus member") };
-    logger.error("stopped monitoring the consensus member", {}, error);
-  });
+  const warning = "stopped monitoring the consensus member";
+  const keeping = tasks.run({ name: "member", warning, isUrgent: true }, () =>
+    keepRunning().catch((error: unknown) => {
+      state = { kind: "failed", error: withContext(error, warning) };
+      throw error;
+    }),
+  );
 
   async function keepRunning(): Promise<void> {
     while (running !== undefined) {
@@ -169,7 +174,7 @@ export function keepMember(
       clearInterval(socketWatch);
       requestedRestart?.reject(new BlixardError("CANCELLED", "the consensus member is being stopped"));
       await endRunning();
-      await keeping;
+      await keeping.ended;
       state = { kind: "stopped" };
     },
   };

@@ -9,7 +9,7 @@
  * transferred leadership. Before the limit, a member waits until the cluster can spare it (`member-turn.ts`).
  */
 import type { Clock } from "#base/clock.ts";
-import { type Repetition, repeatUntilStopped } from "#base/waiting.ts";
+import type { Repetition, Tasks } from "#base/tasks.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { MemberStatus } from "../../kv/key-value-store.ts";
 import type { EtcdMaintenance } from "../client/etcd-maintenance.ts";
@@ -24,6 +24,7 @@ export interface SpaceKeeperOptions {
   readonly limitBytes: number;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly tasks: Tasks;
   /** Interval of checks. Default 10 s. */
   readonly intervalMs?: number;
 }
@@ -39,7 +40,7 @@ const EARLY_SHARE = 0.7;
 const URGENT_SHARE = 0.9;
 
 export function createSpaceKeeper(options: SpaceKeeperOptions): Repetition {
-  const { maintenance, clock, logger } = options;
+  const { maintenance, clock, logger, tasks, intervalMs = DEFAULT_INTERVAL_MS } = options;
   /** Time of the monotonic clock. Undefined without an alarm. */
   let fullSinceMs: number | undefined;
 
@@ -82,11 +83,10 @@ export function createSpaceKeeper(options: SpaceKeeperOptions): Repetition {
     return share >= URGENT_SHARE;
   }
 
-  return repeatUntilStopped(clock, async (signal) => {
-    // Other parts report a member that does not respond.
-    const tried = await freeSpace(signal).catch(() => false);
-    return tried ? RETRY_MS : (options.intervalMs ?? DEFAULT_INTERVAL_MS);
-  });
+  // No warning: other parts report a member that does not respond.
+  return tasks.repeat({ name: "member_space", clock, backoff: intervalMs }, async (signal) =>
+    (await freeSpace(signal)) ? RETRY_MS : intervalMs,
+  );
 }
 
 /** Followers sorted by ID, then the leader. Pure. */

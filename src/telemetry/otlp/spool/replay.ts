@@ -7,6 +7,7 @@
  * counted.
  */
 import type { Clock } from "#base/clock.ts";
+import type { Tasks } from "#base/tasks.ts";
 import type { Backoff } from "#base/waiting.ts";
 import { retryDelayMs } from "../send-outcome.ts";
 import type { SignalSender } from "../signal-sender.ts";
@@ -16,6 +17,7 @@ export interface ReplayOptions {
   readonly folder: SpoolFolder;
   readonly sender: Pick<SignalSender, "replay" | "patienceMs" | "takenRequests" | "abandon">;
   readonly clock: Clock;
+  readonly tasks: Tasks;
   readonly random: () => number;
   readonly onReplayed: (items: number) => void;
   /** Items that were neither delivered nor kept. The sender has counted them. */
@@ -87,27 +89,24 @@ export function startReplay(options: ReplayOptions): Replay {
     await folder.settle();
   }
 
-  async function run(): Promise<void> {
-    while (!stopped.signal.aborted) {
-      try {
-        await folder.filled(stopped.signal);
-        await dueTime();
-      } catch {
-        return;
-      }
-      if (stopped.signal.aborted) return;
+  const replaying = options.tasks.repeat(
+    { name: "telemetry_export", clock, backoff, signal: stopped.signal },
+    async () => {
+      await folder.filled(stopped.signal);
+      await dueTime();
+      if (stopped.signal.aborted) return "done";
       const request = await folder.next();
       if (request !== undefined) await replayOne(request);
       // The disk failed, or no readable request remains.
       else if (folder.usage().items > 0) postpone();
-    }
-  }
-
-  const running = run();
+      return 0;
+    },
+  );
+  replaying.start();
   return {
     async stop() {
       stopped.abort();
-      await running;
+      await replaying.stop();
     },
   };
 }

@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/node.proto.
  */
 export const file_blixard_v1_node: GenFile = /*@__PURE__*/
-  fileDesc("ChVibGl4YXJkL3YxL25vZGUucHJvdG8SCmJsaXhhcmQudjEiowYKBE5vZGUSCgoCaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5ibGl4YXJkLnYxLk5vZGVTdGF0ZRITCgtzY2hlZHVsYWJsZRgDIAEoCBIrCghjYXBhY2l0eRgEIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIsCglhbGxvY2F0ZWQYBSABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgGIAEoCRIOCgZkcml2ZXIYByABKAkSEwoLYWNjZWxlcmF0b3IYCCABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAkgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgKIAEoCRIuCgpzdGFydF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYDCABKAgSEAoIdm1fY291bnQYDSABKA0SLAoHbWV0cmljcxgOIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50EjcKFGFsbG9jYXRlZF90b19zdG9wcGVkGA8gASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEhgKEHN0b3BwZWRfdm1fY291bnQYECABKA0SLAoGbGFiZWxzGBEgAygLMhwuYmxpeGFyZC52MS5Ob2RlLkxhYmVsc0VudHJ5EhAKCGRyYWluaW5nGBIgASgIEg8KB3JlbW92ZWQYEyABKAgSMgoPcm91bmRfdHJpcF90aW1lGBQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KDGNsb2NrX29mZnNldBgVIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIRCglsYWNrc19rdm0YFiABKAgSKAoJcHJvY2Vzc29yGBcgASgLMhUuYmxpeGFyZC52MS5Qcm9jZXNzb3ISFgoObWlzc2luZ19saW1pdHMYKCABKAkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJZCglQcm9jZXNzb3ISDgoGdmVuZG9yGAEgASgJEhAKCGZlYXR1cmVzGAIgAygJEioKBm1vZGVscxgDIAMoCzIaLmJsaXhhcmQudjEuUHJvY2Vzc29yTW9kZWwiUAoOUHJvY2Vzc29yTW9kZWwSDAoEbmFtZRgBIAEoCRIPCgdhbGlhc2VzGAIgAygJEg8KB21pc3NpbmcYAyADKAkSDgoGZXh0cmFzGAQgAygJIl8KD01ldHJpY3NFbmRwb2ludBIPCgdhZGRyZXNzGAEgASgJEg4KBnNjaGVtZRgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA2pvYhgEIAEoCRIQCghpbnN0YW5jZRgFIAEoCSJICg1Ob2RlUmVzb3VyY2VzEg0KBXZjcHVzGAEgASgNEhQKDG1lbW9yeV9ieXRlcxgCIAEoBBISCgpkaXNrX2J5dGVzGAMgASgEIh4KDkdldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkiMQoPR2V0Tm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiEgoQTGlzdE5vZGVzUmVxdWVzdCI0ChFMaXN0Tm9kZXNSZXNwb25zZRIfCgVub2RlcxgBIAMoCzIQLmJsaXhhcmQudjEuTm9kZSI3ChFDb3Jkb25Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSI0ChJDb3Jkb25Ob2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSI5ChNVbmNvcmRvbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjYKFFVuY29yZG9uTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiNgoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIzChFEcmFpbk5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlIh8KD0dldERyYWluUmVxdWVzdBIMCgRub2RlGAEgASgJIoMBChBHZXREcmFpblJlc3BvbnNlEiQKA3ZtcxgBIAMoCzIXLmJsaXhhcmQudjEuUmVtYWluaW5nVm0SKQoKc3dpdGNoX29mZhgCIAEoCzIVLmJsaXhhcmQudjEuU3dpdGNoT2ZmEh4KBG5vZGUYAyABKAsyEC5ibGl4YXJkLnYxLk5vZGUiXQoJU3dpdGNoT2ZmEgwKBHNhZmUYASABKAgSMAoJb2JzdGFjbGVzGAIgAygLMh0uYmxpeGFyZC52MS5Td2l0Y2hPZmZPYnN0YWNsZRIQCgh3YXJuaW5ncxgDIAMoCSJVChFTd2l0Y2hPZmZPYnN0YWNsZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRoaW50GAMgASgJEhEKCXRlbXBvcmFyeRgEIAEoCCJyCgtSZW1haW5pbmdWbRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXlzGAMgASgIEhAKCHJlZnVzYWxzGAQgAygJEg8KB2ZhaWx1cmUYBSABKAkSFwoPZmFpbGVkX2F0dGVtcHRzGAYgASgNIiMKE0RpYWdub3NlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSJ9ChREaWFnbm9zZU5vZGVSZXNwb25zZRIvCgtob3N0X2NoZWNrcxgBIAMoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2sSNAoQdGVsZW1ldHJ5X2NoZWNrcxgCIAMoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2siRgoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDQoFZm9yY2UYAyABKAgiNAoSUmVtb3ZlTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUqagoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIUChBOT0RFX1NUQVRFX1JFQURZEAESEwoPTk9ERV9TVEFURV9ET1dOEAISFgoSTk9ERV9TVEFURV9TVE9QUEVEEAMywgUKC05vZGVTZXJ2aWNlEkwKB0dldE5vZGUSGi5ibGl4YXJkLnYxLkdldE5vZGVSZXF1ZXN0GhsuYmxpeGFyZC52MS5HZXROb2RlUmVzcG9uc2UiCPrKGAQIAigDElIKCUxpc3ROb2RlcxIcLmJsaXhhcmQudjEuTGlzdE5vZGVzUmVxdWVzdBodLmJsaXhhcmQudjEuTGlzdE5vZGVzUmVzcG9uc2UiCPrKGAQIAigDElcKCkNvcmRvbk5vZGUSHS5ibGl4YXJkLnYxLkNvcmRvbk5vZGVSZXF1ZXN0Gh4uYmxpeGFyZC52MS5Db3Jkb25Ob2RlUmVzcG9uc2UiCvrKGAYIBBABKAMSXQoMVW5jb3Jkb25Ob2RlEh8uYmxpeGFyZC52MS5VbmNvcmRvbk5vZGVSZXF1ZXN0GiAuYmxpeGFyZC52MS5VbmNvcmRvbk5vZGVSZXNwb25zZSIK+soYBggEEAEoAxJUCglEcmFpbk5vZGUSHC5ibGl4YXJkLnYxLkRyYWluTm9kZVJlcXVlc3QaHS5ibGl4YXJkLnYxLkRyYWluTm9kZVJlc3BvbnNlIgr6yhgGCAQQASgDEk8KCEdldERyYWluEhsuYmxpeGFyZC52MS5HZXREcmFpblJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldERyYWluUmVzcG9uc2UiCPrKGAQIAigDElsKDERpYWdub3NlTm9kZRIfLmJsaXhhcmQudjEuRGlhZ25vc2VOb2RlUmVxdWVzdBogLmJsaXhhcmQudjEuRGlhZ25vc2VOb2RlUmVzcG9uc2UiCPrKGAQIBCABElUKClJlbW92ZU5vZGUSHS5ibGl4YXJkLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW1vdmVOb2RlUmVzcG9uc2UiCPrKGAQIBBABYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_telemetry, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChVibGl4YXJkL3YxL25vZGUucHJvdG8SCmJsaXhhcmQudjEiowYKBE5vZGUSCgoCaWQYASABKAkSJAoFc3RhdGUYAiABKA4yFS5ibGl4YXJkLnYxLk5vZGVTdGF0ZRITCgtzY2hlZHVsYWJsZRgDIAEoCBIrCghjYXBhY2l0eRgEIAEoCzIZLmJsaXhhcmQudjEuTm9kZVJlc291cmNlcxIsCglhbGxvY2F0ZWQYBSABKAsyGS5ibGl4YXJkLnYxLk5vZGVSZXNvdXJjZXMSDwoHdmVyc2lvbhgGIAEoCRIOCgZkcml2ZXIYByABKAkSEwoLYWNjZWxlcmF0b3IYCCABKAkSGgoSYWNjZWxlcmF0b3JfcmVhc29uGAkgASgJEhoKEmh5cGVydmlzb3JfdmVyc2lvbhgKIAEoCRIuCgpzdGFydF90aW1lGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZzZXJ2ZXIYDCABKAgSEAoIdm1fY291bnQYDSABKA0SLAoHbWV0cmljcxgOIAEoCzIbLmJsaXhhcmQudjEuTWV0cmljc0VuZHBvaW50EjcKFGFsbG9jYXRlZF90b19zdG9wcGVkGA8gASgLMhkuYmxpeGFyZC52MS5Ob2RlUmVzb3VyY2VzEhgKEHN0b3BwZWRfdm1fY291bnQYECABKA0SLAoGbGFiZWxzGBEgAygLMhwuYmxpeGFyZC52MS5Ob2RlLkxhYmVsc0VudHJ5EhAKCGRyYWluaW5nGBIgASgIEg8KB3JlbW92ZWQYEyABKAgSMgoPcm91bmRfdHJpcF90aW1lGBQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEi8KDGNsb2NrX29mZnNldBgVIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIRCglsYWNrc19rdm0YFiABKAgSKAoJcHJvY2Vzc29yGBcgASgLMhUuYmxpeGFyZC52MS5Qcm9jZXNzb3ISFgoObWlzc2luZ19saW1pdHMYKCABKAkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJZCglQcm9jZXNzb3ISDgoGdmVuZG9yGAEgASgJEhAKCGZlYXR1cmVzGAIgAygJEioKBm1vZGVscxgDIAMoCzIaLmJsaXhhcmQudjEuUHJvY2Vzc29yTW9kZWwiUAoOUHJvY2Vzc29yTW9kZWwSDAoEbmFtZRgBIAEoCRIPCgdhbGlhc2VzGAIgAygJEg8KB21pc3NpbmcYAyADKAkSDgoGZXh0cmFzGAQgAygJIl8KD01ldHJpY3NFbmRwb2ludBIPCgdhZGRyZXNzGAEgASgJEg4KBnNjaGVtZRgCIAEoCRIMCgRwYXRoGAMgASgJEgsKA2pvYhgEIAEoCRIQCghpbnN0YW5jZRgFIAEoCSJICg1Ob2RlUmVzb3VyY2VzEg0KBXZjcHVzGAEgASgNEhQKDG1lbW9yeV9ieXRlcxgCIAEoBBISCgpkaXNrX2J5dGVzGAMgASgEIh4KDkdldE5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkieAoPR2V0Tm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUSLgoNZmFpbGluZ190YXNrcxgCIAMoCzIXLmJsaXhhcmQudjEuRmFpbGluZ1Rhc2sSFQoNdGFza3NfdW5rbm93bhgDIAEoCCLQAQoLRmFpbGluZ1Rhc2sSDAoEbmFtZRgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg0KBXZtX2lkGAMgASgJEhAKCGZhaWx1cmVzGAQgASgNEhIKCmVycm9yX2NvZGUYBSABKAkSDQoFZXJyb3IYBiABKAkSLgoKZXJyb3JfdGltZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKcmV0cnlfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiEgoQTGlzdE5vZGVzUmVxdWVzdCI0ChFMaXN0Tm9kZXNSZXNwb25zZRIfCgVub2RlcxgBIAMoCzIQLmJsaXhhcmQudjEuTm9kZSI3ChFDb3Jkb25Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSI0ChJDb3Jkb25Ob2RlUmVzcG9uc2USHgoEbm9kZRgBIAEoCzIQLmJsaXhhcmQudjEuTm9kZSI5ChNVbmNvcmRvbk5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIjYKFFVuY29yZG9uTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUiNgoQRHJhaW5Ob2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCSIzChFEcmFpbk5vZGVSZXNwb25zZRIeCgRub2RlGAEgASgLMhAuYmxpeGFyZC52MS5Ob2RlIh8KD0dldERyYWluUmVxdWVzdBIMCgRub2RlGAEgASgJIoMBChBHZXREcmFpblJlc3BvbnNlEiQKA3ZtcxgBIAMoCzIXLmJsaXhhcmQudjEuUmVtYWluaW5nVm0SKQoKc3dpdGNoX29mZhgCIAEoCzIVLmJsaXhhcmQudjEuU3dpdGNoT2ZmEh4KBG5vZGUYAyABKAsyEC5ibGl4YXJkLnYxLk5vZGUiXQoJU3dpdGNoT2ZmEgwKBHNhZmUYASABKAgSMAoJb2JzdGFjbGVzGAIgAygLMh0uYmxpeGFyZC52MS5Td2l0Y2hPZmZPYnN0YWNsZRIQCgh3YXJuaW5ncxgDIAMoCSJVChFTd2l0Y2hPZmZPYnN0YWNsZRIOCgZyZWFzb24YASABKAkSDwoHbWVzc2FnZRgCIAEoCRIMCgRoaW50GAMgASgJEhEKCXRlbXBvcmFyeRgEIAEoCCJyCgtSZW1haW5pbmdWbRIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBXN0YXlzGAMgASgIEhAKCHJlZnVzYWxzGAQgAygJEg8KB2ZhaWx1cmUYBSABKAkSFwoPZmFpbGVkX2F0dGVtcHRzGAYgASgNIiMKE0RpYWdub3NlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCSJ9ChREaWFnbm9zZU5vZGVSZXNwb25zZRIvCgtob3N0X2NoZWNrcxgBIAMoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2sSNAoQdGVsZW1ldHJ5X2NoZWNrcxgCIAMoCzIaLmJsaXhhcmQudjEuVGVsZW1ldHJ5Q2hlY2siRgoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkSDQoFZm9yY2UYAyABKAgiNAoSUmVtb3ZlTm9kZVJlc3BvbnNlEh4KBG5vZGUYASABKAsyEC5ibGl4YXJkLnYxLk5vZGUqagoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIUChBOT0RFX1NUQVRFX1JFQURZEAESEwoPTk9ERV9TVEFURV9ET1dOEAISFgoSTk9ERV9TVEFURV9TVE9QUEVEEAMywgUKC05vZGVTZXJ2aWNlEkwKB0dldE5vZGUSGi5ibGl4YXJkLnYxLkdldE5vZGVSZXF1ZXN0GhsuYmxpeGFyZC52MS5HZXROb2RlUmVzcG9uc2UiCPrKGAQIAigDElIKCUxpc3ROb2RlcxIcLmJsaXhhcmQudjEuTGlzdE5vZGVzUmVxdWVzdBodLmJsaXhhcmQudjEuTGlzdE5vZGVzUmVzcG9uc2UiCPrKGAQIAigDElcKCkNvcmRvbk5vZGUSHS5ibGl4YXJkLnYxLkNvcmRvbk5vZGVSZXF1ZXN0Gh4uYmxpeGFyZC52MS5Db3Jkb25Ob2RlUmVzcG9uc2UiCvrKGAYIBBABKAMSXQoMVW5jb3Jkb25Ob2RlEh8uYmxpeGFyZC52MS5VbmNvcmRvbk5vZGVSZXF1ZXN0GiAuYmxpeGFyZC52MS5VbmNvcmRvbk5vZGVSZXNwb25zZSIK+soYBggEEAEoAxJUCglEcmFpbk5vZGUSHC5ibGl4YXJkLnYxLkRyYWluTm9kZVJlcXVlc3QaHS5ibGl4YXJkLnYxLkRyYWluTm9kZVJlc3BvbnNlIgr6yhgGCAQQASgDEk8KCEdldERyYWluEhsuYmxpeGFyZC52MS5HZXREcmFpblJlcXVlc3QaHC5ibGl4YXJkLnYxLkdldERyYWluUmVzcG9uc2UiCPrKGAQIAigDElsKDERpYWdub3NlTm9kZRIfLmJsaXhhcmQudjEuRGlhZ25vc2VOb2RlUmVxdWVzdBogLmJsaXhhcmQudjEuRGlhZ25vc2VOb2RlUmVzcG9uc2UiCPrKGAQIBCABElUKClJlbW92ZU5vZGUSHS5ibGl4YXJkLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW1vdmVOb2RlUmVzcG9uc2UiCPrKGAQIBBABYgZwcm90bzM", [file_blixard_v1_method_rules, file_blixard_v1_telemetry, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Node
@@ -349,6 +349,20 @@ export type GetNodeResponse = Message<"blixard.v1.GetNodeResponse"> & {
    * @generated from field: blixard.v1.Node node = 1;
    */
   node?: Node | undefined;
+
+  /**
+   * The latest failure comes first. At most 100.
+   *
+   * @generated from field: repeated blixard.v1.FailingTask failing_tasks = 2;
+   */
+  failingTasks: FailingTask[];
+
+  /**
+   * The node is down or did not answer, so `failing_tasks` is empty.
+   *
+   * @generated from field: bool tasks_unknown = 3;
+   */
+  tasksUnknown: boolean;
 };
 
 /**
@@ -357,6 +371,75 @@ export type GetNodeResponse = Message<"blixard.v1.GetNodeResponse"> & {
  */
 export const GetNodeResponseSchema: GenMessage<GetNodeResponse> = /*@__PURE__*/
   messageDesc(file_blixard_v1_node, 6);
+
+/**
+ * Background work of a node whose last attempt has failed. Work that is not repeated is listed for 15 minutes.
+ * `vm_id`, `subject` and `error` may name objects of any project, so they need a role in the whole cluster.
+ *
+ * @generated from message blixard.v1.FailingTask
+ */
+export type FailingTask = Message<"blixard.v1.FailingTask"> & {
+  /**
+   * For example "vm_supervisor".
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * What it works on, for example "VM shop/web". May be empty.
+   *
+   * @generated from field: string subject = 2;
+   */
+  subject: string;
+
+  /**
+   * Empty unless it works on a VM.
+   *
+   * @generated from field: string vm_id = 3;
+   */
+  vmId: string;
+
+  /**
+   * Failures in a row.
+   *
+   * @generated from field: uint32 failures = 4;
+   */
+  failures: number;
+
+  /**
+   * For example "NODE_UNREACHABLE".
+   *
+   * @generated from field: string error_code = 5;
+   */
+  errorCode: string;
+
+  /**
+   * The last error with its causes.
+   *
+   * @generated from field: string error = 6;
+   */
+  error: string;
+
+  /**
+   * @generated from field: google.protobuf.Timestamp error_time = 7;
+   */
+  errorTime?: Timestamp | undefined;
+
+  /**
+   * When the next attempt begins, or has begun. Absent if the work is not repeated.
+   *
+   * @generated from field: google.protobuf.Timestamp retry_time = 8;
+   */
+  retryTime?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message blixard.v1.FailingTask.
+ * Use `create(FailingTaskSchema)` to create a new message.
+ */
+export const FailingTaskSchema: GenMessage<FailingTask> = /*@__PURE__*/
+  messageDesc(file_blixard_v1_node, 7);
 
 /**
  * @generated from message blixard.v1.ListNodesRequest
@@ -369,7 +452,7 @@ export type ListNodesRequest = Message<"blixard.v1.ListNodesRequest"> & {
  * Use `create(ListNodesRequestSchema)` to create a new message.
  */
 export const ListNodesRequestSchema: GenMessage<ListNodesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 7);
+  messageDesc(file_blixard_v1_node, 8);
 
 /**
  * @generated from message blixard.v1.ListNodesResponse
@@ -386,7 +469,7 @@ export type ListNodesResponse = Message<"blixard.v1.ListNodesResponse"> & {
  * Use `create(ListNodesResponseSchema)` to create a new message.
  */
 export const ListNodesResponseSchema: GenMessage<ListNodesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 8);
+  messageDesc(file_blixard_v1_node, 9);
 
 /**
  * @generated from message blixard.v1.CordonNodeRequest
@@ -408,7 +491,7 @@ export type CordonNodeRequest = Message<"blixard.v1.CordonNodeRequest"> & {
  * Use `create(CordonNodeRequestSchema)` to create a new message.
  */
 export const CordonNodeRequestSchema: GenMessage<CordonNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 9);
+  messageDesc(file_blixard_v1_node, 10);
 
 /**
  * @generated from message blixard.v1.CordonNodeResponse
@@ -425,7 +508,7 @@ export type CordonNodeResponse = Message<"blixard.v1.CordonNodeResponse"> & {
  * Use `create(CordonNodeResponseSchema)` to create a new message.
  */
 export const CordonNodeResponseSchema: GenMessage<CordonNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 10);
+  messageDesc(file_blixard_v1_node, 11);
 
 /**
  * @generated from message blixard.v1.UncordonNodeRequest
@@ -447,7 +530,7 @@ export type UncordonNodeRequest = Message<"blixard.v1.UncordonNodeRequest"> & {
  * Use `create(UncordonNodeRequestSchema)` to create a new message.
  */
 export const UncordonNodeRequestSchema: GenMessage<UncordonNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 11);
+  messageDesc(file_blixard_v1_node, 12);
 
 /**
  * @generated from message blixard.v1.UncordonNodeResponse
@@ -464,7 +547,7 @@ export type UncordonNodeResponse = Message<"blixard.v1.UncordonNodeResponse"> & 
  * Use `create(UncordonNodeResponseSchema)` to create a new message.
  */
 export const UncordonNodeResponseSchema: GenMessage<UncordonNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 12);
+  messageDesc(file_blixard_v1_node, 13);
 
 /**
  * @generated from message blixard.v1.DrainNodeRequest
@@ -486,7 +569,7 @@ export type DrainNodeRequest = Message<"blixard.v1.DrainNodeRequest"> & {
  * Use `create(DrainNodeRequestSchema)` to create a new message.
  */
 export const DrainNodeRequestSchema: GenMessage<DrainNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 13);
+  messageDesc(file_blixard_v1_node, 14);
 
 /**
  * @generated from message blixard.v1.DrainNodeResponse
@@ -503,7 +586,7 @@ export type DrainNodeResponse = Message<"blixard.v1.DrainNodeResponse"> & {
  * Use `create(DrainNodeResponseSchema)` to create a new message.
  */
 export const DrainNodeResponseSchema: GenMessage<DrainNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 14);
+  messageDesc(file_blixard_v1_node, 15);
 
 /**
  * @generated from message blixard.v1.GetDrainRequest
@@ -520,7 +603,7 @@ export type GetDrainRequest = Message<"blixard.v1.GetDrainRequest"> & {
  * Use `create(GetDrainRequestSchema)` to create a new message.
  */
 export const GetDrainRequestSchema: GenMessage<GetDrainRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 15);
+  messageDesc(file_blixard_v1_node, 16);
 
 /**
  * @generated from message blixard.v1.GetDrainResponse
@@ -549,7 +632,7 @@ export type GetDrainResponse = Message<"blixard.v1.GetDrainResponse"> & {
  * Use `create(GetDrainResponseSchema)` to create a new message.
  */
 export const GetDrainResponseSchema: GenMessage<GetDrainResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 16);
+  messageDesc(file_blixard_v1_node, 17);
 
 /**
  * Whether the machine of a node can be switched off.
@@ -585,7 +668,7 @@ export type SwitchOff = Message<"blixard.v1.SwitchOff"> & {
  * Use `create(SwitchOffSchema)` to create a new message.
  */
 export const SwitchOffSchema: GenMessage<SwitchOff> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 17);
+  messageDesc(file_blixard_v1_node, 18);
 
 /**
  * @generated from message blixard.v1.SwitchOffObstacle
@@ -625,7 +708,7 @@ export type SwitchOffObstacle = Message<"blixard.v1.SwitchOffObstacle"> & {
  * Use `create(SwitchOffObstacleSchema)` to create a new message.
  */
 export const SwitchOffObstacleSchema: GenMessage<SwitchOffObstacle> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 18);
+  messageDesc(file_blixard_v1_node, 19);
 
 /**
  * @generated from message blixard.v1.RemainingVm
@@ -676,7 +759,7 @@ export type RemainingVm = Message<"blixard.v1.RemainingVm"> & {
  * Use `create(RemainingVmSchema)` to create a new message.
  */
 export const RemainingVmSchema: GenMessage<RemainingVm> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 19);
+  messageDesc(file_blixard_v1_node, 20);
 
 /**
  * @generated from message blixard.v1.DiagnoseNodeRequest
@@ -693,7 +776,7 @@ export type DiagnoseNodeRequest = Message<"blixard.v1.DiagnoseNodeRequest"> & {
  * Use `create(DiagnoseNodeRequestSchema)` to create a new message.
  */
 export const DiagnoseNodeRequestSchema: GenMessage<DiagnoseNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 20);
+  messageDesc(file_blixard_v1_node, 21);
 
 /**
  * @generated from message blixard.v1.DiagnoseNodeResponse
@@ -719,7 +802,7 @@ export type DiagnoseNodeResponse = Message<"blixard.v1.DiagnoseNodeResponse"> & 
  * Use `create(DiagnoseNodeResponseSchema)` to create a new message.
  */
 export const DiagnoseNodeResponseSchema: GenMessage<DiagnoseNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 21);
+  messageDesc(file_blixard_v1_node, 22);
 
 /**
  * @generated from message blixard.v1.RemoveNodeRequest
@@ -748,7 +831,7 @@ export type RemoveNodeRequest = Message<"blixard.v1.RemoveNodeRequest"> & {
  * Use `create(RemoveNodeRequestSchema)` to create a new message.
  */
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 22);
+  messageDesc(file_blixard_v1_node, 23);
 
 /**
  * @generated from message blixard.v1.RemoveNodeResponse
@@ -765,7 +848,7 @@ export type RemoveNodeResponse = Message<"blixard.v1.RemoveNodeResponse"> & {
  * Use `create(RemoveNodeResponseSchema)` to create a new message.
  */
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_v1_node, 23);
+  messageDesc(file_blixard_v1_node, 24);
 
 /**
  * @generated from enum blixard.v1.NodeState

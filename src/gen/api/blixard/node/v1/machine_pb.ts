@@ -9,6 +9,8 @@ import { file_blixard_v1_cluster } from "../../v1/cluster_pb.ts";
 import type { ImageFileRole } from "../../v1/image_pb.ts";
 import { file_blixard_v1_image } from "../../v1/image_pb.ts";
 import { file_blixard_v1_method_rules } from "../../v1/method_rules_pb.ts";
+import type { FailingTask } from "../../v1/node_pb.ts";
+import { file_blixard_v1_node } from "../../v1/node_pb.ts";
 import type { Span, TelemetryCheck, TraceSummary } from "../../v1/telemetry_pb.ts";
 import { file_blixard_v1_telemetry } from "../../v1/telemetry_pb.ts";
 import type { SavedMachine } from "../../v1/template_pb.ts";
@@ -21,7 +23,37 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/machine.proto.
  */
 export const file_blixard_node_v1_machine: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbWFjaGluZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhEKD0RpYWdub3NlUmVxdWVzdCJ5ChBEaWFnbm9zZVJlc3BvbnNlEi8KC2hvc3RfY2hlY2tzGAEgAygLMhouYmxpeGFyZC52MS5UZWxlbWV0cnlDaGVjaxI0ChB0ZWxlbWV0cnlfY2hlY2tzGAIgAygLMhouYmxpeGFyZC52MS5UZWxlbWV0cnlDaGVjayIXChVMaXN0S2VwdEltYWdlc1JlcXVlc3QiKQoWTGlzdEtlcHRJbWFnZXNSZXNwb25zZRIPCgdkaWdlc3RzGAEgAygJIhkKF0xpc3RDb250cm9sTG9vcHNSZXF1ZXN0IkoKGExpc3RDb250cm9sTG9vcHNSZXNwb25zZRIuCg1jb250cm9sX2xvb3BzGAEgAygLMhcuYmxpeGFyZC52MS5Db250cm9sTG9vcCINCgtQaW5nUmVxdWVzdCI1CgxQaW5nUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRIUCgx1bml4X3RpbWVfbXMYAiABKAEiIgoQUmVhZENodW5rUmVxdWVzdBIOCgZzaGEyNTYYASABKAkiIQoRUmVhZENodW5rUmVzcG9uc2USDAoEZGF0YRgBIAEoDCLHAQoOUmVhZExvZ1JlcXVlc3QSDQoFdm1faWQYASABKAkSDgoGZm9sbG93GAIgASgIEhIKCnRhaWxfYnl0ZXMYAyABKAQSFwoKdGFpbF9saW5lcxgEIAEoDUgAiAEBEisKBWFmdGVyGAUgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkxvZ1Bvc2l0aW9uEi0KB2VhcmxpZXIYBiADKAsyHC5ibGl4YXJkLm5vZGUudjEuRWFybGllclN0YXlCDQoLX3RhaWxfbGluZXMiLAoLTG9nUG9zaXRpb24SDQoFZXBvY2gYASABKAQSDgoGb2Zmc2V0GAIgASgEIkIKC0VhcmxpZXJTdGF5Eg0KBWVwb2NoGAEgASgEEg8KB25vZGVfaWQYAiABKAkSEwoLaXNfZXhwZWN0ZWQYAyABKAgikwEKD1JlYWRMb2dSZXNwb25zZRIMCgRkYXRhGAEgASgMEhUKDXNraXBwZWRfYnl0ZXMYAiABKAQSKQoDZW5kGAMgASgLMhwuYmxpeGFyZC5ub2RlLnYxLkxvZ1Bvc2l0aW9uEhwKD21pc3Npbmdfbm9kZV9pZBgEIAEoCUgAiAEBQhIKEF9taXNzaW5nX25vZGVfaWQiSwoQQXBwZW5kTG9nUmVxdWVzdBINCgV2bV9pZBgBIAEoCRIoCgVwaWVjZRgCIAEoCzIZLmJsaXhhcmQubm9kZS52MS5Mb2dQaWVjZSJICghMb2dQaWVjZRINCgVlcG9jaBgBIAEoBBIOCgZvZmZzZXQYAiABKAQSDAoEZGF0YRgDIAEoDBIPCgdpc19sYXN0GAQgASgIIjwKEUFwcGVuZExvZ1Jlc3BvbnNlEicKBXBhcnRzGAEgAygLMhguYmxpeGFyZC5ub2RlLnYxLkxvZ1BhcnQiPQoHTG9nUGFydBINCgVlcG9jaBgBIAEoBBIOCgZvZmZzZXQYAiABKAQSEwoLaXNfY29tcGxldGUYAyABKAgiQQoST3BlbkNvbnNvbGVSZXF1ZXN0Eg8KBXZtX2lkGAEgASgJSAASDwoFaW5wdXQYAiABKAxIAEIJCgdtZXNzYWdlIiUKE09wZW5Db25zb2xlUmVzcG9uc2USDgoGb3V0cHV0GAEgASgMIj0KDk9wZW5Tc2hSZXF1ZXN0Eg8KBXZtX2lkGAEgASgJSAASDwoFaW5wdXQYAiABKAxIAEIJCgdtZXNzYWdlIiEKD09wZW5Tc2hSZXNwb25zZRIOCgZvdXRwdXQYASABKAwiIQoQU2F2ZUd1ZXN0UmVxdWVzdBINCgV2bV9pZBgBIAEoCSJiChFTYXZlR3Vlc3RSZXNwb25zZRIyCgZoZWFkZXIYASABKAsyIC5ibGl4YXJkLm5vZGUudjEuU2F2ZUd1ZXN0SGVhZGVySAASDgoEZGF0YRgCIAEoDEgAQgkKB21lc3NhZ2UilAEKD1NhdmVHdWVzdEhlYWRlchIpCgdtYWNoaW5lGAEgASgLMhguYmxpeGFyZC52MS5TYXZlZE1hY2hpbmUSDwoHYm9vdF9tcxgCIAEoDRIpCgVmaWxlcxgDIAMoCzIaLmJsaXhhcmQubm9kZS52MS5TYXZlZEZpbGUSGgoSaGFzX3NlbnRfdGVsZW1ldHJ5GAQgASgIIkgKCVNhdmVkRmlsZRInCgRyb2xlGAEgASgOMhkuYmxpeGFyZC52MS5JbWFnZUZpbGVSb2xlEhIKCnNpemVfYnl0ZXMYAiABKAQiJQoUTGlzdFNuYXBzaG90c1JlcXVlc3QSDQoFdm1faWQYASABKAkiQgoVTGlzdFNuYXBzaG90c1Jlc3BvbnNlEikKCXNuYXBzaG90cxgBIAMoCzIWLmJsaXhhcmQudjEuVm1TbmFwc2hvdCJZChZDaGFuZ2VTbmFwc2hvdHNSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEgwKBGtpbmQYAiABKAkSDAoEbmFtZRgDIAEoCRIUCgxvcGVyYXRpb25faWQYBCABKAkiQwoXQ2hhbmdlU25hcHNob3RzUmVzcG9uc2USKAoIc25hcHNob3QYASABKAsyFi5ibGl4YXJkLnYxLlZtU25hcHNob3QibwoTUmVjZWl2ZUd1ZXN0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRINCgVlcG9jaBgCIAEoBBIpCgdtYWNoaW5lGAMgASgLMhguYmxpeGFyZC52MS5TYXZlZE1hY2hpbmUSDwoHYm9vdF9tcxgEIAEoDSIWChRSZWNlaXZlR3Vlc3RSZXNwb25zZSJUChBSZWFkVHJhY2VSZXF1ZXN0EhAKCHRyYWNlX2lkGAEgASgJEi4KBmd1ZXN0cxgCIAEoCzIeLmJsaXhhcmQubm9kZS52MS5Qcm9qZWN0Q2hvaWNlIisKDVByb2plY3RDaG9pY2USCwoDYWxsGAEgASgIEg0KBW5hbWVzGAIgAygJIoQBChFSZWFkVHJhY2VSZXNwb25zZRIfCgVzcGFucxgBIAMoCzIQLmJsaXhhcmQudjEuU3BhbhIVCg1kcm9wcGVkX3NwYW5zGAIgASgNEhAKCGV4cG9ydGVkGAMgASgIEiUKC2d1ZXN0X3NwYW5zGAQgAygLMhAuYmxpeGFyZC52MS5TcGFuItIBChFGaW5kVHJhY2VzUmVxdWVzdBIwCghwcm9qZWN0cxgBIAEoCzIeLmJsaXhhcmQubm9kZS52MS5Qcm9qZWN0Q2hvaWNlEg0KBXZtX2lkGAIgASgJEgwKBHRleHQYAyABKAkSEwoLb25seV9mYWlsZWQYBCABKAgSGwoTbWluaW11bV9kdXJhdGlvbl9tcxgFIAEoARINCgVsaW1pdBgGIAEoDRIWCg53aXRob3V0X2d1ZXN0cxgHIAEoCBIVCg13aXRob3V0X25vZGVzGAggASgIIj4KEkZpbmRUcmFjZXNSZXNwb25zZRIoCgZ0cmFjZXMYASADKAsyGC5ibGl4YXJkLnYxLlRyYWNlU3VtbWFyeSI3ChFSZWFkVm9sdW1lUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDwoHdmVyc2lvbhgCIAEoBCIiChJSZWFkVm9sdW1lUmVzcG9uc2USDAoEZGF0YRgBIAEoDDKpDAoOTWFjaGluZVNlcnZpY2USTQoEUGluZxIcLmJsaXhhcmQubm9kZS52MS5QaW5nUmVxdWVzdBodLmJsaXhhcmQubm9kZS52MS5QaW5nUmVzcG9uc2UiCPrKGAQIBRgBElYKB1JlYWRMb2cSHy5ibGl4YXJkLm5vZGUudjEuUmVhZExvZ1JlcXVlc3QaIC5ibGl4YXJkLm5vZGUudjEuUmVhZExvZ1Jlc3BvbnNlIgb6yhgCCAUwARJcCglBcHBlbmRMb2cSIS5ibGl4YXJkLm5vZGUudjEuQXBwZW5kTG9nUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5BcHBlbmRMb2dSZXNwb25zZSII+soYBAgFGAESZAoLT3BlbkNvbnNvbGUSIy5ibGl4YXJkLm5vZGUudjEuT3BlbkNvbnNvbGVSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLk9wZW5Db25zb2xlUmVzcG9uc2UiBvrKGAIIBSgBMAESWAoHT3BlblNzaBIfLmJsaXhhcmQubm9kZS52MS5PcGVuU3NoUmVxdWVzdBogLmJsaXhhcmQubm9kZS52MS5PcGVuU3NoUmVzcG9uc2UiBvrKGAIIBSgBMAESXAoJU2F2ZUd1ZXN0EiEuYmxpeGFyZC5ub2RlLnYxLlNhdmVHdWVzdFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuU2F2ZUd1ZXN0UmVzcG9uc2UiBvrKGAIIBTABEmYKDUxpc3RTbmFwc2hvdHMSJS5ibGl4YXJkLm5vZGUudjEuTGlzdFNuYXBzaG90c1JlcXVlc3QaJi5ibGl4YXJkLm5vZGUudjEuTGlzdFNuYXBzaG90c1Jlc3BvbnNlIgb6yhgCCAUSbgoPQ2hhbmdlU25hcHNob3RzEicuYmxpeGFyZC5ub2RlLnYxLkNoYW5nZVNuYXBzaG90c1JlcXVlc3QaKC5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlU25hcHNob3RzUmVzcG9uc2UiCPrKGAQIBSABEmMKDFJlY2VpdmVHdWVzdBIkLmJsaXhhcmQubm9kZS52MS5SZWNlaXZlR3Vlc3RSZXF1ZXN0GiUuYmxpeGFyZC5ub2RlLnYxLlJlY2VpdmVHdWVzdFJlc3BvbnNlIgb6yhgCCAUSXAoJUmVhZFRyYWNlEiEuYmxpeGFyZC5ub2RlLnYxLlJlYWRUcmFjZVJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUmVhZFRyYWNlUmVzcG9uc2UiCPrKGAQIBRgBEl8KCkZpbmRUcmFjZXMSIi5ibGl4YXJkLm5vZGUudjEuRmluZFRyYWNlc1JlcXVlc3QaIy5ibGl4YXJkLm5vZGUudjEuRmluZFRyYWNlc1Jlc3BvbnNlIgj6yhgECAUYARJcCglSZWFkQ2h1bmsSIS5ibGl4YXJkLm5vZGUudjEuUmVhZENodW5rUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5SZWFkQ2h1bmtSZXNwb25zZSII+soYBAgFGAESXwoKUmVhZFZvbHVtZRIiLmJsaXhhcmQubm9kZS52MS5SZWFkVm9sdW1lUmVxdWVzdBojLmJsaXhhcmQubm9kZS52MS5SZWFkVm9sdW1lUmVzcG9uc2UiBvrKGAIIBTABEmsKDkxpc3RLZXB0SW1hZ2VzEiYuYmxpeGFyZC5ub2RlLnYxLkxpc3RLZXB0SW1hZ2VzUmVxdWVzdBonLmJsaXhhcmQubm9kZS52MS5MaXN0S2VwdEltYWdlc1Jlc3BvbnNlIgj6yhgECAUYARJZCghEaWFnbm9zZRIgLmJsaXhhcmQubm9kZS52MS5EaWFnbm9zZVJlcXVlc3QaIS5ibGl4YXJkLm5vZGUudjEuRGlhZ25vc2VSZXNwb25zZSII+soYBAgFIAEScQoQTGlzdENvbnRyb2xMb29wcxIoLmJsaXhhcmQubm9kZS52MS5MaXN0Q29udHJvbExvb3BzUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5MaXN0Q29udHJvbExvb3BzUmVzcG9uc2UiCPrKGAQIBRgBYgZwcm90bzM", [file_blixard_v1_cluster, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_telemetry, file_blixard_v1_template, file_blixard_v1_vm]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbWFjaGluZS5wcm90bxIPYmxpeGFyZC5ub2RlLnYxIhkKF0xpc3RGYWlsaW5nVGFza3NSZXF1ZXN0IkIKGExpc3RGYWlsaW5nVGFza3NSZXNwb25zZRImCgV0YXNrcxgBIAMoCzIXLmJsaXhhcmQudjEuRmFpbGluZ1Rhc2siEQoPRGlhZ25vc2VSZXF1ZXN0InkKEERpYWdub3NlUmVzcG9uc2USLwoLaG9zdF9jaGVja3MYASADKAsyGi5ibGl4YXJkLnYxLlRlbGVtZXRyeUNoZWNrEjQKEHRlbGVtZXRyeV9jaGVja3MYAiADKAsyGi5ibGl4YXJkLnYxLlRlbGVtZXRyeUNoZWNrIhcKFUxpc3RLZXB0SW1hZ2VzUmVxdWVzdCIpChZMaXN0S2VwdEltYWdlc1Jlc3BvbnNlEg8KB2RpZ2VzdHMYASADKAkiGQoXTGlzdENvbnRyb2xMb29wc1JlcXVlc3QiSgoYTGlzdENvbnRyb2xMb29wc1Jlc3BvbnNlEi4KDWNvbnRyb2xfbG9vcHMYASADKAsyFy5ibGl4YXJkLnYxLkNvbnRyb2xMb29wIg0KC1BpbmdSZXF1ZXN0IjUKDFBpbmdSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhQKDHVuaXhfdGltZV9tcxgCIAEoASIiChBSZWFkQ2h1bmtSZXF1ZXN0Eg4KBnNoYTI1NhgBIAEoCSIhChFSZWFkQ2h1bmtSZXNwb25zZRIMCgRkYXRhGAEgASgMIscBCg5SZWFkTG9nUmVxdWVzdBINCgV2bV9pZBgBIAEoCRIOCgZmb2xsb3cYAiABKAgSEgoKdGFpbF9ieXRlcxgDIAEoBBIXCgp0YWlsX2xpbmVzGAQgASgNSACIAQESKwoFYWZ0ZXIYBSABKAsyHC5ibGl4YXJkLm5vZGUudjEuTG9nUG9zaXRpb24SLQoHZWFybGllchgGIAMoCzIcLmJsaXhhcmQubm9kZS52MS5FYXJsaWVyU3RheUINCgtfdGFpbF9saW5lcyIsCgtMb2dQb3NpdGlvbhINCgVlcG9jaBgBIAEoBBIOCgZvZmZzZXQYAiABKAQiQgoLRWFybGllclN0YXkSDQoFZXBvY2gYASABKAQSDwoHbm9kZV9pZBgCIAEoCRITCgtpc19leHBlY3RlZBgDIAEoCCKTAQoPUmVhZExvZ1Jlc3BvbnNlEgwKBGRhdGEYASABKAwSFQoNc2tpcHBlZF9ieXRlcxgCIAEoBBIpCgNlbmQYAyABKAsyHC5ibGl4YXJkLm5vZGUudjEuTG9nUG9zaXRpb24SHAoPbWlzc2luZ19ub2RlX2lkGAQgASgJSACIAQFCEgoQX21pc3Npbmdfbm9kZV9pZCJLChBBcHBlbmRMb2dSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEigKBXBpZWNlGAIgASgLMhkuYmxpeGFyZC5ub2RlLnYxLkxvZ1BpZWNlIkgKCExvZ1BpZWNlEg0KBWVwb2NoGAEgASgEEg4KBm9mZnNldBgCIAEoBBIMCgRkYXRhGAMgASgMEg8KB2lzX2xhc3QYBCABKAgiPAoRQXBwZW5kTG9nUmVzcG9uc2USJwoFcGFydHMYASADKAsyGC5ibGl4YXJkLm5vZGUudjEuTG9nUGFydCI9CgdMb2dQYXJ0Eg0KBWVwb2NoGAEgASgEEg4KBm9mZnNldBgCIAEoBBITCgtpc19jb21wbGV0ZRgDIAEoCCJBChJPcGVuQ29uc29sZVJlcXVlc3QSDwoFdm1faWQYASABKAlIABIPCgVpbnB1dBgCIAEoDEgAQgkKB21lc3NhZ2UiJQoTT3BlbkNvbnNvbGVSZXNwb25zZRIOCgZvdXRwdXQYASABKAwiPQoOT3BlblNzaFJlcXVlc3QSDwoFdm1faWQYASABKAlIABIPCgVpbnB1dBgCIAEoDEgAQgkKB21lc3NhZ2UiIQoPT3BlblNzaFJlc3BvbnNlEg4KBm91dHB1dBgBIAEoDCIhChBTYXZlR3Vlc3RSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJImIKEVNhdmVHdWVzdFJlc3BvbnNlEjIKBmhlYWRlchgBIAEoCzIgLmJsaXhhcmQubm9kZS52MS5TYXZlR3Vlc3RIZWFkZXJIABIOCgRkYXRhGAIgASgMSABCCQoHbWVzc2FnZSKUAQoPU2F2ZUd1ZXN0SGVhZGVyEikKB21hY2hpbmUYASABKAsyGC5ibGl4YXJkLnYxLlNhdmVkTWFjaGluZRIPCgdib290X21zGAIgASgNEikKBWZpbGVzGAMgAygLMhouYmxpeGFyZC5ub2RlLnYxLlNhdmVkRmlsZRIaChJoYXNfc2VudF90ZWxlbWV0cnkYBCABKAgiSAoJU2F2ZWRGaWxlEicKBHJvbGUYASABKA4yGS5ibGl4YXJkLnYxLkltYWdlRmlsZVJvbGUSEgoKc2l6ZV9ieXRlcxgCIAEoBCIlChRMaXN0U25hcHNob3RzUmVxdWVzdBINCgV2bV9pZBgBIAEoCSJCChVMaXN0U25hcHNob3RzUmVzcG9uc2USKQoJc25hcHNob3RzGAEgAygLMhYuYmxpeGFyZC52MS5WbVNuYXBzaG90IlkKFkNoYW5nZVNuYXBzaG90c1JlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEa2luZBgCIAEoCRIMCgRuYW1lGAMgASgJEhQKDG9wZXJhdGlvbl9pZBgEIAEoCSJDChdDaGFuZ2VTbmFwc2hvdHNSZXNwb25zZRIoCghzbmFwc2hvdBgBIAEoCzIWLmJsaXhhcmQudjEuVm1TbmFwc2hvdCJvChNSZWNlaXZlR3Vlc3RSZXF1ZXN0Eg0KBXZtX2lkGAEgASgJEg0KBWVwb2NoGAIgASgEEikKB21hY2hpbmUYAyABKAsyGC5ibGl4YXJkLnYxLlNhdmVkTWFjaGluZRIPCgdib290X21zGAQgASgNIhYKFFJlY2VpdmVHdWVzdFJlc3BvbnNlIlQKEFJlYWRUcmFjZVJlcXVlc3QSEAoIdHJhY2VfaWQYASABKAkSLgoGZ3Vlc3RzGAIgASgLMh4uYmxpeGFyZC5ub2RlLnYxLlByb2plY3RDaG9pY2UiKwoNUHJvamVjdENob2ljZRILCgNhbGwYASABKAgSDQoFbmFtZXMYAiADKAkihAEKEVJlYWRUcmFjZVJlc3BvbnNlEh8KBXNwYW5zGAEgAygLMhAuYmxpeGFyZC52MS5TcGFuEhUKDWRyb3BwZWRfc3BhbnMYAiABKA0SEAoIZXhwb3J0ZWQYAyABKAgSJQoLZ3Vlc3Rfc3BhbnMYBCADKAsyEC5ibGl4YXJkLnYxLlNwYW4i0gEKEUZpbmRUcmFjZXNSZXF1ZXN0EjAKCHByb2plY3RzGAEgASgLMh4uYmxpeGFyZC5ub2RlLnYxLlByb2plY3RDaG9pY2USDQoFdm1faWQYAiABKAkSDAoEdGV4dBgDIAEoCRITCgtvbmx5X2ZhaWxlZBgEIAEoCBIbChNtaW5pbXVtX2R1cmF0aW9uX21zGAUgASgBEg0KBWxpbWl0GAYgASgNEhYKDndpdGhvdXRfZ3Vlc3RzGAcgASgIEhUKDXdpdGhvdXRfbm9kZXMYCCABKAgiPgoSRmluZFRyYWNlc1Jlc3BvbnNlEigKBnRyYWNlcxgBIAMoCzIYLmJsaXhhcmQudjEuVHJhY2VTdW1tYXJ5IjcKEVJlYWRWb2x1bWVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEIiIKElJlYWRWb2x1bWVSZXNwb25zZRIMCgRkYXRhGAEgASgMMpwNCg5NYWNoaW5lU2VydmljZRJNCgRQaW5nEhwuYmxpeGFyZC5ub2RlLnYxLlBpbmdSZXF1ZXN0Gh0uYmxpeGFyZC5ub2RlLnYxLlBpbmdSZXNwb25zZSII+soYBAgFGAESVgoHUmVhZExvZxIfLmJsaXhhcmQubm9kZS52MS5SZWFkTG9nUmVxdWVzdBogLmJsaXhhcmQubm9kZS52MS5SZWFkTG9nUmVzcG9uc2UiBvrKGAIIBTABElwKCUFwcGVuZExvZxIhLmJsaXhhcmQubm9kZS52MS5BcHBlbmRMb2dSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLkFwcGVuZExvZ1Jlc3BvbnNlIgj6yhgECAUYARJkCgtPcGVuQ29uc29sZRIjLmJsaXhhcmQubm9kZS52MS5PcGVuQ29uc29sZVJlcXVlc3QaJC5ibGl4YXJkLm5vZGUudjEuT3BlbkNvbnNvbGVSZXNwb25zZSIG+soYAggFKAEwARJYCgdPcGVuU3NoEh8uYmxpeGFyZC5ub2RlLnYxLk9wZW5Tc2hSZXF1ZXN0GiAuYmxpeGFyZC5ub2RlLnYxLk9wZW5Tc2hSZXNwb25zZSIG+soYAggFKAEwARJcCglTYXZlR3Vlc3QSIS5ibGl4YXJkLm5vZGUudjEuU2F2ZUd1ZXN0UmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5TYXZlR3Vlc3RSZXNwb25zZSIG+soYAggFMAESZgoNTGlzdFNuYXBzaG90cxIlLmJsaXhhcmQubm9kZS52MS5MaXN0U25hcHNob3RzUmVxdWVzdBomLmJsaXhhcmQubm9kZS52MS5MaXN0U25hcHNob3RzUmVzcG9uc2UiBvrKGAIIBRJuCg9DaGFuZ2VTbmFwc2hvdHMSJy5ibGl4YXJkLm5vZGUudjEuQ2hhbmdlU25hcHNob3RzUmVxdWVzdBooLmJsaXhhcmQubm9kZS52MS5DaGFuZ2VTbmFwc2hvdHNSZXNwb25zZSII+soYBAgFIAESYwoMUmVjZWl2ZUd1ZXN0EiQuYmxpeGFyZC5ub2RlLnYxLlJlY2VpdmVHdWVzdFJlcXVlc3QaJS5ibGl4YXJkLm5vZGUudjEuUmVjZWl2ZUd1ZXN0UmVzcG9uc2UiBvrKGAIIBRJcCglSZWFkVHJhY2USIS5ibGl4YXJkLm5vZGUudjEuUmVhZFRyYWNlUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5SZWFkVHJhY2VSZXNwb25zZSII+soYBAgFGAESXwoKRmluZFRyYWNlcxIiLmJsaXhhcmQubm9kZS52MS5GaW5kVHJhY2VzUmVxdWVzdBojLmJsaXhhcmQubm9kZS52MS5GaW5kVHJhY2VzUmVzcG9uc2UiCPrKGAQIBRgBElwKCVJlYWRDaHVuaxIhLmJsaXhhcmQubm9kZS52MS5SZWFkQ2h1bmtSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlJlYWRDaHVua1Jlc3BvbnNlIgj6yhgECAUYARJfCgpSZWFkVm9sdW1lEiIuYmxpeGFyZC5ub2RlLnYxLlJlYWRWb2x1bWVSZXF1ZXN0GiMuYmxpeGFyZC5ub2RlLnYxLlJlYWRWb2x1bWVSZXNwb25zZSIG+soYAggFMAESawoOTGlzdEtlcHRJbWFnZXMSJi5ibGl4YXJkLm5vZGUudjEuTGlzdEtlcHRJbWFnZXNSZXF1ZXN0GicuYmxpeGFyZC5ub2RlLnYxLkxpc3RLZXB0SW1hZ2VzUmVzcG9uc2UiCPrKGAQIBRgBElkKCERpYWdub3NlEiAuYmxpeGFyZC5ub2RlLnYxLkRpYWdub3NlUmVxdWVzdBohLmJsaXhhcmQubm9kZS52MS5EaWFnbm9zZVJlc3BvbnNlIgj6yhgECAUgARJxChBMaXN0Q29udHJvbExvb3BzEiguYmxpeGFyZC5ub2RlLnYxLkxpc3RDb250cm9sTG9vcHNSZXF1ZXN0GikuYmxpeGFyZC5ub2RlLnYxLkxpc3RDb250cm9sTG9vcHNSZXNwb25zZSII+soYBAgFGAEScQoQTGlzdEZhaWxpbmdUYXNrcxIoLmJsaXhhcmQubm9kZS52MS5MaXN0RmFpbGluZ1Rhc2tzUmVxdWVzdBopLmJsaXhhcmQubm9kZS52MS5MaXN0RmFpbGluZ1Rhc2tzUmVzcG9uc2UiCPrKGAQIBRgBYgZwcm90bzM", [file_blixard_v1_cluster, file_blixard_v1_image, file_blixard_v1_method_rules, file_blixard_v1_node, file_blixard_v1_telemetry, file_blixard_v1_template, file_blixard_v1_vm]);
+
+/**
+ * @generated from message blixard.node.v1.ListFailingTasksRequest
+ */
+export type ListFailingTasksRequest = Message<"blixard.node.v1.ListFailingTasksRequest"> & {
+};
+
+/**
+ * Describes the message blixard.node.v1.ListFailingTasksRequest.
+ * Use `create(ListFailingTasksRequestSchema)` to create a new message.
+ */
+export const ListFailingTasksRequestSchema: GenMessage<ListFailingTasksRequest> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_machine, 0);
+
+/**
+ * @generated from message blixard.node.v1.ListFailingTasksResponse
+ */
+export type ListFailingTasksResponse = Message<"blixard.node.v1.ListFailingTasksResponse"> & {
+  /**
+   * @generated from field: repeated blixard.v1.FailingTask tasks = 1;
+   */
+  tasks: FailingTask[];
+};
+
+/**
+ * Describes the message blixard.node.v1.ListFailingTasksResponse.
+ * Use `create(ListFailingTasksResponseSchema)` to create a new message.
+ */
+export const ListFailingTasksResponseSchema: GenMessage<ListFailingTasksResponse> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_machine, 1);
 
 /**
  * @generated from message blixard.node.v1.DiagnoseRequest
@@ -34,7 +66,7 @@ export type DiagnoseRequest = Message<"blixard.node.v1.DiagnoseRequest"> & {
  * Use `create(DiagnoseRequestSchema)` to create a new message.
  */
 export const DiagnoseRequestSchema: GenMessage<DiagnoseRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 0);
+  messageDesc(file_blixard_node_v1_machine, 2);
 
 /**
  * @generated from message blixard.node.v1.DiagnoseResponse
@@ -56,7 +88,7 @@ export type DiagnoseResponse = Message<"blixard.node.v1.DiagnoseResponse"> & {
  * Use `create(DiagnoseResponseSchema)` to create a new message.
  */
 export const DiagnoseResponseSchema: GenMessage<DiagnoseResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 1);
+  messageDesc(file_blixard_node_v1_machine, 3);
 
 /**
  * @generated from message blixard.node.v1.ListKeptImagesRequest
@@ -69,7 +101,7 @@ export type ListKeptImagesRequest = Message<"blixard.node.v1.ListKeptImagesReque
  * Use `create(ListKeptImagesRequestSchema)` to create a new message.
  */
 export const ListKeptImagesRequestSchema: GenMessage<ListKeptImagesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 2);
+  messageDesc(file_blixard_node_v1_machine, 4);
 
 /**
  * @generated from message blixard.node.v1.ListKeptImagesResponse
@@ -86,7 +118,7 @@ export type ListKeptImagesResponse = Message<"blixard.node.v1.ListKeptImagesResp
  * Use `create(ListKeptImagesResponseSchema)` to create a new message.
  */
 export const ListKeptImagesResponseSchema: GenMessage<ListKeptImagesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 3);
+  messageDesc(file_blixard_node_v1_machine, 5);
 
 /**
  * @generated from message blixard.node.v1.ListControlLoopsRequest
@@ -99,7 +131,7 @@ export type ListControlLoopsRequest = Message<"blixard.node.v1.ListControlLoopsR
  * Use `create(ListControlLoopsRequestSchema)` to create a new message.
  */
 export const ListControlLoopsRequestSchema: GenMessage<ListControlLoopsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 4);
+  messageDesc(file_blixard_node_v1_machine, 6);
 
 /**
  * @generated from message blixard.node.v1.ListControlLoopsResponse
@@ -116,7 +148,7 @@ export type ListControlLoopsResponse = Message<"blixard.node.v1.ListControlLoops
  * Use `create(ListControlLoopsResponseSchema)` to create a new message.
  */
 export const ListControlLoopsResponseSchema: GenMessage<ListControlLoopsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 5);
+  messageDesc(file_blixard_node_v1_machine, 7);
 
 /**
  * @generated from message blixard.node.v1.PingRequest
@@ -129,7 +161,7 @@ export type PingRequest = Message<"blixard.node.v1.PingRequest"> & {
  * Use `create(PingRequestSchema)` to create a new message.
  */
 export const PingRequestSchema: GenMessage<PingRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 6);
+  messageDesc(file_blixard_node_v1_machine, 8);
 
 /**
  * @generated from message blixard.node.v1.PingResponse
@@ -151,7 +183,7 @@ export type PingResponse = Message<"blixard.node.v1.PingResponse"> & {
  * Use `create(PingResponseSchema)` to create a new message.
  */
 export const PingResponseSchema: GenMessage<PingResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 7);
+  messageDesc(file_blixard_node_v1_machine, 9);
 
 /**
  * @generated from message blixard.node.v1.ReadChunkRequest
@@ -170,7 +202,7 @@ export type ReadChunkRequest = Message<"blixard.node.v1.ReadChunkRequest"> & {
  * Use `create(ReadChunkRequestSchema)` to create a new message.
  */
 export const ReadChunkRequestSchema: GenMessage<ReadChunkRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 8);
+  messageDesc(file_blixard_node_v1_machine, 10);
 
 /**
  * @generated from message blixard.node.v1.ReadChunkResponse
@@ -187,7 +219,7 @@ export type ReadChunkResponse = Message<"blixard.node.v1.ReadChunkResponse"> & {
  * Use `create(ReadChunkResponseSchema)` to create a new message.
  */
 export const ReadChunkResponseSchema: GenMessage<ReadChunkResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 9);
+  messageDesc(file_blixard_node_v1_machine, 11);
 
 /**
  * @generated from message blixard.node.v1.ReadLogRequest
@@ -237,7 +269,7 @@ export type ReadLogRequest = Message<"blixard.node.v1.ReadLogRequest"> & {
  * Use `create(ReadLogRequestSchema)` to create a new message.
  */
 export const ReadLogRequestSchema: GenMessage<ReadLogRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 10);
+  messageDesc(file_blixard_node_v1_machine, 12);
 
 /**
  * A serial log has one part for each placement of its VM.
@@ -263,7 +295,7 @@ export type LogPosition = Message<"blixard.node.v1.LogPosition"> & {
  * Use `create(LogPositionSchema)` to create a new message.
  */
 export const LogPositionSchema: GenMessage<LogPosition> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 11);
+  messageDesc(file_blixard_node_v1_machine, 13);
 
 /**
  * @generated from message blixard.node.v1.EarlierStay
@@ -292,7 +324,7 @@ export type EarlierStay = Message<"blixard.node.v1.EarlierStay"> & {
  * Use `create(EarlierStaySchema)` to create a new message.
  */
 export const EarlierStaySchema: GenMessage<EarlierStay> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 12);
+  messageDesc(file_blixard_node_v1_machine, 14);
 
 /**
  * @generated from message blixard.node.v1.ReadLogResponse
@@ -328,7 +360,7 @@ export type ReadLogResponse = Message<"blixard.node.v1.ReadLogResponse"> & {
  * Use `create(ReadLogResponseSchema)` to create a new message.
  */
 export const ReadLogResponseSchema: GenMessage<ReadLogResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 13);
+  messageDesc(file_blixard_node_v1_machine, 15);
 
 /**
  * @generated from message blixard.node.v1.AppendLogRequest
@@ -352,7 +384,7 @@ export type AppendLogRequest = Message<"blixard.node.v1.AppendLogRequest"> & {
  * Use `create(AppendLogRequestSchema)` to create a new message.
  */
 export const AppendLogRequestSchema: GenMessage<AppendLogRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 14);
+  messageDesc(file_blixard_node_v1_machine, 16);
 
 /**
  * @generated from message blixard.node.v1.LogPiece
@@ -386,7 +418,7 @@ export type LogPiece = Message<"blixard.node.v1.LogPiece"> & {
  * Use `create(LogPieceSchema)` to create a new message.
  */
 export const LogPieceSchema: GenMessage<LogPiece> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 15);
+  messageDesc(file_blixard_node_v1_machine, 17);
 
 /**
  * @generated from message blixard.node.v1.AppendLogResponse
@@ -403,7 +435,7 @@ export type AppendLogResponse = Message<"blixard.node.v1.AppendLogResponse"> & {
  * Use `create(AppendLogResponseSchema)` to create a new message.
  */
 export const AppendLogResponseSchema: GenMessage<AppendLogResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 16);
+  messageDesc(file_blixard_node_v1_machine, 18);
 
 /**
  * How much a node has of a part: up to the offset.
@@ -432,7 +464,7 @@ export type LogPart = Message<"blixard.node.v1.LogPart"> & {
  * Use `create(LogPartSchema)` to create a new message.
  */
 export const LogPartSchema: GenMessage<LogPart> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 17);
+  messageDesc(file_blixard_node_v1_machine, 19);
 
 /**
  * @generated from message blixard.node.v1.OpenConsoleRequest
@@ -461,7 +493,7 @@ export type OpenConsoleRequest = Message<"blixard.node.v1.OpenConsoleRequest"> &
  * Use `create(OpenConsoleRequestSchema)` to create a new message.
  */
 export const OpenConsoleRequestSchema: GenMessage<OpenConsoleRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 18);
+  messageDesc(file_blixard_node_v1_machine, 20);
 
 /**
  * @generated from message blixard.node.v1.OpenConsoleResponse
@@ -478,7 +510,7 @@ export type OpenConsoleResponse = Message<"blixard.node.v1.OpenConsoleResponse">
  * Use `create(OpenConsoleResponseSchema)` to create a new message.
  */
 export const OpenConsoleResponseSchema: GenMessage<OpenConsoleResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 19);
+  messageDesc(file_blixard_node_v1_machine, 21);
 
 /**
  * @generated from message blixard.node.v1.OpenSshRequest
@@ -507,7 +539,7 @@ export type OpenSshRequest = Message<"blixard.node.v1.OpenSshRequest"> & {
  * Use `create(OpenSshRequestSchema)` to create a new message.
  */
 export const OpenSshRequestSchema: GenMessage<OpenSshRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 20);
+  messageDesc(file_blixard_node_v1_machine, 22);
 
 /**
  * @generated from message blixard.node.v1.OpenSshResponse
@@ -524,7 +556,7 @@ export type OpenSshResponse = Message<"blixard.node.v1.OpenSshResponse"> & {
  * Use `create(OpenSshResponseSchema)` to create a new message.
  */
 export const OpenSshResponseSchema: GenMessage<OpenSshResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 21);
+  messageDesc(file_blixard_node_v1_machine, 23);
 
 /**
  * @generated from message blixard.node.v1.SaveGuestRequest
@@ -541,7 +573,7 @@ export type SaveGuestRequest = Message<"blixard.node.v1.SaveGuestRequest"> & {
  * Use `create(SaveGuestRequestSchema)` to create a new message.
  */
 export const SaveGuestRequestSchema: GenMessage<SaveGuestRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 22);
+  messageDesc(file_blixard_node_v1_machine, 24);
 
 /**
  * @generated from message blixard.node.v1.SaveGuestResponse
@@ -570,7 +602,7 @@ export type SaveGuestResponse = Message<"blixard.node.v1.SaveGuestResponse"> & {
  * Use `create(SaveGuestResponseSchema)` to create a new message.
  */
 export const SaveGuestResponseSchema: GenMessage<SaveGuestResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 23);
+  messageDesc(file_blixard_node_v1_machine, 25);
 
 /**
  * @generated from message blixard.node.v1.SaveGuestHeader
@@ -604,7 +636,7 @@ export type SaveGuestHeader = Message<"blixard.node.v1.SaveGuestHeader"> & {
  * Use `create(SaveGuestHeaderSchema)` to create a new message.
  */
 export const SaveGuestHeaderSchema: GenMessage<SaveGuestHeader> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 24);
+  messageDesc(file_blixard_node_v1_machine, 26);
 
 /**
  * @generated from message blixard.node.v1.SavedFile
@@ -626,7 +658,7 @@ export type SavedFile = Message<"blixard.node.v1.SavedFile"> & {
  * Use `create(SavedFileSchema)` to create a new message.
  */
 export const SavedFileSchema: GenMessage<SavedFile> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 25);
+  messageDesc(file_blixard_node_v1_machine, 27);
 
 /**
  * @generated from message blixard.node.v1.ListSnapshotsRequest
@@ -643,7 +675,7 @@ export type ListSnapshotsRequest = Message<"blixard.node.v1.ListSnapshotsRequest
  * Use `create(ListSnapshotsRequestSchema)` to create a new message.
  */
 export const ListSnapshotsRequestSchema: GenMessage<ListSnapshotsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 26);
+  messageDesc(file_blixard_node_v1_machine, 28);
 
 /**
  * @generated from message blixard.node.v1.ListSnapshotsResponse
@@ -660,7 +692,7 @@ export type ListSnapshotsResponse = Message<"blixard.node.v1.ListSnapshotsRespon
  * Use `create(ListSnapshotsResponseSchema)` to create a new message.
  */
 export const ListSnapshotsResponseSchema: GenMessage<ListSnapshotsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 27);
+  messageDesc(file_blixard_node_v1_machine, 29);
 
 /**
  * @generated from message blixard.node.v1.ChangeSnapshotsRequest
@@ -694,7 +726,7 @@ export type ChangeSnapshotsRequest = Message<"blixard.node.v1.ChangeSnapshotsReq
  * Use `create(ChangeSnapshotsRequestSchema)` to create a new message.
  */
 export const ChangeSnapshotsRequestSchema: GenMessage<ChangeSnapshotsRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 28);
+  messageDesc(file_blixard_node_v1_machine, 30);
 
 /**
  * @generated from message blixard.node.v1.ChangeSnapshotsResponse
@@ -711,7 +743,7 @@ export type ChangeSnapshotsResponse = Message<"blixard.node.v1.ChangeSnapshotsRe
  * Use `create(ChangeSnapshotsResponseSchema)` to create a new message.
  */
 export const ChangeSnapshotsResponseSchema: GenMessage<ChangeSnapshotsResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 29);
+  messageDesc(file_blixard_node_v1_machine, 31);
 
 /**
  * @generated from message blixard.node.v1.ReceiveGuestRequest
@@ -747,7 +779,7 @@ export type ReceiveGuestRequest = Message<"blixard.node.v1.ReceiveGuestRequest">
  * Use `create(ReceiveGuestRequestSchema)` to create a new message.
  */
 export const ReceiveGuestRequestSchema: GenMessage<ReceiveGuestRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 30);
+  messageDesc(file_blixard_node_v1_machine, 32);
 
 /**
  * @generated from message blixard.node.v1.ReceiveGuestResponse
@@ -760,7 +792,7 @@ export type ReceiveGuestResponse = Message<"blixard.node.v1.ReceiveGuestResponse
  * Use `create(ReceiveGuestResponseSchema)` to create a new message.
  */
 export const ReceiveGuestResponseSchema: GenMessage<ReceiveGuestResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 31);
+  messageDesc(file_blixard_node_v1_machine, 33);
 
 /**
  * @generated from message blixard.node.v1.ReadTraceRequest
@@ -784,7 +816,7 @@ export type ReadTraceRequest = Message<"blixard.node.v1.ReadTraceRequest"> & {
  * Use `create(ReadTraceRequestSchema)` to create a new message.
  */
 export const ReadTraceRequestSchema: GenMessage<ReadTraceRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 32);
+  messageDesc(file_blixard_node_v1_machine, 34);
 
 /**
  * Absent: none.
@@ -808,7 +840,7 @@ export type ProjectChoice = Message<"blixard.node.v1.ProjectChoice"> & {
  * Use `create(ProjectChoiceSchema)` to create a new message.
  */
 export const ProjectChoiceSchema: GenMessage<ProjectChoice> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 33);
+  messageDesc(file_blixard_node_v1_machine, 35);
 
 /**
  * @generated from message blixard.node.v1.ReadTraceResponse
@@ -844,7 +876,7 @@ export type ReadTraceResponse = Message<"blixard.node.v1.ReadTraceResponse"> & {
  * Use `create(ReadTraceResponseSchema)` to create a new message.
  */
 export const ReadTraceResponseSchema: GenMessage<ReadTraceResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 34);
+  messageDesc(file_blixard_node_v1_machine, 36);
 
 /**
  * As in SearchTracesRequest.
@@ -898,7 +930,7 @@ export type FindTracesRequest = Message<"blixard.node.v1.FindTracesRequest"> & {
  * Use `create(FindTracesRequestSchema)` to create a new message.
  */
 export const FindTracesRequestSchema: GenMessage<FindTracesRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 35);
+  messageDesc(file_blixard_node_v1_machine, 37);
 
 /**
  * @generated from message blixard.node.v1.FindTracesResponse
@@ -915,7 +947,7 @@ export type FindTracesResponse = Message<"blixard.node.v1.FindTracesResponse"> &
  * Use `create(FindTracesResponseSchema)` to create a new message.
  */
 export const FindTracesResponseSchema: GenMessage<FindTracesResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 36);
+  messageDesc(file_blixard_node_v1_machine, 38);
 
 /**
  * @generated from message blixard.node.v1.ReadVolumeRequest
@@ -937,7 +969,7 @@ export type ReadVolumeRequest = Message<"blixard.node.v1.ReadVolumeRequest"> & {
  * Use `create(ReadVolumeRequestSchema)` to create a new message.
  */
 export const ReadVolumeRequestSchema: GenMessage<ReadVolumeRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 37);
+  messageDesc(file_blixard_node_v1_machine, 39);
 
 /**
  * @generated from message blixard.node.v1.ReadVolumeResponse
@@ -954,7 +986,7 @@ export type ReadVolumeResponse = Message<"blixard.node.v1.ReadVolumeResponse"> &
  * Use `create(ReadVolumeResponseSchema)` to create a new message.
  */
 export const ReadVolumeResponseSchema: GenMessage<ReadVolumeResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_machine, 38);
+  messageDesc(file_blixard_node_v1_machine, 40);
 
 /**
  * Guests of the node that is called, what it has recorded, its pieces of images, and its control loops.
@@ -1120,6 +1152,16 @@ export const MachineService: GenService<{
     methodKind: "unary";
     input: typeof ListControlLoopsRequestSchema;
     output: typeof ListControlLoopsResponseSchema;
+  },
+  /**
+   * The background tasks of this node whose last attempt has failed.
+   *
+   * @generated from rpc blixard.node.v1.MachineService.ListFailingTasks
+   */
+  listFailingTasks: {
+    methodKind: "unary";
+    input: typeof ListFailingTasksRequestSchema;
+    output: typeof ListFailingTasksResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_blixard_node_v1_machine, 0);
