@@ -15,6 +15,7 @@ import type { LaunchRequest, Runtime } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { backUpReading, call, folderTarget } from "#test/support/archive-scene.ts";
 import { createQemuScene, launchRequest, never, nextEvent, runInGuest, testImage } from "#test/support/qemu-scene.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { BenchmarkRow } from "./report.ts";
 import { bootstrap, type Budget, quantile } from "./statistics.ts";
 
@@ -42,6 +43,7 @@ export async function benchBackups(): Promise<BenchmarkRow[]> {
 
   const archive = createArchive({
     clock: createSystemClock(),
+    tasks: strictTasks(),
     entry: join(import.meta.dirname, "../dist/backup-worker.js"),
   });
   const [folder, repository] = [join(scene.root, "target"), join(scene.root, "restic")];

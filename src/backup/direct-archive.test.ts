@@ -23,6 +23,7 @@ import {
   temporaryFolder,
 } from "#test/support/archive-scene.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createDirectArchive } from "./direct-archive.ts";
 import { createCodec } from "./format/codec.ts";
 import { CHUNK_BYTES } from "./format/manifest.ts";
@@ -157,7 +158,11 @@ describe("a target in a folder", () => {
     await mkdir(join(root, "chunks", "00"), { recursive: true });
     const left = join(root, "temporary", crypto.randomUUID());
     for (const path of [...foreign, left]) await writeFile(path, "").then(() => utimes(path, 0, 0));
-    const pruned = await createDirectArchive({ clock: createSystemClock(), chunksInRound: 1 }).prune(target, call);
+    const pruned = await createDirectArchive({
+      clock: createSystemClock(),
+      tasks: strictTasks(),
+      chunksInRound: 1,
+    }).prune(target, call);
     assert.equal(pruned.removedChunks, 4);
     const files = await filesIn(root);
     assert.ok(foreign.every((path) => files.includes(path)) && !files.includes(left));

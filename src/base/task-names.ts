@@ -28,7 +28,6 @@ export type TaskName =
   | "image_copies"
   | "key_checks"
   | "kvm"
-  | "member"
   | "member_authorities"
   | "member_choice"
   | "member_report"

@@ -3,15 +3,7 @@ import { getEventListeners } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, it } from "node:test";
 import { createManualClock } from "../../test/support/manual-clock.ts";
-import {
-  atMost,
-  backoffMs,
-  pause,
-  repeatUntilStopped,
-  unlessAborted,
-  untilNextIntervalMs,
-  withDeadline,
-} from "./waiting.ts";
+import { atMost, backoffMs, pause, retryWhile, unlessAborted, untilNextIntervalMs, withDeadline } from "./waiting.ts";
 
 const never = new Promise<never>(() => {});
 
@@ -85,29 +77,19 @@ describe("waiting", () => {
     assert.equal(await withDeadline(clock, 100, new AbortController().signal, () => Promise.resolve(1)), 1);
   });
 
-  it("a repeated task never overlaps, and stopping it waits for the current pass", async () => {
+  it("a request is repeated with growing delays, and its caller gets the error that cannot pass", async () => {
     const clock = createManualClock();
-    const passes: PromiseWithResolvers<void>[] = [];
-    const repetition = repeatUntilStopped(clock, async () => {
-      const pass = Promise.withResolvers<void>();
-      passes.push(pass);
-      await pass.promise;
-      return 1000;
-    });
-    repetition.start();
-    repetition.start();
-    passes[0]?.resolve();
-    await nextTurn();
-    assert.equal(passes.length, 1);
-    await clock.advance(1000);
-    assert.equal(passes.length, 2);
-    let stopped = false;
-    const stop = repetition.stop().then(() => (stopped = true));
-    await nextTurn();
-    assert.equal(stopped, false);
-    passes[1]?.resolve();
-    await stop;
+    const timesMs: number[] = [];
+    const options = { clock, backoff: { initialMs: 100, maximumMs: 1_000 }, signal: new AbortController().signal };
+    const attempt = async (): Promise<void> => {
+      throw new Error(`attempt ${timesMs.push(clock.monotonicMs())}`);
+    };
+    const failed = assert.rejects(
+      retryWhile(options, (_, failures) => failures < 3, attempt),
+      /attempt 3/,
+    );
     await clock.advance(10_000);
-    assert.equal(passes.length, 2);
+    await failed;
+    assert.deepEqual(timesMs, [0, 100, 300]);
   });
 });

@@ -10,7 +10,7 @@ export const MAXIMUM_TIMER_MS = 2 ** 31 - 1;
 /** Ends a delay that is no longer needed. Shared, because creating an error with its stack each time is expensive. */
 export const NOT_NEEDED = new Error("the delay is no longer needed");
 
-/** Waits for `delayMs`. Returns early, with false, when `signal` is aborted. Never rejects. */
+/** Waits for `delayMs`. Returns early, with false, when `signal` is aborted. */
 export async function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<boolean> {
   if (isAborted(signal)) return false;
   await clock.delay(delayMs, signal).catch(() => undefined);
@@ -22,7 +22,7 @@ function isAborted(signal: AbortSignal | undefined): boolean {
   return signal?.aborted === true;
 }
 
-/** Whether `work` succeeds. Never rejects. */
+/** Whether `work` succeeds. */
 export async function succeeds(work: Promise<unknown>): Promise<boolean> {
   return work.then(
     () => true,

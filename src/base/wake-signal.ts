@@ -9,7 +9,7 @@ export interface WakeSignal {
   wake(): void;
   /**
    * Resolves after `wake()` (at once if it was called since the last wait), when the monotonic clock reaches `untilMs`,
-   * or when `stop` is aborted. Never rejects. Only one waiter at a time.
+   * or when `stop` is aborted. Only one waiter at a time.
    */
   wait(stop: AbortSignal, untilMs?: number): Promise<void>;
 }

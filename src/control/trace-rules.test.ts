@@ -14,6 +14,7 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
 import { createUnreliableStore } from "#test/support/unreliable-store.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createTraceRules } from "./trace-rules.ts";
 
 async function startScene(context: TestContext) {
@@ -21,7 +22,7 @@ async function startScene(context: TestContext) {
   const { tracing, logger } = createMemoryTelemetry();
   const memory = createMemoryKeyValueStore({ clock });
   const store = createUnreliableStore(memory);
-  const cache = createWatchCache({ store, clock, random: () => 0.5, logger });
+  const cache = createWatchCache({ store, clock, tasks: strictTasks(), random: () => 0.5, logger });
   await cache.start();
   context.after(async () => {
     await cache.stop();

@@ -52,6 +52,7 @@ export async function startApi(
       doctor,
       diagnose,
       clock,
+      tasks: telemetry.tasks,
       traces: telemetry.traces,
       logLevel: telemetry,
       cardinality: createCardinalityReader(telemetry, () => agent.vms.length),

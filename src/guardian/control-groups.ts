@@ -20,7 +20,7 @@ export interface ControlGroups {
   readonly support: GroupSupport;
   /** Undefined: this host has no groups for guests. @throws BlixardError RESOURCES_EXHAUSTED */
   create(guest: GuestName, limits: GroupLimits): Promise<ControlGroup | undefined>;
-  /** The guest must have ended. Never rejects. */
+  /** The guest must have ended. */
   readonly remove: (guest: GuestName) => Promise<void>;
 }
 
@@ -29,7 +29,7 @@ export interface ControlGroup {
   add(pid: number): Promise<void>;
   /** Its memory limit stays. */
   setLimits(limits: GroupLimits): Promise<void>;
-  /** Whether the kernel has killed one of its processes for memory. Never rejects. */
+  /** Whether the kernel has killed one of its processes for memory. */
   readMemoryKill(): Promise<MemoryKill | undefined>;
 }
 
@@ -51,7 +51,7 @@ export const CGROUP_ROOT = "/sys/fs/cgroup";
 const WEIGHT_OF_ALL_GUESTS = 20;
 const CPU_PERIOD_US = 100_000;
 
-/** Never rejects: `support` says what is missing, and why. */
+/** `support` says what is missing, and why. */
 export async function openControlGroups(host: GroupHost): Promise<ControlGroups> {
   if (!existsSync(join(host.root, "cgroup.controllers"))) return withoutGroups("the host does not use cgroup v2");
   try {

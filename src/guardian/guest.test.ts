@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { startGuest, type StartGuestOptions } from "./guest.ts";
 import { serialLogLimits } from "./serial-log.ts";
 import { openSerialHub } from "./serial-hub.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 test("a guest that cannot start leaves no open files in the guardian", async (context) => {
   const stateDir = await mkdtemp(join(tmpdir(), "blixard-guest-"));
@@ -32,6 +33,7 @@ test("a guest that cannot start leaves no open files in the guardian", async (co
     now: () => 0,
     onStderr: () => undefined,
     onTrouble: () => undefined,
+    tasks: strictTasks(),
   });
   const countFiles = (): number => readdirSync("/proc/self/fd").length;
   const missing = options({ argv: ["/missing"] });

@@ -14,7 +14,6 @@ import { type Guardian, startGuardian } from "./guardian.ts";
 import { encodeLine } from "./protocol.ts";
 
 // It runs for a long time, so it must use the current wall clock, like the daemons.
-const now = (): number => Date.now();
 
 const SIGTERM_EXIT_CODE = 143;
 /** The most that a guest gets, whatever its stop timeout is. The unit's TimeoutStopSec must be longer. */
@@ -101,7 +100,7 @@ function startFromArguments(): Promise<Guardian> {
     bootId: values["boot-id"],
     idleTimeoutMs: isService ? undefined : Number(values["idle-timeout-ms"]),
     powerOffMs: Number(values["power-off-ms"]),
-    now,
+    clock: createSystemClock(),
     readUptimeSeconds: () => readUptimeSeconds(values["uptime-file"]),
   });
 }

@@ -90,7 +90,7 @@ export interface SerialLogWriter {
   readonly endOffset: number;
   /** Number of bytes that could not be written. */
   readonly lostBytes: number;
-  /** Never rejects. Output that cannot be written is counted and leaves a gap. Only one call at a time. */
+  /** Output that cannot be written is counted and leaves a gap. Only one call at a time. */
   append(chunk: Buffer): Promise<void>;
   close(): Promise<void>;
 }

@@ -116,6 +116,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
         updated = Promise.withResolvers();
       },
       onFailure: metrics.countFailure,
+      tasks: telemetry.tasks,
     });
     networks.set(id, network);
     return network;

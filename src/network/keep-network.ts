@@ -31,7 +31,7 @@ export interface KeptNetwork {
   readonly problem: string | undefined;
   /** Of the last regular check. */
   readonly reading: RouterReading | undefined;
-  /** Takes over what an earlier daemon has left. Call it before `want`. Never rejects. */
+  /** Takes over what an earlier daemon has left. Call it before `want`. */
   adopt(): Promise<void>;
   /** Returns at once. @param vmIds the members that have changed */
   want(view: NetworkView, vmIds: ReadonlySet<string> | "all"): void;
@@ -61,7 +61,7 @@ export interface KeptNetworkOptions {
   readonly random: () => number;
   readonly logger: Logger;
   readonly tasks: Tasks;
-  /** Resolves when the namespace may be created. Never rejects. */
+  /** Resolves when the namespace may be created. */
   readonly whenFree: Promise<void>;
   readonly onApplied: () => void;
   readonly onFailure: (error: unknown) => void;

@@ -51,7 +51,7 @@ export async function writePeersRecord(directory: string, neighbors: Neighbors):
   await replaceVolatileFile(join(directory, PEERS), JSON.stringify([...neighbors.values()]));
 }
 
-/** The networks with their local members, and the nodes. Never rejects. */
+/** The networks with their local members, and the nodes. */
 export async function readRecords(directory: string): Promise<NetworkChange> {
   const read = (name: string): Promise<string> => readFile(join(directory, name), "utf8").catch(() => "");
   const names = (await readdir(directory).catch(() => [])).filter((name) => name.endsWith(NETWORK));

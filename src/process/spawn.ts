@@ -55,7 +55,7 @@ export interface ExitStatus {
 export interface ChildHandle {
   readonly pid: number;
   readonly identity: ProcessIdentity;
-  /** Never rejects. Resolves as soon as the process has ended, possibly before its last output was read. */
+  /** Resolves as soon as the process has ended, possibly before its last output was read. */
   readonly ended: Promise<ExitStatus>;
   /** Like `exited`, but also waits until its output was read, or for half a second. */
   readonly exited: Promise<ExitStatus>;

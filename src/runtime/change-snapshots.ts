@@ -36,7 +36,7 @@ export interface SnapshotDisks {
   contains(disk: string, tag: string): Promise<boolean>;
   /** Repeating it has no further effect. */
   restore(tag: string, disks: readonly string[]): Promise<void>;
-  /** Whether no disk has it any more. Some, or all, may not have had it. Never rejects. */
+  /** Whether no disk has it any more. Some, or all, may not have had it. */
   discard(tag: string): Promise<boolean>;
 }
 

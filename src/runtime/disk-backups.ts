@@ -30,7 +30,7 @@ export interface ReadRequest {
   readonly tracking?: { readonly series: string; readonly backupId: string } | undefined;
 }
 
-/** Disposing of it lets the disks go. It never rejects. */
+/** Disposing of it lets the disks go. */
 export interface DiskReading extends AsyncDisposable {
   readonly timeMs: number;
   readonly guest: BackupGuest;

@@ -143,6 +143,6 @@ export interface GuestFileSystem {
 }
 
 export interface FrozenFileSystems {
-  /** Resolves with whether they stayed frozen until now. Never rejects. */
+  /** Resolves with whether they stayed frozen until now. */
   thaw(): Promise<boolean>;
 }

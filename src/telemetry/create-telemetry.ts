@@ -74,8 +74,7 @@ export interface TelemetryRuntime extends Telemetry {
   /** Current number of series of each metric. */
   cardinality(): CardinalityReport;
   /**
-   * Sends the remaining data within `timeoutMs`, then stops everything. Only the first call has an effect. Never
-   * rejects.
+   * Sends the remaining data within `timeoutMs`, then stops everything. Only the first call has an effect.
    */
   shutdown(timeoutMs: number): Promise<void>;
 }

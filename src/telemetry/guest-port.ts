@@ -51,7 +51,6 @@ export interface Interruption {
 }
 
 export interface GuestInlet extends Disposable {
-  /** Never rejects. */
   receive(request: GuestRequest): Promise<GuestAnswer>;
   /** Counts a request or a connection that did not get as far as `receive`. */
   countRefusal(reason: GuestRefusal): void;

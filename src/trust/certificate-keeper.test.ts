@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, it } from "node:test";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { createTrustedCluster, type TrustedCluster } from "#test/support/trust-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createCertificateKeeper, type CertificateKeeper } from "./certificate-keeper.ts";
 import { issueNodeCertificate } from "./certificates.ts";
 import { planRenewal } from "./plan-renewal.ts";
@@ -48,6 +49,7 @@ describe("a certificate is renewed", () => {
     keeper = createCertificateKeeper({
       material,
       clock,
+      tasks: strictTasks(),
       random: () => 0,
       renew: async (requestPem) => {
         if (isClusterDown) throw new Error("nobody answers");

@@ -4,6 +4,7 @@ import { test, type TestContext } from "node:test";
 import type { KeyAccess, TokenRole } from "#model/access/access.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { CertificateHolder } from "./certificate-holder.ts";
 import { createCheckedKeys } from "./checked-keys.ts";
 
@@ -20,6 +21,7 @@ async function aNode(context: TestContext, roles: Record<string, TokenRole | und
     clusterId: "c",
     authoritiesPem: () => cluster.authority.certificatePem,
     clock,
+    tasks: strictTasks(),
     maximumKeys,
     lookUp: ({ identity }) =>
       server.isThisNode

@@ -34,7 +34,7 @@ export interface CheckedKeysOptions extends CertificatePolicy {
   readonly tasks: Tasks;
   /** Undefined while this node has no store. */
   readonly lookUp?: (key: PresentedKey) => Answer | undefined;
-  /** Must end within a few seconds, because calls wait for it. Undefined: no server has answered. Never rejects. */
+  /** Must end within a few seconds, because calls wait for it. Undefined: no server has answered. */
   readonly ask: (keys: readonly PresentedKey[], signal: AbortSignal) => Promise<KeyAnswers | undefined>;
   /** Default `accessLimits.checkedKeys`. */
   readonly maximumKeys?: number;

@@ -6,8 +6,8 @@ import type { TaskFailure } from "#base/tasks.ts";
 
 export function taskToMessage({
   name,
-  vmId,
-  subject,
+  vmId = "",
+  subject = "",
   failures,
   code,
   message,

@@ -21,6 +21,7 @@ import {
   useQemuScenes,
 } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const MEBIBYTE = 2 ** 20;
 const IMAGE_DISK = noise("image", 8 * MEBIBYTE);
@@ -29,7 +30,7 @@ const COUNT =
   "i=0; while :; do i=$((i+1)); for d in a b; do printf %08d $i | dd of=/dev/vd$d conv=fsync 2>/dev/null; done; echo at=$i.; done";
 
 const scenes = useQemuScenes();
-const archive = createArchive({ clock: createSystemClock() });
+const archive = createArchive({ clock: createSystemClock(), tasks: strictTasks() });
 
 async function prepare() {
   const { root } = scenes.scene;

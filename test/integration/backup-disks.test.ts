@@ -37,6 +37,7 @@ import { startBareQemu } from "#test/support/bare-qemu.ts";
 import { hasCapability } from "#test/support/capability.ts";
 import { isRoot, never, testTools } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const run = promisify(execFile);
 const MEBIBYTE = 2 ** 20;
@@ -93,6 +94,7 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
       thaw: async () => {},
       whileHalted: (work) => work(),
       clock,
+      tasks: strictTasks(),
       lifetime: context.signal,
     });
     const node = createQemuBackups({
@@ -102,6 +104,7 @@ async function aScene(context: TestContext, { device = "block", args = [], sizeM
       settleDisks: async () => {},
       inOrder: createVmQueues(),
       clock,
+      tasks: strictTasks(),
     });
     const read = (backupId: string, series = "target") =>
       node.read({ vmId: "vm", image, tracking: { series, backupId } }, never);

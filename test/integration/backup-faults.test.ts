@@ -10,6 +10,7 @@ import { prepareScene } from "#test/support/archive-contract.ts";
 import { runFaults } from "#test/support/archive-faults.ts";
 import { aRequest, call, chunksOf, filesIn, folderTarget, temporaryFolder } from "#test/support/archive-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const newTarget = async (context: TestContext) => folderTarget(await temporaryFolder(context));
 const clock = createSystemClock();
@@ -20,7 +21,7 @@ it("loses no listed backup through faults during backups, prunes and restores", 
 it("reports the progress of a worker, and lets it remove its lock when it is cancelled", async (context) => {
   const root = await temporaryFolder(context);
   const { folder, target, listed } = await prepareScene(context, async () => folderTarget(root));
-  const archive = createArchive({ clock });
+  const archive = createArchive({ clock, tasks: strictTasks() });
   const reports: ArchiveProgress[] = [];
   const onProgress = (progress: ArchiveProgress): void => void reports.push(progress);
   const { addedBytes } = await archive.write(target, await aRequest(folder, "one", chunksOf("a 0")), {
@@ -43,6 +44,6 @@ it("reports the progress of a worker, and lets it remove its lock when it is can
 it("reports a worker that ends without an answer", async (context) => {
   const entry = join(await temporaryFolder(context), "worker.js");
   await writeFile(entry, "process.exit(3);");
-  const listing = createArchive({ clock, entry }).list(await newTarget(context), call);
+  const listing = createArchive({ clock, tasks: strictTasks(), entry }).list(await newTarget(context), call);
   await assert.rejects(listing, { code: "BACKUP_INTERRUPTED", message: /exit code 3/ });
 });

@@ -14,8 +14,9 @@ import { aDescription, call, temporaryFolder } from "#test/support/archive-scene
 import { noBackups } from "#test/support/no-backups.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
-const archive = createDirectArchive({ clock: createSystemClock() });
+const archive = createDirectArchive({ clock: createSystemClock(), tasks: strictTasks() });
 
 async function start(context: TestContext, options: ApiFixtureOptions = { archive }) {
   const [scene, folder] = [await startProjects(context, options), await temporaryFolder(context)];

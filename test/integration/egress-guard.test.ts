@@ -22,6 +22,7 @@ import {
 } from "#test/support/private-host.ts";
 import { isRoot, testTools } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 type Reachable = Readonly<Record<keyof typeof addresses, boolean>>;
 
@@ -63,7 +64,7 @@ async function findOut(): Promise<Findings> {
   const nft = findTool("nft", testTools);
   const environment = toolEnvironment(nft, testTools);
   const runNft = (...args: readonly string[]): Promise<string> =>
-    runCommandOrThrow({ command: nft, args, environment, timeoutMs: 10_000 });
+    runCommandOrThrow({ command: nft, args, environment, timeoutMs: 10_000, tasks: strictTasks() });
   // Not the log: on a busy machine, the guard may have restored the rules before, too.
   const areInForce = async (): Promise<boolean> => (await runNft("list", "ruleset")).includes("reject");
   await runNft("flush", "table", "inet", "blixard_egress");
@@ -75,7 +76,11 @@ async function findOut(): Promise<Findings> {
   const libraries = environment["LD_LIBRARY_PATH"] ?? "";
   const script = `#!/bin/sh\n[ -e ${isRepaired} ] && LD_LIBRARY_PATH=${libraries} exec ${nft} "$@"\n`;
   await writeFile(join(directory, "nft"), script, { mode: 0o755 });
-  const later = createEgressGuard({ ...options, tools: { ...testTools, path: `${directory}:${testTools.path}` } });
+  const later = createEgressGuard({
+    ...options,
+    tools: { ...testTools, path: `${directory}:${testTools.path}` },
+    tasks: strictTasks(),
+  });
   await assert.rejects(later.close(readNetworkNamespace(), true), /nftables refused/);
   await writeFile(isRepaired, "");
   await waitFor("the rules are in force", areInForce);

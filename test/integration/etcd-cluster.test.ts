@@ -23,6 +23,7 @@ import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createTestCluster, joinCluster, type TestMember, untilAccepted } from "#test/support/etcd-cluster.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
 import { issueNodeCertificate, createAuthority } from "#trust/certificates.ts";
 
@@ -142,12 +143,13 @@ test("members restart one after the other for a new peer authority, while the cl
       socketPath: endpointAddress(supervisor.endpoint),
       peerTls: member.options.peers?.tls,
     });
-    const createLock = () => createLeadership({ ...common, ...identity, store });
+    const createLock = () => createLeadership({ ...common, ...identity, store, tasks: strictTasks() });
     return createAuthorityReloader({
       ...common,
       supervisor,
       takeTurn: createMemberTurns({ ...common, consensus, createLock }),
       intervalMs: 100,
+      tasks: strictTasks(),
     });
   });
   t.after(() => Promise.all(reloaders.map((reloader) => reloader.stop())));

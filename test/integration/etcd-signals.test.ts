@@ -131,6 +131,7 @@ test("a full store reports this, and accepts writes again after it was compacted
     takeTurn: async () => false,
     limitBytes: QUOTA_BYTES,
     clock: createSystemClock(),
+    tasks: etcd.telemetry.tasks,
     logger: etcd.telemetry.logger,
     intervalMs: 50,
   });

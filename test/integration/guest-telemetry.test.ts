@@ -21,6 +21,7 @@ import { startOtlpReceiver } from "#test/support/otlp-receiver.ts";
 import { otlpService } from "#test/support/otlp-services.ts";
 import { scrapePage } from "#test/support/scrape-page.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const PROTOBUF = { "content-type": "application/x-protobuf" };
 
@@ -57,7 +58,9 @@ async function startNode(t: TestContext, guests?: GuestOptions) {
     };
     const inlet = cleanup.use(telemetry.guests.open({ ...vm, ...history }));
     const { clock } = telemetry;
-    const receiver = cleanup.use(createOtlpReceiver({ inlet, bytesPerSecond: telemetry.guests.bytesPerSecond, clock }));
+    const receiver = cleanup.use(
+      createOtlpReceiver({ inlet, bytesPerSecond: telemetry.guests.bytesPerSecond, clock, tasks: strictTasks() }),
+    );
     const server = createServer((socket) => receiver.accept(socket)).listen(0, "127.0.0.1");
     cleanup.defer(() => void server.close());
     await once(server, "listening");

@@ -80,7 +80,7 @@ async function startCluster(context: TestContext) {
       controlPlane,
       clock,
       random: () => 0,
-      logger: telemetry.logger,
+      tasks: telemetry.tasks,
       kinds: [group, member, peer],
     });
     table.start();

@@ -9,6 +9,7 @@ import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { noMachines, traceReaderOf } from "#test/support/api-server.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 test("the snapshots of a VM are changed and listed on its node", async () => {
   const clock = createSystemClock();
@@ -21,6 +22,7 @@ test("the snapshots of a VM are changed and listed on its node", async () => {
     controlLoops: () => [],
     nodeId: "node-2",
     clock,
+    tasks: strictTasks(),
   });
   const transport = createRouterTransport(({ service }) => service(MachineService, handler));
   const peers: Pick<PeerConnections, "client"> = { client: (service) => createClient(service, transport) };

@@ -19,6 +19,7 @@ import { createTestCluster, joinCluster, type TestMember, untilAccepted } from "
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const clock = createSystemClock();
 
@@ -43,6 +44,7 @@ async function serve(
   const loop = createControlLoop({
     cache,
     clock,
+    tasks: strictTasks(),
     telemetry,
     periodMs: 500,
     reconcilers: [
@@ -65,7 +67,13 @@ async function serve(
       }),
     ],
   });
-  const leadership = createLeadership({ ...environment, nodeId: id, instanceId: id, leaseTtlMs: 3000 });
+  const leadership = createLeadership({
+    ...environment,
+    nodeId: id,
+    instanceId: id,
+    leaseTtlMs: 3000,
+    tasks: strictTasks(),
+  });
   await cache.start();
   const metrics = registerRaftMetrics(telemetry, {
     nodeId: id,
@@ -90,6 +98,7 @@ async function joinWhenInvited(t: TestContext, id: string, member: TestMember, t
   const cache = createWatchCache({
     store: through.store(),
     clock,
+    tasks: strictTasks(),
     random: Math.random,
     logger: createMemoryTelemetry().logger,
   });

@@ -24,6 +24,7 @@ import { call, holdAt, interceptedArchive, KEY_TEXT, keyOf, temporaryFolder } fr
 import { freePort } from "#test/support/free-port.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const BUCKET = "backups";
 const CREDENTIALS = { accessKeyId: "test-key", secretAccessKey: "test-secret" };
@@ -116,7 +117,7 @@ for (const [name, commandOf] of Object.entries(servers)) {
 
     it("is used by the worker, also without a prefix", async (context) => {
       const { write, assertContent } = await prepareScene(context, async () => targetWith({ prefix: "" }));
-      await write("one", "a 0 b", createArchive({ clock }));
+      await write("one", "a 0 b", createArchive({ clock, tasks: strictTasks() }));
       await assertContent("one", "a 0 b");
     });
 

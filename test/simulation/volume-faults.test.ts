@@ -38,7 +38,13 @@ async function createScene(t: TestContext, seed: number) {
   const cluster = await startCluster(t, { seed, nodes: 4, hasVolumes: true });
   const { store, clock, random, telemetry, writes, ledger } = cluster;
   // No fault delays what this one knows.
-  const cache = createWatchCache({ store, clock, random: random.next, logger: telemetry.logger });
+  const cache = createWatchCache({
+    store,
+    clock,
+    tasks: telemetry.tasks,
+    random: random.next,
+    logger: telemetry.logger,
+  });
   await cache.start();
   const ids = new Map<string, string>();
   for (const [name, copies] of Object.entries(VOLUMES)) {

@@ -18,7 +18,13 @@ export async function createBench(t: { after(fn: () => Promise<void>): void }) {
   const clock = createSystemClock();
   const telemetry = createMemoryTelemetry();
   const store = createMemoryKeyValueStore({ clock });
-  const cache = createWatchCache({ store, clock, random: Math.random, logger: telemetry.logger });
+  const cache = createWatchCache({
+    store,
+    clock,
+    tasks: telemetry.tasks,
+    random: Math.random,
+    logger: telemetry.logger,
+  });
   const nodes = createNodeRepository(store);
   const images = createImageRepository(store);
   let operations = 0;

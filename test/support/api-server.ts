@@ -52,6 +52,7 @@ import {
   createMemoryKeyValueStore,
   type MemoryKeyValueStore,
 } from "#test/support/memory-store/memory-key-value-store.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createStatusRepository } from "#store/repositories/status-repository.ts";
 import { createNodeRepository, type NodeRepository } from "#store/repositories/node-repository.ts";
@@ -243,6 +244,7 @@ async function createTrust(
       lookUp: (key) => ({ role: roleOfKey(cache.snapshot(), key), accessRevision: cache.snapshot().accessRevision }),
       ask: () => Promise.resolve(undefined),
       clock,
+      tasks: strictTasks(),
     }).identify,
   };
   return { access, membership, tls };
@@ -258,7 +260,7 @@ export async function startApi(
   );
   const clock = createSystemClock();
   const store = options.store ?? createMemoryKeyValueStore({ clock });
-  const cache = createWatchCache({ store, clock, random: () => 0.5, logger: telemetry.logger });
+  const cache = createWatchCache({ store, clock, tasks: telemetry.tasks, random: () => 0.5, logger: telemetry.logger });
   await cache.start();
   const withinQuota = createQuotaGate({ store, cache, clock, tracing: telemetry.tracing });
   const writeVm = createVmWriter({ store, cache, clock, withinQuota });
@@ -410,6 +412,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       const cluster = { id: "cluster-1", name: "test" };
       return writeSnapshot(store, cluster, { version: "0.1.0", createTimeMs: clock.now() }, signal);
     },
+    tasks: strictTasks(),
   });
 }
 

@@ -15,11 +15,12 @@ import {
   readPart,
   temporaryFolder,
 } from "./archive-scene.ts";
+import { strictTasks } from "./strict-tasks.ts";
 
 /** Returns an empty place with a key. */
 export type NewTarget = (context: TestContext) => Promise<TargetAccess>;
 
-export const archive = createDirectArchive({ clock: createSystemClock() });
+export const archive = createDirectArchive({ clock: createSystemClock(), tasks: strictTasks() });
 
 export async function prepareScene(context: TestContext, newTarget: NewTarget) {
   const [folder, target] = [await temporaryFolder(context), await newTarget(context)];

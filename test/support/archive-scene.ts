@@ -13,6 +13,7 @@ import { Secret } from "#base/secret.ts";
 import type { BackupDescription, BackupSummary, TargetAccess, TargetLocation } from "#model/backup/archive.ts";
 import type { DiskReading } from "#runtime/disk-backups.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { strictTasks } from "./strict-tasks.ts";
 
 export const call: ArchiveCall = { signal: new AbortController().signal };
 
@@ -133,7 +134,7 @@ export function interceptedArchive(
       list: (key, cursor, signal) => pass("list", key, () => store.list(key, cursor, signal)),
     };
   }
-  return createDirectArchive({ clock, openStore });
+  return createDirectArchive({ clock, tasks: strictTasks(), openStore });
 }
 
 /** Holds the first request with this method and beginning of its key, until `release`. */

@@ -29,7 +29,14 @@ export function createCacheScene(): CacheScene {
     store,
     telemetry,
     async openCache(overrides = {}) {
-      const cache = createWatchCache({ store, clock, random: () => 0, logger: telemetry.logger, ...overrides });
+      const cache = createWatchCache({
+        store,
+        clock,
+        tasks: telemetry.tasks,
+        random: () => 0,
+        logger: telemetry.logger,
+        ...overrides,
+      });
       caches.push(cache);
       await cache.start();
       return cache;

@@ -25,6 +25,7 @@ import { connectQmp, type Execute } from "#runtime/qemu/monitor/qmp-client.ts";
 import type { CopyAtRest, CopyRequest, CopyRoute, MachineEvent } from "#runtime/runtime.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { launchRequest, never, testCopyPorts, testTools } from "./qemu-scene.ts";
+import { strictTasks } from "./strict-tasks.ts";
 
 interface CopyScene extends AsyncDisposable {
   readonly hosts: readonly [CopyHost, CopyHost];
@@ -191,6 +192,7 @@ export class CopyHost {
       exclusively: (work) => work(),
       report: (event) => this.events.push(event),
       clock,
+      tasks: strictTasks(),
       lifetime,
     });
   }

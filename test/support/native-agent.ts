@@ -10,6 +10,7 @@ import { parseInstanceNote } from "#runtime/qemu/plan/instance-note.ts";
 import { AgentPort, type AgentSession } from "#runtime/qemu/channel/agent-port.ts";
 import { agentProgram } from "#runtime/qemu/seed/agent-program.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { strictTasks } from "./strict-tasks.ts";
 
 const NOBODY = 65_534;
 
@@ -82,6 +83,7 @@ export function linkTo(stream: Duplex, options: Partial<AgentLinkOptions> = {}):
     note: parseInstanceNote({ expectsAgent: true }),
     ageSeconds: () => 1e9,
     clock: createSystemClock(),
+    tasks: strictTasks(),
     readiness: { isReady: true },
     beginTimeMs: () => 0,
     isHalted: () => false,

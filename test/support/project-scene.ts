@@ -33,6 +33,7 @@ import { createMemoryTelemetry } from "./memory-telemetry.ts";
 import { noBackups } from "./no-backups.ts";
 import { anImage } from "./store-fixtures.ts";
 import type { ImageManifest } from "#model/image/image.ts";
+import { strictTasks } from "./strict-tasks.ts";
 
 export interface Terminal {
   /** Words are separated by spaces. Resolves with the output. @throws AssertionError if the command fails */
@@ -116,6 +117,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
         authoritiesPem: () => joined.authoritiesPem,
         ask: (keys, signal) => checkKeys(link, keys, signal),
         clock,
+        tasks: strictTasks(),
       });
       const tokenFile = join(api.directory, "agent-token");
       const server = createApiServer({
@@ -135,6 +137,7 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
           cardinality: noSeries,
           traces: traceReaderOf(new Map()),
           logLevel: { logLevel: () => "info", setLogLevel: () => undefined },
+          tasks: strictTasks(),
         }),
         telemetry: parts.telemetry,
         clock,

@@ -391,6 +391,18 @@ groups:
           run: blixard vm list
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/guardian-lost.md'
 
+      - alert: BlixardTaskFailing
+        # What runs in a guest is up to its user, so it must not alert the operator.
+        expr: |
+          blixard_node_task_failing{blixard_task_name!~"guest_.*"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The task {{ $labels.blixard_task_name }} of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} keeps failing'
+          description: 'The node repeats this background work, but it has failed for 15 minutes. Its other work goes on.'
+          run: 'blixard node get {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}NODE{{ end }}'
+          runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/task-failing.md'
+
       - alert: BlixardCertificateExpiring
         expr: |
           blixard_node_certificate_expiration_timestamp_seconds - time() < 14 * 86400 >= 3 * 86400

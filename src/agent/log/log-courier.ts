@@ -29,7 +29,7 @@ import { readFrom } from "./read-log.ts";
 export interface LogCourier {
   /** Call it after the supervisors have followed the event. */
   follow(event: AssignmentEvent): void;
-  /** Call it when the VM's last guest here has ended, before its files are removed. Never rejects. */
+  /** Call it when the VM's last guest here has ended, before its files are removed. */
   leave(assignment: VmAssignment): Promise<void>;
   /** Stores a piece from another node, if there is one. Returns how much this node has of each part. */
   receive(vmId: string, piece: LogPiece | undefined): Promise<readonly LogPart[]>;

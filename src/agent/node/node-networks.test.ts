@@ -31,8 +31,8 @@ function prepare(context: TestContext) {
   const clock = createManualClock();
   const { readable, writable } = new TransformStream<ObjectUpdate, ObjectUpdate>();
   const writer = writable.getWriter();
-  const { logger } = createMemoryTelemetry();
-  const objects = followObjects({ controlPlane: { watchObjects: () => readable }, clock, random: () => 0, logger });
+  const { tasks } = createMemoryTelemetry();
+  const objects = followObjects({ controlPlane: { watchObjects: () => readable }, clock, random: () => 0, tasks });
   let next = Promise.withResolvers<NetworkChange>();
   const plane = { update: (change: NetworkChange) => next.resolve(change), onChecks: () => new DisposableStack() };
   const networks = createNodeNetworks({ nodeId: "node-1", plane, objects, clock });

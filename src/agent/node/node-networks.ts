@@ -27,7 +27,7 @@ export interface NodeServices {
   onChecks(listener: (vmId: string, checks: readonly VmCheck[]) => void): void;
   /**
    * Resolves when a guest that is about to stop gets no new connections, and has had a moment to answer the last ones.
-   * It does not wait long for a cluster that does not answer. Never rejects.
+   * It does not wait long for a cluster that does not answer.
    */
   leave(vmId: string, signal?: AbortSignal): Promise<void>;
 }

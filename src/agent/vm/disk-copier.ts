@@ -97,7 +97,7 @@ export function createDiskCopier(environment: VmEnvironment, stopped: AbortSigna
       await endJobs(target);
   }
 
-  /** The guest writes here alone from then on. Never rejects. */
+  /** The guest writes here alone from then on. */
   async function endJobs(target: Machine): Promise<void> {
     try {
       await target.diskCopy.end();

@@ -41,7 +41,7 @@ export interface Exchange {
   readonly response: HttpResponse;
 }
 
-/** Never rejects. `call.failure` contains the error. */
+/** `call.failure` contains the error. */
 export async function answerCall(
   exchange: Exchange,
   measurement: CallMeasurement,

@@ -7,6 +7,7 @@ import { type Duplex, duplexPair } from "node:stream";
 import { test, type TestContext } from "node:test";
 import { MAXIMUM_GUEST_REQUEST_BYTES } from "#telemetry/guest-port.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createOtlpReceiver } from "./otlp-receiver.ts";
 
 function start(context: TestContext) {
@@ -21,6 +22,7 @@ function start(context: TestContext) {
     },
     bytesPerSecond: 2 ** 30,
     clock: createManualClock(),
+    tasks: strictTasks(),
   });
   context.after(() => receiver[Symbol.dispose]());
   function createConnection(): Duplex {

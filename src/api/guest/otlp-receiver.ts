@@ -76,7 +76,7 @@ const READ_BURST_SECONDS = 8;
 const REQUEST_COST_BYTES = 16_384;
 const IDLE_TIMEOUT_MS = 15 * 60_000;
 
-export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceiverOptions): OtlpReceiver {
+export function createOtlpReceiver({ inlet, bytesPerSecond, clock, tasks }: OtlpReceiverOptions): OtlpReceiver {
   const readRate = READ_FACTOR * bytesPerSecond;
   const reading = createTokenBucket(READ_BURST_SECONDS * readRate, readRate, () => clock.monotonicMs());
   let [heldBytes, openRequests] = [0, 0];
@@ -90,8 +90,7 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceive
       idleTimeoutMs: IDLE_TIMEOUT_MS,
     },
     host: "localhost",
-    onRequest: (request, response) =>
-      void options.tasks.run({ name: "guest_telemetry" }, () => serve(request, response)),
+    onRequest: (request, response) => void tasks.run({ name: "guest_telemetry" }, () => serve(request, response)),
     onOverload: () => inlet.countRefusal("rate_limited"),
   });
 

@@ -14,7 +14,7 @@ import { findNode } from "#store/cache/find.ts";
 import { type DrainSource, hideOtherProjects, readDrain } from "./read-drain.ts";
 import { readFailingTasks, type TaskSource } from "./read-failing-tasks.ts";
 
-export interface NodeHandlerOptions extends DrainSource, TaskSource {
+export interface NodeHandlerOptions extends DrainSource, Omit<TaskSource, "cache"> {
   readonly nodeAdmission: NodeAdmission;
   readonly clock: Clock;
   /** From this node to others. */

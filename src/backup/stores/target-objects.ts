@@ -14,7 +14,7 @@ export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   flush(): Promise<void>;
   /** Whether a change of such a key got no answer, so that it may still take effect. */
   isUnsettled(isRelevant: (method: "put" | "delete", key: string) => boolean): boolean;
-  /** Tries once, and briefly, even if the job was cancelled. Never rejects. */
+  /** Tries once, and briefly, even if the job was cancelled. */
   discard(key: string): Promise<void>;
 }
 

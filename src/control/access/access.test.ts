@@ -13,6 +13,7 @@ import { createManualClock, type ManualClock } from "#test/support/manual-clock.
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { createUnreliableStore, type UnreliableStore } from "#test/support/unreliable-store.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { identifyPeer } from "#trust/identify-peer.ts";
 import { createKeyPair } from "#trust/key-pair.ts";
 import { createCertificateRequest } from "#trust/x509.ts";
@@ -34,7 +35,7 @@ async function openStore(): Promise<void> {
   repository = createAccessRepository(store);
   const issuer = createCertificateIssuer({ repository, clusterId, clock });
   const { logger } = createMemoryTelemetry();
-  cache = createWatchCache({ store, clock, random: () => 0, logger });
+  cache = createWatchCache({ store, clock, tasks: strictTasks(), random: () => 0, logger });
   const signal = new AbortController().signal;
   await cache.start(signal);
   membership = createMembership({ view: () => cache.snapshot(), repository, issuer, clock });

@@ -21,6 +21,7 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { intentOf } from "#test/support/cache-scene.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createNodeGateway } from "./node-gateway.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { createPortRoutes } from "./port-routes.ts";
@@ -41,7 +42,7 @@ async function aStore(context: TestContext, arrival?: Promise<void>) {
       }
     },
   };
-  const cache = createWatchCache({ store: slowStore, clock, random: Math.random, logger });
+  const cache = createWatchCache({ store: slowStore, clock, tasks: strictTasks(), random: Math.random, logger });
   context.after(async () => {
     await cache.stop();
     await store.close();

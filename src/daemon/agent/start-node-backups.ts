@@ -14,12 +14,13 @@ export function startNodeBackups(
 ): NodeBackups {
   const backups = createNodeBackups({
     ...identity,
-    archive: createArchive({ clock }),
+    archive: createArchive({ clock, tasks: telemetry.tasks }),
     runtime,
     images,
     resolveImage: (name) => link.controlPlane.resolveImage(name),
     findVm: (vmId) => agent.vms.find((vm) => vm.vmId === vmId),
     clock,
+    tasks: telemetry.tasks,
     telemetry,
   });
   lifecycle.started({ name: "backups", stop: () => backups.stop(), stopTimeoutMs: 5_000 });

@@ -106,6 +106,7 @@ export async function linkToCluster(environment: StartEnvironment, lifecycle: Li
     clusterId,
     authoritiesPem: () => certificate().authoritiesPem,
     clock,
+    tasks: telemetry.tasks,
     lookUp(key) {
       const view = server?.view();
       return view && { role: roleOfKey(view, key), accessRevision: view.accessRevision };

@@ -28,6 +28,7 @@ export function createKeeper(
   return createCertificateKeeper({
     material,
     clock,
+    tasks: telemetry.tasks,
     random,
     renew,
     async save(next) {

@@ -10,6 +10,7 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aCreateVm, anImage } from "#test/support/store-fixtures.ts";
 import { takeOffice } from "#test/support/take-office.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import type { VmTraceRule } from "#telemetry/recorder/vm-rules.ts";
 import { followTraceRules } from "./follow-trace-rules.ts";
@@ -17,7 +18,13 @@ import { followTraceRules } from "./follow-trace-rules.ts";
 test("the recorder gets the rules in the store, and a name refers to a VM only while the VM has it", async () => {
   const clock = createSystemClock();
   const store = createMemoryKeyValueStore({ clock });
-  const cache = createWatchCache({ store, clock, random: () => 0.5, logger: createMemoryTelemetry().logger });
+  const cache = createWatchCache({
+    store,
+    clock,
+    tasks: strictTasks(),
+    random: () => 0.5,
+    logger: createMemoryTelemetry().logger,
+  });
   await cache.start();
   const stopping = new AbortController();
   let current: readonly VmTraceRule[] | undefined;

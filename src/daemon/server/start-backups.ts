@@ -49,7 +49,7 @@ export function startBackups(
     throw new BlixardError("NODE_UNREACHABLE", `node ${id} has no address that other nodes can reach`);
   }
 
-  const [archive, repository] = [createArchive({ clock }), createBackupRepository(store)];
+  const [archive, repository] = [createArchive({ clock, tasks: telemetry.tasks }), createBackupRepository(store)];
   const environment: BackupEnvironment = { clusterId, nodeId, cache, repository, archive, nodes, clock, telemetry };
   const catalog = createBackupCatalog(environment, stopping.signal);
   const newOperationId = randomUUID;

@@ -112,7 +112,14 @@ export async function startServer(
   const controlPlaneFor = createControlPlanes(nodeStore, requestStore, { portRoutes, objects }, clock);
   const backups = startBackups(environment, nodeStore, link.peers, duties);
   const controlLoops = startControl(environment, nodeStore, link.peers, backups.reconciler, duties);
-  const silence = watchSilentServers({ nodeId, nodes: createNodeRepository(store), view, clock, logger });
+  const silence = watchSilentServers({
+    nodeId,
+    nodes: createNodeRepository(store),
+    view,
+    clock,
+    tasks: telemetry.tasks,
+    logger,
+  });
   silence.start();
   duties.started({ name: "silent servers", stop: () => silence.stop(), stopTimeoutMs: 1_000 });
   const figures = telemetry.tracing.run(undefined, () => observeCluster({ cache, telemetry }));
@@ -339,6 +346,7 @@ function startControl(
   const leadership = createLeadership({
     store: electionStore,
     clock,
+    tasks: telemetry.tasks,
     random,
     logger: telemetry.logger,
     nodeId,

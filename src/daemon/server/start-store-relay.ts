@@ -71,6 +71,7 @@ export async function useOtherMembers(
       turn: () => relay.turn(),
     },
     clock,
+    tasks: telemetry.tasks,
     logger: telemetry.logger,
   });
   choosing.start();

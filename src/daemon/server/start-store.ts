@@ -126,7 +126,7 @@ export async function startStore(
   const proposed = { id: environment.identity.clusterId, name: config.cluster.name, createTimeMs: clock.now() };
   const cluster = await createClusterRepository(store).ensure(proposed, { signal });
   checkCluster(cluster.id, environment);
-  const cache = createWatchCache({ store, clock, random, logger: telemetry.logger });
+  const cache = createWatchCache({ store, clock, tasks: telemetry.tasks, random, logger: telemetry.logger });
   clients.started({ name: "watch cache", stop: () => cache.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
   // It follows the store for as long as the node runs, so it does not belong to the trace of the start.
   await cache.start(signal);
@@ -148,7 +148,8 @@ export async function startStore(
   const peerTls = environment.peers?.tls;
   const consensus = createEtcdConsensus({ maintenance, members, supervisor, socketPath, peerTls });
   const holder = { nodeId: environment.identity.nodeId, instanceId: environment.instanceId, role: RESTART_ROLE };
-  const createLock = () => createLeadership({ ...holder, store, clock, random, logger: telemetry.logger });
+  const createLock = () =>
+    createLeadership({ ...holder, store, clock, tasks: telemetry.tasks, random, logger: telemetry.logger });
   const takeTurn = createMemberTurns({ consensus, createLock, clock });
   startAuthorityReloader(environment, { supervisor, takeTurn }, duties);
   watchMember(
@@ -172,7 +173,7 @@ function startAuthorityReloader(
   member: { readonly supervisor: EtcdSupervisor; readonly takeTurn: TakeTurn },
   lifecycle: Lifecycle,
 ): void {
-  const reloader = createAuthorityReloader({ ...member, clock, logger: telemetry.logger });
+  const reloader = createAuthorityReloader({ ...member, clock, tasks: telemetry.tasks, logger: telemetry.logger });
   reloader.start();
   lifecycle.started({ name: "peers' authorities", stop: () => reloader.stop(), stopTimeoutMs: CLIENT_STOP_TIMEOUT_MS });
 }
@@ -194,9 +195,10 @@ function watchMember({ clock, telemetry, identity }: StoreEnvironment, member: O
     takeTurn: member.takeTurn,
     limitBytes: DEFAULT_QUOTA_BYTES,
     clock,
+    tasks: telemetry.tasks,
     logger: telemetry.logger,
   });
-  const reporter = createMemberReporter({ nodeId, maintenance, servers, clock });
+  const reporter = createMemberReporter({ nodeId, maintenance, servers, clock, tasks: telemetry.tasks });
   const metrics = telemetry.tracing.run(undefined, () => {
     keeper.start();
     reporter.start();

@@ -24,7 +24,7 @@ export interface MetricsListenerOptions {
   readonly config: HttpServerConfig;
   /** Host names of this node. */
   readonly allowedHosts: readonly string[];
-  readonly telemetry: Pick<TelemetryRuntime, "startMetricsServer" | "logger" | "metrics">;
+  readonly telemetry: Pick<TelemetryRuntime, "startMetricsServer" | "tasks" | "logger" | "metrics">;
   readonly clock: Clock;
   readonly readiness: () => Readiness;
   readonly knownNodes: () => KnownNodes | undefined;

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { test } from "node:test";
 import { createManualClock } from "#test/support/manual-clock.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createHealthChecks } from "./health-checks.ts";
 import { runCheck } from "./probes.ts";
 
@@ -10,7 +11,11 @@ import { runCheck } from "./probes.ts";
 async function verdictsOf(results: string): Promise<string> {
   const clock = createManualClock();
   let runs = 0;
-  const checks = createHealthChecks({ clock, run: async () => (results[runs++] === "+" ? undefined : "status 503") });
+  const checks = createHealthChecks({
+    clock,
+    tasks: strictTasks(),
+    run: async () => (results[runs++] === "+" ? undefined : "status 503"),
+  });
   checks.set("web", { runId: "1", address: "10.9.0.2", port: 80, check: { kind: "tcp" } });
   let seen = "";
   while (seen.length < results.length) {

@@ -34,7 +34,7 @@ export interface HealthChecks {
 export interface HealthChecksOptions {
   readonly clock: Clock;
   readonly tasks: Tasks;
-  /** Returns why it fails. Never rejects. */
+  /** Returns why it fails. */
   run(wanted: WantedCheck): Promise<string | undefined>;
 }
 

@@ -17,7 +17,6 @@ type PortState = (typeof portStates)[number];
 export const PROBE_TIMEOUT_MS = 2_000;
 const NO_ANSWER = `no answer within ${PROBE_TIMEOUT_MS / 1000} s`;
 
-/** Never rejects. */
 export function probePort({ address, port, source }: Target): Promise<PortState> {
   return new Promise((resolve) => {
     const socket = connect({
@@ -34,7 +33,7 @@ export function probePort({ address, port, source }: Target): Promise<PortState>
   });
 }
 
-/** Returns why the check fails, or undefined if it passes. Never rejects. */
+/** Returns why the check fails, or undefined if it passes. */
 export async function runCheck(target: Target, check: HealthCheck): Promise<string | undefined> {
   if (check.kind === "http") return getStatus(target, check.path).then(describeStatus, describeError);
   return { listening: undefined, refused: "connection refused", silent: NO_ANSWER }[await probePort(target)];

@@ -46,12 +46,12 @@ export interface EdgeOptions {
   /** For tests. Default: a digest of the programs' code. */
   readonly codeVersion?: string;
   readonly clock: Clock;
-  readonly telemetry: Pick<Telemetry, "logger" | "metrics">;
+  readonly telemetry: Pick<Telemetry, "logger" | "metrics" | "tasks">;
 }
 
 export function createEdge(options: EdgeOptions): Edge {
   const { nodeId, tools, clock } = options;
-  const { logger, metrics } = options.telemetry;
+  const { logger, metrics, tasks } = options.telemetry;
   const edgeDir = join(options.runDir, "edge");
   const dirOf = (networkId: string): string => join(edgeDir, shortDigest(networkId));
   const networks = new Map<string, PrivateNetwork>();
@@ -68,13 +68,15 @@ export function createEdge(options: EdgeOptions): Edge {
   const tunnelPorts = (): number[] =>
     [...peers.values()].flatMap(({ port, wireGuard }) => [port, wireGuard?.port ?? port]);
   const egressGuard =
-    options.egressToHost === true ? undefined : createEgressGuard({ tools, isRoot: true, tunnelPorts, clock, logger });
+    options.egressToHost === true
+      ? undefined
+      : createEgressGuard({ tools, isRoot: true, tunnelPorts, clock, tasks, logger });
   const signals = observeEdge(metrics, () =>
     [...networks.values()].map((network) => ({ network, programs: attached.get(network.id)?.edge.list() ?? [] })),
   );
   const qemuBinary = options.qemuBinary ?? "qemu-system-x86_64";
   const codeVersion = options.codeVersion ?? readCodeVersion();
-  const host = { tools, qemuBinary, egressGuard, codeVersion, clock, logger, onRestart: signals.countRestart };
+  const host = { tools, qemuBinary, egressGuard, codeVersion, clock, logger, tasks, onRestart: signals.countRestart };
 
   function withNetwork(networkId: string, use: (edge: NetworkEdge, state: NetworkState) => void): void {
     const [edge, network] = [attached.get(networkId)?.edge, networks.get(networkId)];

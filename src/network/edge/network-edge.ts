@@ -58,7 +58,7 @@ const RECONNECT_MS = 100;
 
 export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
   const { nodeId, host } = options;
-  const { clock, logger, tools } = host;
+  const { clock, tools } = host;
   const programs = openNetworkPrograms(options.dir, options.namespacePath, host);
   const isAdopted = programs.list().length > 0;
   const responder = programs.want({ role: "responder" });

@@ -98,7 +98,7 @@ function programDirsOf(networkDir: string): string[] {
 }
 
 export function openNetworkPrograms(networkDir: string, namespacePath: string, host: ProgramHost): NetworkPrograms {
-  const { tools, clock, logger } = host;
+  const { tools, clock, logger, tasks } = host;
   const programs = new Map<string, Program>();
   const unwanted = new Set<Program>();
   const toolsIn = createNetworkTools(tools, networkDir);
@@ -168,6 +168,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
       launch: (start) => launch(program, start),
       onRestart: () => host.onRestart(spec.role),
       clock,
+      tasks,
       logger,
     });
   }
@@ -202,7 +203,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
           writeFileSync(join(dir, `${SPEC_NAME}.new`), JSON.stringify(spec));
           renameSync(join(dir, `${SPEC_NAME}.new`), join(dir, SPEC_NAME));
         }
-        if (journal.flush()) host.tasks.run({ name: "network_programs" }, async () => kept?.readStatus());
+        if (journal.flush()) tasks.run({ name: "network_programs" }, async () => kept?.readStatus());
         program.kept ??= keep(program);
       }
     },

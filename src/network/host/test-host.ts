@@ -13,7 +13,7 @@ export type HostSupport = { readonly hasWireGuard: boolean } | { readonly reason
 const TOOLS = ["ip", "bridge", "nft", "conntrack", "nsenter", "setpriv", "sh"];
 const TIMEOUT_MS = 30_000;
 
-/** Tries the devices in a namespace that ends at once. Never rejects. */
+/** Tries the devices in a namespace that ends at once. */
 export async function testHost(search: FindToolOptions, isRoot: boolean): Promise<HostSupport> {
   if (!isRoot) return { reason: "the node does not run as root. Private networks need root." };
   try {

@@ -37,7 +37,7 @@ export async function startNameServer({ zone, clock, tasks, onDns, onDhcp }: Nam
   const takeForward = createShares(FORWARDS_PER_GUEST);
   const takeConnection = createShares(CONNECTIONS_PER_GUEST);
 
-  /** Never rejects. Undefined: the guest gets no answer. */
+  /** Undefined: the guest gets no answer. */
   async function answerDns(message: Buffer, guest: string, exchange: Exchange): Promise<Buffer | undefined> {
     const query = readDnsQuery(message);
     if (query === undefined) {

@@ -31,7 +31,7 @@ import { JOURNAL_NAME } from "./role.ts";
 export interface KeptProgram {
   /** Why it does not run, and what to do. */
   problem(): string | undefined;
-  /** Makes the program read its journal. Undefined if it does not answer. Never rejects. */
+  /** Makes the program read its journal. Undefined if it does not answer. */
   readStatus(): Promise<ProgramStatus | undefined>;
   /** The program goes on. */
   release(): Promise<void>;

@@ -108,7 +108,7 @@ async function listenForTcp(context: ProxyContext): Promise<Listener> {
   return { close: () => new Promise((resolve) => server.close(() => resolve())) };
 }
 
-/** The client's data is sent only after a VM has accepted, so no request is sent twice. Never rejects. */
+/** The client's data is sent only after a VM has accepted, so no request is sent twice. */
 async function connectToMember({ members, settings, count }: ProxyContext): Promise<Socket | undefined> {
   const addresses = members.next(MAXIMUM_ATTEMPTS);
   if (addresses.length === 0) {

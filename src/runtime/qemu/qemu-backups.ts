@@ -37,7 +37,7 @@ export interface QemuBackupsOptions {
 
 /** A reading or a restore. */
 interface Use {
-  /** Idempotent. Never rejects. */
+  /** Idempotent. */
   end(reason?: BlixardError): Promise<void>;
   readonly reason: BlixardError | undefined;
 }

@@ -197,7 +197,14 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
   const egressGuard =
     options.egressToHost === true
       ? undefined
-      : createEgressGuard({ tools, tunnelPorts: () => options.tunnelPorts ?? [], isRoot, clock, logger });
+      : createEgressGuard({
+          tools,
+          tunnelPorts: () => options.tunnelPorts ?? [],
+          isRoot,
+          clock,
+          tasks: telemetry.tasks,
+          logger,
+        });
   const ended = createEndedGuests(tools, telemetry, privateNetworks);
   // The machines call the guardian, and follow its reports.
   const client = (): Promise<GuardianClient> => link.client();
@@ -212,7 +219,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     telemetry,
   });
   const guardian = { stateDir: join(dataDir, "guardian"), socketPath: join(runDir, "guardian.sock") };
-  const probes = createGuardianProbes({ runDir, client, clock });
+  const probes = createGuardianProbes({ runDir, client, clock, tasks: telemetry.tasks });
   const link = createGuardianLink({
     ensure: (onExited) =>
       ensureGuardian({ ...guardian, program: options.guardianProgram, onExited, onStderr: machines.onStderr }),
@@ -238,7 +245,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     addMachine: machines.add,
   };
   const copies = createCopyServer(vmsDir, host, options.copyPorts);
-  const bridges = watchBridges({ guests: machines.bridged, tools, clock, logger });
+  const bridges = watchBridges({ guests: machines.bridged, tools, clock, tasks: telemetry.tasks, logger });
   const inOrder = createVmQueues();
   const settleDisks = (vmId: string) => finishSnapshots(snapshotDisksOf({ vmsDir, host, machines }, vmId));
   return {
@@ -251,7 +258,15 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     ended,
     copies,
     bridges,
-    backups: createQemuBackups({ vmsDir, host, findMachine: machines.find, settleDisks, inOrder, clock }),
+    backups: createQemuBackups({
+      vmsDir,
+      host,
+      findMachine: machines.find,
+      settleDisks,
+      inOrder,
+      clock,
+      tasks: telemetry.tasks,
+    }),
     inOrder,
     captures: createVmQueues(),
   };

@@ -187,6 +187,7 @@ test("a start can be cancelled while the store does not respond", async () => {
   const cache = createWatchCache({
     store: silent,
     clock: createSystemClock(),
+    tasks: telemetry.tasks,
     random: () => 0,
     logger: telemetry.logger,
   });

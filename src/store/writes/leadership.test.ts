@@ -13,6 +13,7 @@ import {
   createMemoryKeyValueStore,
   type MemoryKeyValueStore,
 } from "#test/support/memory-store/memory-key-value-store.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 describe("leadership", () => {
   let clock: ManualClock;
@@ -37,6 +38,7 @@ describe("leadership", () => {
     const leadership = createLeadership({
       store,
       clock,
+      tasks: strictTasks(),
       random: () => 0,
       logger: createMemoryTelemetry().logger,
       nodeId,
@@ -162,6 +164,7 @@ describe("leadership", () => {
     const leadership = createLeadership({
       store,
       clock,
+      tasks: strictTasks(),
       random: () => 0,
       logger: createMemoryTelemetry().logger,
       nodeId: "node-1",

@@ -1,6 +1,6 @@
 /**
  * Tests the connection to a destination step by step: name lookup, port, TLS, and the protocol of the port. Each probe
- * opens and closes its own connection and never rejects.
+ * opens and closes its own connection.
  */
 import { lookup } from "node:dns/promises";
 import { isIP, type Socket } from "node:net";

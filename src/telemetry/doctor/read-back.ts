@@ -49,7 +49,6 @@ export const backendNames: Readonly<Record<BackendKind, string>> = {
   tempo: "Tempo",
 };
 
-/** Never rejects. */
 export async function readBack(options: ReadBackOptions): Promise<ReadBack> {
   const { kind, clock, timeoutMs } = options;
   const startedMs = clock.monotonicMs();

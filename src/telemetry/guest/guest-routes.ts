@@ -20,7 +20,7 @@ export interface GuestRoutes {
   /** False until the projects are known: their data must not go to the site by mistake. */
   readonly isReady: boolean;
   forward(vm: VmIdentity, signal: GuestSignal, request: EncodedRequest): void;
-  /** Replaces the destinations of all projects. Call it again only after it has resolved. Never rejects. */
+  /** Replaces the destinations of all projects. Call it again only after it has resolved. */
   setProjects(projects: readonly ProjectDestination[]): Promise<void>;
   /** As in `OtlpClient`. */
   flush(): Promise<void>;

@@ -41,7 +41,7 @@ export interface ScrapeLimits {
 }
 
 export interface Scraper {
-  /** Resolves when the response was sent or aborted. Never rejects. */
+  /** Resolves when the response was sent or aborted. */
   answer(request: IncomingMessage, response: ServerResponse): Promise<void>;
 }
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { type BatchExporter, createBatchExporter, defaultBatchLimits } from "./batch-exporter.ts";
 import type { Delivery } from "./signal-sender.ts";
 
@@ -45,6 +46,7 @@ function createScene(maximumBatchItems: number): Scene {
     },
     signals: { processed: () => undefined, dropped: () => undefined, queued: () => undefined },
     clock,
+    tasks: strictTasks(),
     limits: { ...defaultBatchLimits, maximumBatchItems, batchDelayMs: BATCH_DELAY_MS },
   });
   return {

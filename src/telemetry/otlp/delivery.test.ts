@@ -19,6 +19,7 @@ import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memor
 import { startOtlpReceiver, type OtlpReceiver, type OtlpReceiverOptions } from "#test/support/otlp-receiver.ts";
 import { buildSpan } from "#test/support/spans.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { MetricDescriptor } from "../port.ts";
 import { createSystemClock } from "../system-clock.ts";
 import type { OtlpOptions } from "../telemetry-options.ts";
@@ -77,6 +78,7 @@ function startPipeline(t: TestContext, { otlp, limits, unsupportedRetryMs = 60_0
     encoding: spanEncoding,
     signals: createBatchSignals(telemetry.metrics, "span", 0, allLimits),
     clock,
+    tasks: strictTasks(),
     limits: allLimits,
   });
   t.after(async () => {

@@ -6,6 +6,7 @@ import { otelSdkExporterMetricDataPointExported, telemetryDestinationState } fro
 import { createMemoryTelemetry, type MemoryLogRecord } from "#test/support/memory-telemetry.ts";
 import { startOtlpReceiver, type OtlpReceiver, type ReceivedPoint } from "#test/support/otlp-receiver.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createMetricsEngine, type MetricsEngine } from "../metrics/metrics-engine.ts";
 import { createSystemClock } from "../system-clock.ts";
 import type { HistogramAggregation, MetricTemporality, OtlpProtocol } from "../telemetry-options.ts";
@@ -84,6 +85,7 @@ async function startExporter(t: TestContext, engine: MetricsEngine, options: Exp
     sender,
     metrics: engine,
     clock,
+    tasks: strictTasks(),
     encoder: {
       resource: { attributes: { "service.name": "blixard" } },
       scope: { name: "blixard", version: "0.1.0" },

@@ -22,7 +22,7 @@ import { ProtobufWriter } from "./encode/protobuf-writer.ts";
 import type { SignalSender } from "./signal-sender.ts";
 
 export interface MetricsExporter {
-  /** Starts an export after the current one. Resolves when it is finished. Never rejects. */
+  /** Starts an export after the current one. Resolves when it is finished. */
   flush(): Promise<void>;
   /** Exports at the interval until `stop`. */
   start(): void;

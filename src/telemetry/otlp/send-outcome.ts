@@ -33,7 +33,7 @@ export type SendOutcome =
   | ({ readonly kind: "refused" } & Failure);
 
 export interface Transport {
-  /** Makes one attempt within the destination's timeout. Never rejects. */
+  /** Makes one attempt within the destination's timeout. */
   send(bytes: Uint8Array, abort: AbortSignal): Promise<SendOutcome>;
   close(): void;
 }

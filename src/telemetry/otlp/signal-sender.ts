@@ -33,9 +33,9 @@ export type Replay =
 export interface SignalSender {
   /** False while the destination does not accept this signal, and after the end. Nothing needs to be collected then. */
   accepts(): boolean;
-  /** Sends the request and retries for at most `retryForMs`. Never rejects. */
+  /** Sends the request and retries for at most `retryForMs`. */
   deliver(request: EncodedRequest, retryForMs: number): Promise<Delivery>;
-  /** Makes one attempt with a stored request. Never rejects. */
+  /** Makes one attempt with a stored request. */
   replay(request: EncodedRequest): Promise<Replay>;
   /** Time until the next attempt makes sense. 0: now. */
   patienceMs(): number;

@@ -15,6 +15,7 @@ import type { KeyValueStore } from "#store/kv/key-value-store.ts";
 import { createBackupRepository } from "#store/repositories/backup-repository.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { anImage } from "#test/support/store-fixtures.ts";
+import { strictTasks } from "../../support/strict-tasks.ts";
 
 export interface SimulatedTarget {
   readonly backups: Map<string, StoredBackup>;
@@ -72,6 +73,7 @@ export function createBackupParts(parts: Parts, { target, find }: BackupPeers) {
         },
       },
     },
+    tasks: strictTasks(),
   });
   const nodes = (nodeId: string) => (nodeId === parts.nodeId ? local : remote(clock, () => find(nodeId)));
   const environment = { ...common, nodes, repository: createBackupRepository(store) };

@@ -89,11 +89,11 @@ const simulatedCapabilities: RuntimeCapabilities = {
 
 export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNode {
   const { nodeId, instanceId, store, runtime, clock, random, telemetry } = options;
-  const { logger } = telemetry;
+  const { logger, tasks } = telemetry;
   const nodes = createNodeRepository(store);
   const images = createImageRepository(store);
   const migrations = createMigrationRepository(store);
-  const cache = createWatchCache({ store, clock, random, logger });
+  const cache = createWatchCache({ store, clock, tasks, random, logger });
   const withinQuota = withoutQuotas(store);
   const writeVm = options.hasVolumes ? createVmWriter({ store, cache, clock, withinQuota }) : plainVmWriter(store);
   const vms = createVmRepository(store, writeVm);
@@ -143,7 +143,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     newInstanceId: fresh("run"),
     telemetry,
   });
-  const silence = watchSilentServers({ nodeId, nodes, view: () => cache.snapshot(), clock, logger });
+  const silence = watchSilentServers({ nodeId, nodes, view: () => cache.snapshot(), clock, tasks, logger });
   const writing = { cache, clock, newOperationId: fresh("operation"), telemetry };
   const admission = {
     ...createVmAdmission({ ...writing, vms, images }),
@@ -171,7 +171,7 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
       ...(backups ? [backups.reconciler] : []),
     ],
   });
-  const leadership = createLeadership({ store, clock, random, logger, nodeId, instanceId });
+  const leadership = createLeadership({ store, clock, tasks, random, logger, nodeId, instanceId });
   return {
     agent,
     cache,
@@ -216,11 +216,11 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
       if (options.hasVolumes !== true) return;
       // They end with the daemon's life.
       const { signal } = new AbortController();
-      const objects = followObjects({ controlPlane, clock, random, logger });
+      const objects = followObjects({ controlPlane, clock, random, tasks });
       void delivery.follow(signal);
       objects.start();
       void followVolumeFiles(
-        { nodeId, objects, files: runtime.volumes, controlPlane, peerNodes, clock, logger },
+        { nodeId, objects, files: runtime.volumes, controlPlane, peerNodes, clock, tasks },
         signal,
       );
     },

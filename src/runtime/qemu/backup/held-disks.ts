@@ -2,7 +2,7 @@
 import { BlixardError } from "#base/errors.ts";
 import type { DiskReading } from "../../disk-backups.ts";
 
-/** Disposing of it never rejects, and may be repeated. */
+/** Disposing of it may be repeated. */
 export interface HeldDisks
   extends Pick<DiskReading, "timeMs" | "guest" | "parts" | "hint" | "commit">, AsyncDisposable {
   /** Why the disks were taken away. Undefined: they were not. */

@@ -113,7 +113,7 @@ export class AgentPort {
 
   /**
    * Call this between halting a guest and saving its state. QEMU serves the port of a halted guest too, and would change
-   * its memory after that was saved. Resolves when the port is quiet; it stays so until `release`. Never rejects.
+   * its memory after that was saved. Resolves when the port is quiet; it stays so until `release`.
    */
   hold(): Promise<void> {
     return this.#connection.hold();

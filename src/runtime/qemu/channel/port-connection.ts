@@ -13,7 +13,7 @@ export interface PortConnection {
   readonly isCongested: boolean;
   /** Counts work that the guest has caused. Data for which it had credit is free. */
   charge(costBytes: number): void;
-  /** Keeps further writes back, and resolves when the guest's output has stopped. Never rejects. */
+  /** Keeps further writes back, and resolves when the guest's output has stopped. */
   hold(): Promise<void>;
   release(): void;
 }

@@ -134,7 +134,7 @@ export class AgentLink implements GuestChannel {
     });
   }
 
-  /** Whether the guest has accepted. Never rejects. */
+  /** Whether the guest has accepted. */
   async powerOff(timeoutMs: number): Promise<boolean> {
     if (!this.#options.note.expectsAgent) return false;
     const graceSeconds = (Math.max(timeoutMs / 2, timeoutMs - SYNC_MS) / 1000).toFixed(1);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { createManualClock } from "#test/support/manual-clock.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { MachineEvent } from "../../runtime.ts";
 import { createGuestPause } from "./guest-pause.ts";
 import type { QmpEvent } from "../monitor/qmp-client.ts";
@@ -31,6 +32,8 @@ function createGuest() {
 
   const pause = createGuestPause({
     clock,
+    tasks: strictTasks(),
+    vmId: "vm",
     disks: ["root"],
     hasRoom: async () => disk !== "full",
     beforeRunning: () => preparation,

@@ -51,7 +51,7 @@ export async function whileFileSystemsFrozen(
   return typeof value === "number" && value > 0;
 }
 
-/** Repeats the request until the agent answers, because a guest with frozen file systems hangs. Never rejects. */
+/** Repeats the request until the agent answers, because a guest with frozen file systems hangs. */
 export async function thawFileSystems(options: QemuGuestAgentOptions, signal: AbortSignal): Promise<void> {
   while (!signal.aborted && !(await ask(options, "guest-fsfreeze-thaw")).hasAnswered) {
     await options.clock.delay(RETRY_MS, signal).catch(() => undefined);

@@ -19,7 +19,6 @@ export interface AcceleratorChoice {
 
 export interface AcceleratorOptions {
   readonly configured: "auto" | "kvm" | "tcg";
-  /** Never rejects. */
   readonly probe: (timeoutMs: number) => Promise<KvmVerdict>;
   /** The processor can run guests, even if the kernel does not offer that yet. */
   readonly hasVirtualization: boolean;

@@ -19,7 +19,7 @@ const PROBE_TIMEOUT_MS = 20_000;
 export const VHOST_DEVICE = "/dev/vhost-net";
 
 /**
- * Never rejects: what fails is not used.
+ * What fails is not used.
  * @param directory on the file system of the disks
  * @param qemu QEMU's command, confined like a guest
  */

@@ -15,11 +15,11 @@ import { createLineSplitter } from "#process/line-splitter.ts";
 import type { ConnectChannel } from "../../runtime.ts";
 
 export interface ConnectionTransfer {
-  /** Opens the channel early, so that the halted guest does not wait for that. `send` never rejects. */
+  /** Opens the channel early, so that the halted guest does not wait for that. */
   open(connect: ConnectChannel): Disposable & { send(): Promise<void> };
   /** The other end of `open`. Undefined: this is another channel. */
   receive(channel: number): Duplex | undefined;
-  /** Connects the guest to its network. Never rejects: the network tries again by itself. */
+  /** Connects the guest to its network. The network tries again by itself. */
   arrive(): Promise<void>;
 }
 

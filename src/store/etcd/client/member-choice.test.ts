@@ -34,6 +34,7 @@ function aServer(context: TestContext) {
       turn: () => void (others = [...others.slice(1), ...others.slice(0, 1)]),
     },
     clock,
+    tasks: telemetry.tasks,
     logger: telemetry.logger,
   });
   choice.start();

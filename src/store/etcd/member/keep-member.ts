@@ -7,7 +7,6 @@
  */
 import { existsSync } from "node:fs";
 import { BlixardError, withContext } from "#base/errors.ts";
-import type { Tasks } from "#base/tasks.ts";
 import { backoffMs, pause } from "#base/waiting.ts";
 import type { ExitStatus } from "#process/spawn.ts";
 import { isFinalProblem } from "./etcd-failure.ts";
@@ -28,7 +27,6 @@ export interface MemberExit {
 export interface KeepMemberOptions extends Pick<MemberOptions, "clock" | "logger"> {
   /** Between 0 (inclusive) and 1. */
   readonly random: () => number;
-  readonly tasks: Tasks;
   /** Called after every unexpected exit, before the restart, and when it turns out that no restart can succeed. */
   readonly onExit?: (exit: MemberExit) => void;
 }
@@ -54,7 +52,7 @@ export function keepMember(
   member: PreparedMember,
   first: RunningMember,
   socketPath: string,
-  { clock, random, logger, tasks, onExit }: KeepMemberOptions,
+  { clock, random, logger, onExit }: KeepMemberOptions,
 ): KeptMember {
   const stopping = new AbortController();
   const { signal } = stopping;
@@ -65,13 +63,10 @@ export function keepMember(
   let failures = 0;
   const socketWatch = setInterval(restartWithoutSocket, SOCKET_CHECK_MS);
   socketWatch.unref();
-  const warning = "stopped monitoring the consensus member";
-  const keeping = tasks.run({ name: "member", warning, isUrgent: true }, () =>
-    keepRunning().catch((error: unknown) => {
-      state = { kind: "failed", error: withContext(error, warning) };
-      throw error;
-    }),
-  );
+  const keeping = keepRunning().catch((error: unknown) => {
+    state = { kind: "failed", error: withContext(error, "stopped monitoring the consensus member") };
+    logger.error("stopped monitoring the consensus member", {}, error);
+  });
 
   async function keepRunning(): Promise<void> {
     while (running !== undefined) {
@@ -174,7 +169,7 @@ export function keepMember(
       clearInterval(socketWatch);
       requestedRestart?.reject(new BlixardError("CANCELLED", "the consensus member is being stopped"));
       await endRunning();
-      await keeping.ended;
+      await keeping;
       state = { kind: "stopped" };
     },
   };

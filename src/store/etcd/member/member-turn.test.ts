@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { ConsensusMember } from "../../kv/consensus.ts";
 import { createLeadership } from "../../writes/leadership.ts";
 import { createMemberTurns, RESTART_ROLE } from "./member-turn.ts";
@@ -19,7 +20,7 @@ async function takeTurns(members: string, nodeIds: readonly string[]): Promise<r
   const turns = nodeIds.map((nodeId) =>
     createMemberTurns({
       consensus: { members: async () => known },
-      createLock: () => createLeadership({ ...common, nodeId, instanceId: nodeId }),
+      createLock: () => createLeadership({ ...common, nodeId, instanceId: nodeId, tasks: strictTasks() }),
       clock,
     })(async () => {
       events.push("stops");

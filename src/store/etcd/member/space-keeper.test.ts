@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { MemberStatus } from "../../kv/key-value-store.ts";
 import { createSpaceKeeper } from "./space-keeper.ts";
 
@@ -16,6 +17,7 @@ function aCluster({ full, leader, dead = [] }: { full: string[]; leader: string;
     createSpaceKeeper({
       limitBytes: 4_000,
       clock,
+      tasks: strictTasks(),
       takeTurn: () => assert.fail("a full store grants no lock"),
       logger: createMemoryTelemetry().logger,
       maintenance: {
@@ -53,6 +55,7 @@ function aLargeMember(sizeBytes: bigint, canBeSpared: boolean) {
   const keeper = createSpaceKeeper({
     limitBytes: 4_000,
     clock,
+    tasks: strictTasks(),
     async takeTurn(work) {
       if (canBeSpared) await work();
       return canBeSpared;

@@ -8,6 +8,7 @@ import { createManualClock, type ManualClock } from "#test/support/manual-clock.
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { collectPoints, type ReceivedPoint } from "#test/support/otlp-collect.ts";
 import { checkMetrics } from "#test/support/otlp-checks.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import { createMetricsEngine, type MetricsEngine } from "../../metrics/metrics-engine.ts";
 import type { HistogramSeries, MetricsSource, NumberSeries } from "../../metrics/snapshot.ts";
 import type { MetricTemporality, HistogramAggregation } from "../../telemetry-options.ts";
@@ -54,6 +55,7 @@ function createReceiver(source: MetricsSource, clock: ManualClock, options: Rece
     sender: sender as SignalSender,
     metrics: createMemoryTelemetry().metrics,
     clock,
+    tasks: strictTasks(),
     encoder: {
       resource: { attributes: { "service.name": "blixard" } },
       scope: { name: "blixard" },
@@ -196,6 +198,7 @@ test("the retries of an export end with its own deadline, or when the next expor
       sender: sender as unknown as SignalSender,
       metrics: createMemoryTelemetry().metrics,
       clock,
+      tasks: strictTasks(),
       encoder: { resource: { attributes: { "service.name": "blixard" } }, scope: { name: "blixard" }, targetBytes: 1 },
       intervalMs,
       timeoutMs,

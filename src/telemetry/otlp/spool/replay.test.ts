@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { createManualClock, type ManualClock } from "#test/support/manual-clock.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 import type { EncodedRequest } from "../encode/encoded-request.ts";
 import type { Replay } from "../signal-sender.ts";
 import { startReplay } from "./replay.ts";
@@ -61,6 +62,7 @@ async function start(t: TestContext, maximumBytesPerSecond?: number): Promise<Sc
   const replay = startReplay({
     folder,
     clock,
+    tasks: strictTasks(),
     random: () => 1,
     sender: {
       replay: async (request: EncodedRequest) => {

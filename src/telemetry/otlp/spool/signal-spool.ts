@@ -16,7 +16,7 @@ import type { SpoolDisk } from "./spool-disk.ts";
 
 export interface SignalSpool {
   placeOf(destination: Destination): SpoolPlace;
-  /** Removes folders of former destinations that are too old, empty, or together too large. Never rejects. */
+  /** Removes folders of former destinations that are too old, empty, or together too large. */
   tidy(): Promise<void>;
 }
 
