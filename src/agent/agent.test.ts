@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { vmCount, vmOperationDuration } from "#gen/telemetry/metrics.ts";
+import { nodeTaskFailing, nodeTaskFailures, vmCount, vmOperationDuration } from "#gen/telemetry/metrics.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createAgentBench } from "#test/support/agent-bench.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
@@ -16,6 +16,45 @@ describe("an agent", () => {
     assert.equal(bench.controlPlane.lastReport("vm-1")?.observedGeneration, 1);
     assert.equal(bench.telemetry.value(vmCount, { "blixard.vm.state": "running" }), 1);
     assert.equal(bench.telemetry.value(vmCount, { "blixard.vm.state": "starting" }), 0);
+  });
+
+  test("keeps its other VMs working after a bug in the work for one, shows the bug, and tries again", async (t) => {
+    let isBroken = true;
+    const machine = aMachine({ vmId: "vm-1" });
+    const bug = new TypeError("shutdown is not a function");
+    const bench = createAgentBench(t, {
+      launch: async ({ vmId }) =>
+        vmId === "vm-1"
+          ? { ...machine, shutdown: (how) => (isBroken ? Promise.reject(bug) : machine.shutdown(how)) }
+          : aMachine({ vmId }),
+    });
+    const { telemetry, controlPlane, clock } = bench;
+    const task = { "blixard.task.name": "vm_supervisor" };
+    const other = { vmId: "vm-2", vmName: "db" };
+    const stop = { generation: 2, operationKind: "stop", desiredState: "stopped" } as const;
+    await bench.start(anAssignment(), anAssignment(other));
+    assert.equal(telemetry.value(nodeTaskFailures, task), 0);
+
+    await bench.assign(anAssignment(stop));
+    await clock.advance(60_000);
+    await bench.assign(anAssignment({ ...other, ...stop }));
+    assert.equal(controlPlane.lastReport("vm-2")?.state, "stopped");
+    const [failure, ...others] = telemetry.tasks.failing();
+    assert.deepEqual(others, []);
+    assert.partialDeepStrictEqual(failure, { name: "vm_supervisor", vmId: "vm-1", message: bug.message });
+    assert.ok((failure?.failures ?? 0) > 3);
+    assert.equal(telemetry.value(nodeTaskFailures, task), failure?.failures);
+    assert.equal(telemetry.value(nodeTaskFailing, task), 1);
+    assert.deepEqual(
+      telemetry.logs.filter(({ level }) => level === "error").map(({ error }) => error),
+      [bug],
+    );
+
+    isBroken = false;
+    await clock.advance(60_000);
+    assert.equal(controlPlane.lastReport("vm-1")?.state, "stopped");
+    assert.deepEqual(telemetry.tasks.failing(), []);
+    assert.equal(telemetry.value(nodeTaskFailing, task), 0);
   });
 
   test("pauses and resumes", async (t) => {

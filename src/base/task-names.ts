@@ -37,6 +37,7 @@ export type TaskName =
   | "name_server"
   | "network_paths"
   | "network_programs"
+  | "network_tunnels"
   | "networks"
   | "objects"
   | "prepared_guest"

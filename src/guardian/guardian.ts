@@ -64,6 +64,7 @@ const STOP_GRACE_MS = 5_000;
 /** @throws BlixardError DATA_DIRECTORY_LOCKED if another guardian uses this folder; DATA_DIRECTORY_COPIED */
 export async function startGuardian(options: GuardianOptions): Promise<Guardian> {
   const { stateDir, socketPath, identity, bootId, clock, readUptimeSeconds } = options;
+  // It runs for a long time, so it must use the current wall clock, like the daemons.
   const now = (): number => Date.now();
   requireShortPath(socketPath);
   await mkdir(stateDir, { recursive: true, mode: 0o700 });

@@ -10,10 +10,9 @@ import { readBootId, readIdentity, readUptimeSeconds } from "#process/identity.t
 import { writesToJournal } from "#process/journal.ts";
 import { notifyServiceManager, type ServiceState } from "#process/service-manager.ts";
 import { toStorageError } from "#process/storage-error.ts";
+import { createSystemClock } from "#telemetry/system-clock.ts";
 import { type Guardian, startGuardian } from "./guardian.ts";
 import { encodeLine } from "./protocol.ts";
-
-// It runs for a long time, so it must use the current wall clock, like the daemons.
 
 const SIGTERM_EXIT_CODE = 143;
 /** The most that a guest gets, whatever its stop timeout is. The unit's TimeoutStopSec must be longer. */

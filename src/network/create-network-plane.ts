@@ -10,6 +10,7 @@ import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { Repetition } from "#base/tasks.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
@@ -55,7 +56,7 @@ const DEFAULT_CHECK_INTERVAL_MS = 10_000;
 
 export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
   const { nodeId, edge, tools: search, clock, telemetry, checkIntervalMs = DEFAULT_CHECK_INTERVAL_MS } = options;
-  const { logger } = telemetry;
+  const { logger, tasks } = telemetry;
   const directory = join(options.runDir, "networks");
   const toolsIn = createNetworkTools(search, directory);
   const state = createNetworkState(nodeId);
@@ -79,26 +80,30 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
       neighbors: () => state.neighbors,
       isNeeded: (isEncrypted) => all().some(({ view }) => view.network.isEncrypted === isEncrypted),
     });
-    return { tunnels, metrics: observeNetworks(networks, telemetry, checkIntervalMs), loop: keepHost(tunnels) };
+    const loop = keepHost(tunnels);
+    loop.start(checkIntervalMs / 2);
+    return { tunnels, metrics: observeNetworks(networks, telemetry, checkIntervalMs), loop };
   }
 
-  async function keepHost(tunnels: Tunnels): Promise<void> {
+  function keepHost(tunnels: Tunnels): Repetition {
     let recorded: Neighbors | undefined;
-    for (let hasFailed = false; ;) {
-      const isIdle = networks.size + leaving.size === 0 && !hasFailed;
-      await hostChanged.wait(stopping.signal, isIdle ? undefined : clock.monotonicMs() + checkIntervalMs / 2);
-      if (stopping.signal.aborted) return;
-      try {
-        const { neighbors } = state;
-        if (neighbors !== recorded) await writePeersRecord(directory, neighbors);
-        recorded = neighbors;
-        await tunnels.check();
-        hasFailed = false;
-      } catch (error) {
-        if (!hasFailed) logger.warn("could not check the tunnels of private networks", {}, error);
-        hasFailed = true;
-      }
-    }
+    const intervalMs = checkIntervalMs / 2;
+    const warning = "could not check the tunnels of private networks";
+    const task = {
+      name: "network_tunnels",
+      warning,
+      clock,
+      backoff: intervalMs,
+      wake: hostChanged,
+      signal: stopping.signal,
+    } as const;
+    return tasks.repeat(task, async () => {
+      const { neighbors } = state;
+      if (neighbors !== recorded) await writePeersRecord(directory, neighbors);
+      recorded = neighbors;
+      await tunnels.check();
+      return networks.size + leaving.size === 0 ? Infinity : intervalMs;
+    });
   }
 
   function add(view: NetworkView): KeptNetwork {
@@ -116,7 +121,7 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
         updated = Promise.withResolvers();
       },
       onFailure: metrics.countFailure,
-      tasks: telemetry.tasks,
+      tasks,
     });
     networks.set(id, network);
     return network;
@@ -183,7 +188,11 @@ export function createNetworkPlane(options: NetworkPlaneOptions): NetworkPlane {
     async stop() {
       stopping.abort();
       for (const network of networks.values()) if (hasHeardFromCluster && isUnused(network)) remove(network);
-      await Promise.all([...leaving.values(), ...networks.values().map((network) => network.letGo()), active?.loop]);
+      await Promise.all([
+        ...leaving.values(),
+        ...networks.values().map((network) => network.letGo()),
+        active?.loop.stop(),
+      ]);
       active?.metrics[Symbol.dispose]();
       await active?.tunnels.check().catch(() => undefined);
       await Promise.all([active?.tunnels.letGo(), edge?.stop()]);

@@ -22,7 +22,6 @@ import {
 } from "#test/support/private-host.ts";
 import { isRoot, testTools } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
-import { strictTasks } from "#test/support/strict-tasks.ts";
 
 type Reachable = Readonly<Record<keyof typeof addresses, boolean>>;
 
@@ -47,8 +46,8 @@ async function findOut(): Promise<Findings> {
   const resolverPath = join(directory, "resolv.conf");
   await writeFile(resolverPath, `search example.org\nnameserver ${RESOLVER}\n`);
   await network.listen(53, RESOLVER);
-  const { logger } = createMemoryTelemetry();
-  const options = { tools: testTools, isRoot, clock: createSystemClock(), logger, resolverPath, intervalMs: 50 };
+  const { logger, tasks } = createMemoryTelemetry();
+  const options = { tools: testTools, isRoot, clock: createSystemClock(), logger, tasks, resolverPath, intervalMs: 50 };
   const guard = createEgressGuard(options);
   const user = egressUserOf("vm-1");
   const asGuest = <T>(work: () => Promise<T>): Promise<T> => asGroup(user.gid, work);
@@ -64,7 +63,7 @@ async function findOut(): Promise<Findings> {
   const nft = findTool("nft", testTools);
   const environment = toolEnvironment(nft, testTools);
   const runNft = (...args: readonly string[]): Promise<string> =>
-    runCommandOrThrow({ command: nft, args, environment, timeoutMs: 10_000, tasks: strictTasks() });
+    runCommandOrThrow({ command: nft, args, environment, timeoutMs: 10_000 });
   // Not the log: on a busy machine, the guard may have restored the rules before, too.
   const areInForce = async (): Promise<boolean> => (await runNft("list", "ruleset")).includes("reject");
   await runNft("flush", "table", "inet", "blixard_egress");
@@ -76,11 +75,7 @@ async function findOut(): Promise<Findings> {
   const libraries = environment["LD_LIBRARY_PATH"] ?? "";
   const script = `#!/bin/sh\n[ -e ${isRepaired} ] && LD_LIBRARY_PATH=${libraries} exec ${nft} "$@"\n`;
   await writeFile(join(directory, "nft"), script, { mode: 0o755 });
-  const later = createEgressGuard({
-    ...options,
-    tools: { ...testTools, path: `${directory}:${testTools.path}` },
-    tasks: strictTasks(),
-  });
+  const later = createEgressGuard({ ...options, tools: { ...testTools, path: `${directory}:${testTools.path}` } });
   await assert.rejects(later.close(readNetworkNamespace(), true), /nftables refused/);
   await writeFile(isRepaired, "");
   await waitFor("the rules are in force", areInForce);

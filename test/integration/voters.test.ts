@@ -39,12 +39,11 @@ async function serve(
 ): Promise<Server> {
   const telemetry = createMemoryTelemetry();
   const store = member.store();
-  const environment = { store, clock, random: Math.random, logger: telemetry.logger };
+  const environment = { store, clock, random: Math.random, logger: telemetry.logger, tasks: telemetry.tasks };
   const cache = createWatchCache(environment);
   const loop = createControlLoop({
     cache,
     clock,
-    tasks: strictTasks(),
     telemetry,
     periodMs: 500,
     reconcilers: [
@@ -72,7 +71,6 @@ async function serve(
     nodeId: id,
     instanceId: id,
     leaseTtlMs: 3000,
-    tasks: strictTasks(),
   });
   await cache.start();
   const metrics = registerRaftMetrics(telemetry, {

@@ -412,7 +412,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
       const cluster = { id: "cluster-1", name: "test" };
       return writeSnapshot(store, cluster, { version: "0.1.0", createTimeMs: clock.now() }, signal);
     },
-    tasks: strictTasks(),
+    tasks: telemetry.tasks,
   });
 }
 

@@ -156,7 +156,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     machine = next;
     followCopy();
     signals.machineChanged(next);
-    const task = { name: "vm_events", vmId } as const;
+    const task = { name: "vm_events", vmId, warning: "an event of a VM is ignored", isUrgent: true } as const;
     tasks.run(task, async () => {
       // After a failure, the next events must still be heard, above all the end of the guest.
       for await (const event of next.events) tasks.run(task, async () => onMachineEvent(next, event));

@@ -27,15 +27,18 @@ test("following the store restarts after every error, until the node stops", asy
   );
   await clock.advance(20 * 5_000);
   assert.deepEqual([begun, isFollowing], [21, true]);
-  assert.equal(telemetry.logs.length, 20);
+  assert.equal(telemetry.tasks.failing()[0]?.failures, 20);
+  assert.equal(telemetry.logs.length, 1);
   assert.equal(telemetry.logs[0]?.message, "following images failed; trying again");
 
   assert.deepEqual(
     parts.map(({ name }) => name),
     ["images"],
   );
+  await clock.advance(5_000);
+  assert.deepEqual(telemetry.tasks.failing(), [], "it has worked for a while");
   await parts[0]?.stop();
   await clock.advance(60_000);
   assert.deepEqual([begun, isFollowing], [21, false]);
-  assert.equal(telemetry.logs.length, 20, "stopping is no error");
+  assert.equal(telemetry.logs.length, 1, "stopping is no error");
 });

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, test } from "node:test";
 import { nodeCertificateExpirationTimestamp } from "#gen/telemetry/metrics.ts";
 import { Secret } from "#base/secret.ts";
+import { createTasks } from "#base/tasks.ts";
 import { loopbackCertificate, loopbackKey } from "#test/support/loopback-certificate.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
@@ -56,6 +57,7 @@ describe("the listener of the metrics page", () => {
         startMetricsServer: async ({ bind, readiness, tls, bearerToken }) =>
           (await serve({ bind, readiness, tls, bearerToken })).server,
         metrics: telemetry.metrics,
+        tasks: createTasks({ now: clock.now, log: (_, message) => void lines.push(message) }),
         logger: {
           debug() {},
           info: (message) => void lines.push(message),

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createCacheScene, intentOf } from "#test/support/cache-scene.ts";
+import { nodeTaskFailures } from "#gen/telemetry/metrics.ts";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { aCreateVm, anImage, aRegistration } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -89,7 +90,8 @@ test("while the store is unreachable, the cache tries again and keeps its conten
   const first = await put(vmKey("vm-1"), vmIntentCodec.encode(intentOf("vm-1", 1)));
   const cache = await openCache({ store: flaky });
   assert.ok(cache.revision >= first);
-  assert.equal(telemetry.logs.filter(({ level }) => level === "warn").length, 2);
+  assert.equal(telemetry.logs.filter(({ level }) => level === "warn").length, 1, "failures in a row are logged once");
+  assert.equal(telemetry.value(nodeTaskFailures, { "blixard.task.name": "watch_cache" }), 2);
   failures = 1;
   breakWatch?.();
   assert.notEqual(cache.snapshot().vm("vm-1"), undefined);

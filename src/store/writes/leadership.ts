@@ -64,21 +64,15 @@ export function createLeadership(options: LeadershipOptions): Leadership {
   let term: LeaderTerm | undefined;
   let campaigning: Repetition | undefined;
 
-  async function campaign(act: (term: LeaderTerm) => Promise<void>, onProgress: () => void): Promise<number> {
+  async function campaign(act: (term: LeaderTerm) => Promise<void>): Promise<number> {
     const { signal } = stopping;
     const holder = await store.get(key, { signal });
     if (holder === undefined) {
-      await takeOffice((won) => {
-        onProgress();
-        return act(won);
-      });
+      await takeOffice(act);
       return RETRY.initialMs;
     }
     if (isOwn(holder)) await endTermOf(holder);
-    else {
-      onProgress();
-      await watchUntilFree(holder, signal);
-    }
+    else await watchUntilFree(holder, signal);
     return 0;
   }
 
@@ -208,7 +202,7 @@ export function createLeadership(options: LeadershipOptions): Leadership {
     start(act) {
       const warning = "the leader election failed; retrying";
       const task = { name: "election", warning, clock, backoff: RETRY, random, signal: stopping.signal } as const;
-      campaigning ??= tasks.repeat(task, (_, onProgress) => campaign(act, onProgress));
+      campaigning ??= tasks.repeat({ ...task, stableAfterMs: leaseTtlMs }, () => campaign(act));
       campaigning.start();
     },
     stop,

@@ -15,7 +15,7 @@ export interface ChangeTracking {
   readonly hint: ChangeHint;
   /** Call it after the moment. @returns a bitmap with the changes since `hint.since`. Undefined: they are unknown */
   settle(node: string): Promise<string | undefined>;
-  /** Keeps the bitmaps from which the next backup continues. One that stays is only removed later. */
+  /** Keeps the bitmaps from which the next backup continues. After a failure, the others are removed later. */
   end(isComplete: boolean): Promise<void>;
 }
 

@@ -7,7 +7,7 @@ import { stayConnected } from "./stay-connected.ts";
 
 test("a guest whose hypervisor hangs for an hour is connected again as soon as it responds", async () => {
   const clock = createManualClock();
-  const { logger, logs } = createMemoryTelemetry();
+  const telemetry = createMemoryTelemetry();
   const lifetime = new AbortController();
   let lost = Promise.withResolvers<void>();
   let connections = 0;
@@ -25,11 +25,11 @@ test("a guest whose hypervisor hangs for an hour is connected again as soon as i
     if (hangs) throw new BlixardError("HYPERVISOR_UNRESPONSIVE", "the hypervisor did not answer");
     connections++;
   }
-  const staying = stayConnected({ machine, connect, clock, logger });
+  stayConnected({ machine, connect, clock, telemetry });
   lost.resolve();
   await clock.advance(3_600_000);
   assert.equal(connections, 0);
-  assert.equal(logs.length, 1, "it is reported once");
+  assert.equal(telemetry.logs.length, 1, "it is reported once");
 
   hangs = false;
   await clock.advance(30_000);
@@ -41,5 +41,6 @@ test("a guest whose hypervisor hangs for an hour is connected again as soon as i
   assert.equal(connections, 2);
   lifetime.abort();
   lost.resolve();
-  await staying;
+  await clock.advance(3_600_000);
+  assert.equal(connections, 2, "it ends with the guest");
 });

@@ -19,7 +19,7 @@ export interface ConnectionTransfer {
   open(connect: ConnectChannel): Disposable & { send(): Promise<void> };
   /** The other end of `open`. Undefined: this is another channel. */
   receive(channel: number): Duplex | undefined;
-  /** Connects the guest to its network. The network tries again by itself. */
+  /** Connects the guest to its network. After a failure, the network tries again by itself. */
   arrive(): Promise<void>;
 }
 
