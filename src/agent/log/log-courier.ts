@@ -63,10 +63,7 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
   const { logger, tasks } = options.telemetry;
   const changes = createVmQueues();
   const passes = createVmQueues();
-  /** By VM: ends its passes. */
-  const followed = new Map<string, AbortController>();
-  /** VMs whose next pass has not begun yet. */
-  const waiting = new Set<string>();
+  const followed = new Map<string, { readonly replaced: AbortController; isInPass: boolean }>();
   /** By VM: what its successor was sent last. */
   const mirrored = new Map<string, string>();
   /** VMs about which another node has asked since their hand-over began. That node relies on the answer. */
@@ -132,12 +129,11 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
 
   /** Replaces the earlier passes of this VM. @param left called after the first pass, for a VM that has left */
   function follow(vmId: string, delayMs = 0, left?: () => void): void {
-    const replaced = new AbortController();
-    followed.get(vmId)?.abort();
-    followed.set(vmId, replaced);
-    waiting.add(vmId);
+    const own = { replaced: new AbortController(), isInPass: false };
+    followed.get(vmId)?.replaced.abort();
+    followed.set(vmId, own);
     const warning = "could not send the log of a VM to another node; trying again";
-    const signal = AbortSignal.any([replaced.signal, stopped]);
+    const signal = AbortSignal.any([own.replaced.signal, stopped]);
     const task = { name: "vm_log", vmId, warning, toleratedFailures: FAILURES_BEFORE_WARNING, signal } as const;
     let retries = 0;
     const work = (): Promise<NextPass> => {
@@ -145,15 +141,16 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
       return vm === undefined ? handOver(vmId) : keep(vmId, vm.assignment);
     };
     async function pass(): Promise<number | "done"> {
-      waiting.delete(vmId);
+      own.isInPass = true;
       const next = await passes(vmId, work, stopped).finally(() => {
+        own.isInPass = false;
         left?.();
         left = undefined;
       });
       if (next === "retry") return backoffMs(retries++, RETRY);
       retries = 0;
       if (next !== "never") return next.delayMs;
-      if (followed.get(vmId) === replaced) followed.delete(vmId);
+      if (followed.get(vmId) === own) followed.delete(vmId);
       return "done";
     }
     tasks.repeat({ ...task, clock, backoff: RETRY }, pass).start(delayMs);
@@ -192,7 +189,7 @@ export function createLogCourier(options: LogCourierOptions): LogCourier {
     async receive(vmId, piece) {
       asked.add(vmId);
       // A pass that has begun may not see what arrives now.
-      if (!waiting.has(vmId)) follow(vmId, RETRY.initialMs);
+      if (followed.get(vmId)?.isInPass !== false) follow(vmId, RETRY.initialMs);
       const ownEpoch = epochHere(vmId);
       await changes(vmId, async () => {
         // The other node has these bytes from this one.

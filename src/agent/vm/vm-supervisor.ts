@@ -183,17 +183,15 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     }
   }
 
-  async function begin(): Promise<void> {
-    hasBegun = true;
-    // An earlier daemon may have crashed before it reported them.
-    tasks.run({ name: "vm_snapshots", vmId, signal: stopped.signal }, () => readSnapshots(context));
-    if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
-    await succeeds(readSetAsideDisks(context));
-  }
-
   /** After a bug, it is called again, and goes on from the current state. */
   async function run(signal: AbortSignal, onProgress: () => void): Promise<"done"> {
-    if (!hasBegun) await begin();
+    if (!hasBegun) {
+      hasBegun = true;
+      // An earlier daemon may have crashed before it reported them.
+      tasks.run({ name: "vm_snapshots", vmId, signal: stopped.signal }, () => readSnapshots(context));
+      if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
+      await succeeds(readSetAsideDisks(context));
+    }
     while (!signal.aborted) {
       const { goal, observed } = life;
       if (observed.removed && (isRemoving || goal.kind === "orphaned")) break;
