@@ -3,6 +3,7 @@ import { createProcessIo } from "#cli/io.ts";
 import { runCli } from "#cli/run-cli.ts";
 
 const io = createProcessIo();
-// An error here is a bug, which Node.js reports.
-// oxlint-disable-next-line typescript/no-floating-promises
-runCli(process.argv.slice(2), io).then(io.exit);
+runCli(process.argv.slice(2), io).then(io.exit, (error: unknown) => {
+  // `runCli` reports the errors of commands, so this is a bug. Node.js prints it, and exits.
+  throw error;
+});

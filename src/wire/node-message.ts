@@ -1,6 +1,13 @@
 /** Converts a node to the API's message. */
 import { create } from "@bufbuild/protobuf";
-import { NodeSchema, NodeState, type Node as NodeMessage } from "#gen/api/blixard/v1/node_pb.ts";
+import {
+  type FailingTask,
+  FailingTaskSchema,
+  NodeSchema,
+  NodeState,
+  type Node as NodeMessage,
+} from "#gen/api/blixard/v1/node_pb.ts";
+import type { TaskFailure } from "#base/tasks.ts";
 import { hasStopped, type Node, type NodeAllocation } from "#model/cluster/node.ts";
 import { durationToMessage, resourcesToMessage } from "./common-codec.ts";
 import { publicFieldsOf } from "./node-codec.ts";
@@ -29,4 +36,13 @@ export function nodeToMessage(
     ...(roundTripMs === undefined ? {} : { roundTripTime: durationToMessage(roundTripMs) }),
     ...(clockOffsetMs === undefined ? {} : { clockOffset: durationToMessage(clockOffsetMs) }),
   });
+}
+
+export function taskToMessage(failure: TaskFailure): FailingTask {
+  const { name, vmId = "", subject = "", failures, code: errorCode, message: error, timeMs, retryTimeMs } = failure;
+  const times = {
+    errorTime: timestampFromMs(Math.round(timeMs)),
+    retryTime: retryTimeMs === undefined ? undefined : timestampFromMs(Math.round(retryTimeMs)),
+  };
+  return create(FailingTaskSchema, { name, vmId, subject, failures, errorCode, error, ...times });
 }

@@ -13,7 +13,7 @@ import { parseChoice } from "#model/vm/vm-field-kinds.ts";
 import { snapshotChangeKinds } from "#model/vm/vm-snapshot.ts";
 import { loopToMessage } from "#wire/loop-message.ts";
 import { logPositionFromMessage, logPositionToMessage } from "#wire/vm-log-codec.ts";
-import { taskToMessage } from "#wire/task-message.ts";
+import { taskToMessage } from "#wire/node-message.ts";
 import { vmSnapshotToMessage } from "#wire/vm-snapshot-codec.ts";
 import type { Machines } from "#agent/machines.ts";
 import type { NodeDiagnosis } from "#peer/node-doctor.ts";

@@ -4,7 +4,7 @@ import type { FailingTask } from "#gen/api/blixard/v1/node_pb.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { hasRole, type Principal } from "#model/access/principal.ts";
 import type { Node } from "#model/cluster/node.ts";
-import { taskToMessage } from "#wire/task-message.ts";
+import { taskToMessage } from "#wire/node-message.ts";
 import type { UsageHandlerOptions } from "./usage-handler.ts";
 
 export interface TaskSource extends Pick<UsageHandlerOptions, "nodeId" | "nodeClient" | "cache"> {
