@@ -24,7 +24,7 @@ export interface Task {
   /** So many failures in a row are normal, and do not cause the warning. Default 0. */
   readonly toleratedFailures?: number;
   /** When it is aborted, the work is not repeated, and only bugs count as failures. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface RetriedTask extends Task {

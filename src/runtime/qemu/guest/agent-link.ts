@@ -263,7 +263,7 @@ export class AgentLink implements GuestChannel {
 
   async #identify(session: AgentSession): Promise<void> {
     // An earlier daemon may have ended while it saved the guest.
-    if (!this.#isFrozen) this.#inBackground(() => ask(session, "thaw"));
+    if (!this.#isFrozen) this.#inBackground(() => ask(session, "thaw"), session.signal);
     this.correctClock();
     const { bootId, hasSentTelemetry } = parseStatus(await ask(session, "status"));
     this.#hasSentTelemetry ||= hasSentTelemetry;
@@ -325,8 +325,8 @@ export class AgentLink implements GuestChannel {
     this.#inBackground(() => acceptConnections(session, accept, this.#options.clock));
   }
 
-  #inBackground(work: () => Promise<unknown>): void {
-    this.#options.tasks.run({ name: "guest_agent", vmId: this.#options.vmId }, work);
+  #inBackground(work: () => Promise<unknown>, signal?: AbortSignal): void {
+    this.#options.tasks.run({ name: "guest_agent", vmId: this.#options.vmId, signal }, work);
   }
 }
 

@@ -127,10 +127,10 @@ export function createHostOffers(options: HostOptions, host: LaunchHost, run: Ru
       const hasVirtualization = /^flags.* (?:vmx|svm)\b/m.test(readFileSync("/proc/cpuinfo", "utf8"));
       const isHostBooting = host.isRoot && readUptimeSeconds() < BOOT_SECONDS;
       const testing = { configured: options.accelerator, probe, hasVirtualization, isHostBooting, clock, logger };
-      // Usually, the start then does not wait for the processor.
-      const version = await readVersion();
-      const likely = hasVirtualization && options.accelerator !== "tcg" ? "kvm" : "tcg";
-      host.telemetry.tasks.run({ name: "host_offer", signal }, () => processorOf(likely, version));
+      // Usually, the start then does not wait for the processor. If it needs this one, it gets the error.
+      processorOf(hasVirtualization && options.accelerator !== "tcg" ? "kvm" : "tcg", await readVersion()).catch(
+        () => undefined,
+      );
       await askGuardian();
       choice = await chooseAccelerator(testing);
       const live = { ...(await offerOf(choice)).capabilities };
