@@ -63,6 +63,10 @@ test("the only server hands the cluster over and takes it back; guests, watches 
   await first.importDisk("demo");
   await second.startDaemon(["--join", await first.invite()]);
   await Promise.all([createOn("node-1", first, "one", "demo"), createOn("node-2", first, "two", "demo")]);
+  for (const nodeId of ["node-1", "node-2"]) {
+    const { stdout } = await second.cli(["node", "get", nodeId]);
+    assert.match(stdout, /^Failing tasks:? +0$/m, "no background work fails on a healthy node");
+  }
   const nodes = [first, second];
   const watches = await Promise.all(nodes.map(async (node) => follow((await clientOf(node, VmService)).watchVms({}))));
   const imports = await Promise.all(nodes.map((node, index) => beginImport(node, `upload-${index}`)));
