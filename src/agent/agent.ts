@@ -182,17 +182,9 @@ export function createAgent(options: AgentOptions): Agent {
   });
   usage.onReading(({ vm, guest }) => guest && vms.get(vm.vmId)?.guestSignals.reportSystem(guest));
   const firstSnapshot = Promise.withResolvers<void>();
-  const watching = telemetry.tasks.repeat(
-    {
-      name: "assignments",
-      warning: "lost the watch on assignments; retrying",
-      clock,
-      backoff: WATCH_RETRY,
-      random: options.random,
-      signal: stopped.signal,
-    },
-    watchAssignments,
-  );
+  const warning = "lost the watch on assignments; retrying";
+  const retried = { clock, backoff: WATCH_RETRY, random: options.random, signal: stopped.signal };
+  const watching = telemetry.tasks.repeat({ name: "assignments", warning, ...retried }, watchAssignments);
 
   async function watchAssignments(stopping: AbortSignal, onProgress: () => void): Promise<number> {
     await unlessAborted(registered.promise, stopping);

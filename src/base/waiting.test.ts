@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, it } from "node:test";
 import { createManualClock } from "../../test/support/manual-clock.ts";
 import { atMost, backoffMs, pause, retryWhile, unlessAborted, untilNextIntervalMs, withDeadline } from "./waiting.ts";

@@ -11,7 +11,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
-import { isBug } from "#base/tasks.ts";
+import { isBug, type Tasks } from "#base/tasks.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
@@ -98,9 +98,8 @@ const STEP_RETRY = { initialMs: 500, maximumMs: 30_000 };
 
 export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   const { environment, vmId, reported } = options;
-  const { clock, reporter, runtime, vmTelemetry } = environment;
-  const { telemetry } = vmTelemetry;
-  const { tasks } = telemetry;
+  const { clock, reporter, runtime } = environment;
+  const { tasks } = environment.vmTelemetry.telemetry;
   const stopped = new AbortController();
   const wake = createWakeSignal(clock);
   const checks = environment.services.checksOf(vmId) ?? reported?.checks;
@@ -130,8 +129,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     machineEnded,
   };
   const context: StepContext = { vm, environment, signals, image: createVmImage(environment) };
-  let hasBegun = false;
-  let isGone = false;
+  let phase: "new" | "begun" | "gone" = "new";
   const loop = tasks.repeat({ name: "vm_supervisor", vmId, clock, backoff: STEP_RETRY, signal: stopped.signal }, run);
   loop.start();
 
@@ -156,11 +154,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     machine = next;
     followCopy();
     signals.machineChanged(next);
-    const task = { name: "vm_events", vmId, warning: "an event of a VM is ignored", isUrgent: true } as const;
-    tasks.run(task, async () => {
-      // After a failure, the next events must still be heard, above all the end of the guest.
-      for await (const event of next.events) tasks.run(task, async () => onMachineEvent(next, event));
-    });
+    listen(next, onMachineEvent, tasks);
   }
 
   function onMachineEvent(from: Machine, event: MachineEvent): void {
@@ -185,8 +179,8 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
 
   /** After a bug, it is called again, and goes on from the current state. */
   async function run(signal: AbortSignal, onProgress: () => void): Promise<"done"> {
-    if (!hasBegun) {
-      hasBegun = true;
+    if (phase === "new") {
+      phase = "begun";
       // An earlier daemon may have crashed before it reported them.
       tasks.run({ name: "vm_snapshots", vmId, signal: stopped.signal }, () => readSnapshots(context));
       if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
@@ -205,7 +199,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     signals.end(life);
     // The last report of an orphan, which says that it is gone, must still be stored.
     if (life.goal.kind === "assigned") reporter.forget(vmId);
-    isGone = true;
+    phase = "gone";
     options.onGone();
     return "done";
   }
@@ -218,20 +212,11 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
       else await executeStep(context, step, signals.orderOf(assignmentOf(life.goal)), superseded.signal);
       onProgress();
     } catch (error) {
-      if (!stopped.signal.aborted) retryLater(step, toBlixardError(error));
+      if (!stopped.signal.aborted) retryLater(context, step, toBlixardError(error));
       if (isBug(error)) throw error;
     } finally {
       current = undefined;
     }
-  }
-
-  function retryLater(step: VmAction, failure: BlixardError): void {
-    const { goal, observed } = life;
-    const message = `cannot ${step.kind.replaceAll("_", " ")} VM ${identityOf(life).vmName} now`;
-    signals.inCurrentTrace(() => telemetry.logger.warn(message, { "blixard.vm.id": vmId }, failure));
-    const retryAtMs = clock.monotonicMs() + backoffMs(observed.failedSteps, STEP_RETRY);
-    const acknowledged = goal.kind === "assigned" ? acknowledge(observed, goal.assignment) : observed;
-    observe(stepFailed(acknowledged, failure.code, retryAtMs));
   }
 
   /** Finds out what data the node has of an orphan. If there is none, it is no orphan. */
@@ -279,8 +264,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     },
     assign(assignment) {
       const { goal, observed } = life;
-      const isOver = observed.removed || isRemoving;
-      if (isOver || (goal.kind === "assigned" && isAnotherLife(assignment, goal.assignment))) {
+      if (observed.removed || isRemoving || (goal.kind === "assigned" && isAnotherLife(assignment, goal.assignment))) {
         removeAndEnd(life);
         return false;
       }
@@ -308,9 +292,19 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     async stop() {
       stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
       await loop.stop();
-      if (!isGone) signals.end(life);
+      if (phase !== "gone") signals.end(life);
     },
   };
+}
+
+function retryLater({ vm, environment, signals }: StepContext, step: VmAction, failure: BlixardError): void {
+  const { vmId, goal, observed } = vm.life;
+  const { clock, vmTelemetry } = environment;
+  const message = `cannot ${step.kind.replaceAll("_", " ")} VM ${identityOf(vm.life).vmName} now`;
+  signals.inCurrentTrace(() => vmTelemetry.telemetry.logger.warn(message, { "blixard.vm.id": vmId }, failure));
+  const retryAtMs = clock.monotonicMs() + backoffMs(observed.failedSteps, STEP_RETRY);
+  const acknowledged = goal.kind === "assigned" ? acknowledge(observed, goal.assignment) : observed;
+  vm.observe(stepFailed(acknowledged, failure.code, retryAtMs));
 }
 
 /** Takes over the machine of an earlier daemon, or reports how it ended. */
@@ -347,6 +341,19 @@ function unlessArriving({ observed }: VmLife, machine: Machine | undefined): Mac
 function observeEnd({ goal, observed }: VmLife, exit: VmExit, now: Moment): VmObservation {
   const isAsWanted = observed.state === "stopping" || goal.kind === "orphaned";
   return isAsWanted ? machineStopped(observed, exit) : guestEnded(observed, goal.assignment, exit, now);
+}
+
+function listen(machine: Machine, onEvent: (from: Machine, event: MachineEvent) => void, tasks: Tasks): void {
+  const task = {
+    name: "vm_events",
+    vmId: machine.vmId,
+    warning: "an event of a VM is ignored",
+    isUrgent: true,
+  } as const;
+  tasks.run(task, async () => {
+    // After a failure, the next events must still be heard, above all the end of the guest.
+    for await (const event of machine.events) tasks.run(task, async () => onEvent(machine, event));
+  });
 }
 
 function assignmentOf(goal: VmGoal): VmAssignment {

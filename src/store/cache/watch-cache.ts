@@ -12,7 +12,6 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import type { Tasks } from "#base/tasks.ts";
-import { pause } from "#base/waiting.ts";
 import { createTurns, type Turns } from "#base/turns.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { createChangeFeed } from "./change-feed.ts";

@@ -161,15 +161,9 @@ describe("leadership", () => {
 
   test("a leader whose work fails resigns and tries again", async () => {
     let runs = 0;
-    const leadership = createLeadership({
-      store,
-      clock,
-      tasks: strictTasks(),
-      random: () => 0,
-      logger: createMemoryTelemetry().logger,
-      nodeId: "node-1",
-      instanceId: "a",
-    });
+    const { logger, tasks } = createMemoryTelemetry();
+    const holder = { nodeId: "node-1", instanceId: "a" };
+    const leadership = createLeadership({ store, clock, tasks, random: () => 0, logger, ...holder });
     open.push(leadership);
     leadership.start(async () => {
       runs++;
