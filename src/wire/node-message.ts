@@ -1,5 +1,6 @@
 /** Converts a node to the API's message. */
 import { create } from "@bufbuild/protobuf";
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import {
   type FailingTask,
   FailingTaskSchema,
