@@ -46,8 +46,8 @@ async function findOut(): Promise<Findings> {
   const resolverPath = join(directory, "resolv.conf");
   await writeFile(resolverPath, `search example.org\nnameserver ${RESOLVER}\n`);
   await network.listen(53, RESOLVER);
-  const { logger } = createMemoryTelemetry();
-  const options = { tools: testTools, isRoot, clock: createSystemClock(), logger, resolverPath, intervalMs: 50 };
+  const { logger, tasks } = createMemoryTelemetry();
+  const options = { tools: testTools, isRoot, clock: createSystemClock(), logger, tasks, resolverPath, intervalMs: 50 };
   const guard = createEgressGuard(options);
   const user = egressUserOf("vm-1");
   const asGuest = <T>(work: () => Promise<T>): Promise<T> => asGroup(user.gid, work);

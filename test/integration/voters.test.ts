@@ -19,6 +19,7 @@ import { createTestCluster, joinCluster, type TestMember, untilAccepted } from "
 import { createMemoryTelemetry, type MemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { aRegistration } from "#test/support/store-fixtures.ts";
 import { waitFor } from "#test/support/wait-for.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const clock = createSystemClock();
 
@@ -38,7 +39,7 @@ async function serve(
 ): Promise<Server> {
   const telemetry = createMemoryTelemetry();
   const store = member.store();
-  const environment = { store, clock, random: Math.random, logger: telemetry.logger };
+  const environment = { store, clock, random: Math.random, logger: telemetry.logger, tasks: telemetry.tasks };
   const cache = createWatchCache(environment);
   const loop = createControlLoop({
     cache,
@@ -65,7 +66,12 @@ async function serve(
       }),
     ],
   });
-  const leadership = createLeadership({ ...environment, nodeId: id, instanceId: id, leaseTtlMs: 3000 });
+  const leadership = createLeadership({
+    ...environment,
+    nodeId: id,
+    instanceId: id,
+    leaseTtlMs: 3000,
+  });
   await cache.start();
   const metrics = registerRaftMetrics(telemetry, {
     nodeId: id,
@@ -90,6 +96,7 @@ async function joinWhenInvited(t: TestContext, id: string, member: TestMember, t
   const cache = createWatchCache({
     store: through.store(),
     clock,
+    tasks: strictTasks(),
     random: Math.random,
     logger: createMemoryTelemetry().logger,
   });

@@ -11,6 +11,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Moment, momentOf } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
+import { isBug, type Tasks } from "#base/tasks.ts";
 import type { VmExit } from "#model/vm/vm-exit.ts";
 import type { VmAssignment, VmCheck, VmStatus } from "#model/vm/vm.ts";
 import { isSameExit } from "#model/vm/vm-history.ts";
@@ -19,7 +20,6 @@ import type { VmSnapshot } from "#model/vm/vm-snapshot.ts";
 import { backoffMs, succeeds, unlessAborted } from "#base/waiting.ts";
 import { createWakeSignal } from "#base/wake-signal.ts";
 import type { Machine, MachineEvent, RecoveredMachine } from "#runtime/runtime.ts";
-import type { Telemetry } from "#telemetry/port.ts";
 import { createDiskCopier, type DiskCopier } from "./disk-copier.ts";
 import { executeStep } from "./execute-step.ts";
 import { createGuestOffers, type GuestOffers } from "./guest-offer.ts";
@@ -98,8 +98,8 @@ const STEP_RETRY = { initialMs: 500, maximumMs: 30_000 };
 
 export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
   const { environment, vmId, reported } = options;
-  const { clock, reporter, runtime, vmTelemetry } = environment;
-  const { telemetry } = vmTelemetry;
+  const { clock, reporter, runtime } = environment;
+  const { tasks } = environment.vmTelemetry.telemetry;
   const stopped = new AbortController();
   const wake = createWakeSignal(clock);
   const checks = environment.services.checksOf(vmId) ?? reported?.checks;
@@ -129,8 +129,9 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     machineEnded,
   };
   const context: StepContext = { vm, environment, signals, image: createVmImage(environment) };
-  // The loop outlives the call that started it, so it belongs to no span.
-  const loop = telemetry.tracing.run(undefined, run);
+  let phase: "new" | "begun" | "gone" = "new";
+  const loop = tasks.repeat({ name: "vm_supervisor", vmId, clock, backoff: STEP_RETRY, signal: stopped.signal }, run);
+  loop.start();
 
   /** The only function that changes the state. */
   function update(change: Partial<Omit<VmLife, "vmId">>): void {
@@ -153,8 +154,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     machine = next;
     followCopy();
     signals.machineChanged(next);
-    // Listening continues for as long as the machine lives, so it belongs to no span.
-    void telemetry.tracing.run(undefined, () => listen(next, onMachineEvent, telemetry));
+    listen(next, onMachineEvent, tasks);
   }
 
   function onMachineEvent(from: Machine, event: MachineEvent): void {
@@ -177,46 +177,46 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     }
   }
 
-  async function run(): Promise<void> {
-    // An earlier daemon may have crashed before it reported them.
-    void succeeds(readSnapshots(context));
-    if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
-    await succeeds(readSetAsideDisks(context));
-    while (!stopped.signal.aborted) {
+  /** After a bug, it is called again, and goes on from the current state. */
+  async function run(signal: AbortSignal, onProgress: () => void): Promise<"done"> {
+    if (phase === "new") {
+      phase = "begun";
+      // An earlier daemon may have crashed before it reported them.
+      tasks.run({ name: "vm_snapshots", vmId, signal: stopped.signal }, () => readSnapshots(context));
+      if (options.recovered !== undefined) await takeOver(context, options.recovered, reported);
+      await succeeds(readSetAsideDisks(context));
+    }
+    while (!signal.aborted) {
       const { goal, observed } = life;
       if (observed.removed && (isRemoving || goal.kind === "orphaned")) break;
       const step = planVmStep(goal, observed, clock.monotonicMs());
-      if (step.kind === "none") await wake.wait(stopped.signal);
-      else if (step.kind === "wait") await wake.wait(stopped.signal, step.untilMs);
-      else await take(step);
+      if (step.kind === "none" || (step.kind === "wait" && observed.failedSteps === 0)) onProgress();
+      if (step.kind === "none") await wake.wait(signal);
+      else if (step.kind === "wait") await wake.wait(signal, step.untilMs);
+      else await take(step, onProgress);
     }
+    if (signal.aborted) return "done";
     signals.end(life);
-    if (stopped.signal.aborted) return;
     // The last report of an orphan, which says that it is gone, must still be stored.
     if (life.goal.kind === "assigned") reporter.forget(vmId);
+    phase = "gone";
     options.onGone();
+    return "done";
   }
 
-  async function take(step: VmAction): Promise<void> {
+  async function take(step: VmAction, onProgress: () => void): Promise<void> {
     const superseded = new AbortController();
     current = { step, superseded };
     try {
       if (step.kind === "keep") await keep();
       else await executeStep(context, step, signals.orderOf(assignmentOf(life.goal)), superseded.signal);
+      onProgress();
     } catch (error) {
-      if (!stopped.signal.aborted) retryLater(step, toBlixardError(error));
+      if (!stopped.signal.aborted) retryLater(context, step, toBlixardError(error));
+      if (isBug(error)) throw error;
     } finally {
       current = undefined;
     }
-  }
-
-  function retryLater(step: VmAction, failure: BlixardError): void {
-    const { goal, observed } = life;
-    const message = `cannot ${step.kind.replaceAll("_", " ")} VM ${identityOf(life).vmName} now`;
-    signals.inCurrentTrace(() => telemetry.logger.warn(message, { "blixard.vm.id": vmId }, failure));
-    const retryAtMs = clock.monotonicMs() + backoffMs(observed.failedSteps, STEP_RETRY);
-    const acknowledged = goal.kind === "assigned" ? acknowledge(observed, goal.assignment) : observed;
-    observe(stepFailed(acknowledged, failure.code, retryAtMs));
   }
 
   /** Finds out what data the node has of an orphan. If there is none, it is no orphan. */
@@ -264,8 +264,7 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     },
     assign(assignment) {
       const { goal, observed } = life;
-      const isOver = observed.removed || isRemoving;
-      if (isOver || (goal.kind === "assigned" && isAnotherLife(assignment, goal.assignment))) {
+      if (observed.removed || isRemoving || (goal.kind === "assigned" && isAnotherLife(assignment, goal.assignment))) {
         removeAndEnd(life);
         return false;
       }
@@ -292,9 +291,20 @@ export function createVmSupervisor(options: VmSupervisorOptions): VmSupervisor {
     },
     async stop() {
       stopped.abort(new BlixardError("SHUTTING_DOWN", "the node is stopping"));
-      await loop;
+      await loop.stop();
+      if (phase !== "gone") signals.end(life);
     },
   };
+}
+
+function retryLater({ vm, environment, signals }: StepContext, step: VmAction, failure: BlixardError): void {
+  const { vmId, goal, observed } = vm.life;
+  const { clock, vmTelemetry } = environment;
+  const message = `cannot ${step.kind.replaceAll("_", " ")} VM ${identityOf(vm.life).vmName} now`;
+  signals.inCurrentTrace(() => vmTelemetry.telemetry.logger.warn(message, { "blixard.vm.id": vmId }, failure));
+  const retryAtMs = clock.monotonicMs() + backoffMs(observed.failedSteps, STEP_RETRY);
+  const acknowledged = goal.kind === "assigned" ? acknowledge(observed, goal.assignment) : observed;
+  vm.observe(stepFailed(acknowledged, failure.code, retryAtMs));
 }
 
 /** Takes over the machine of an earlier daemon, or reports how it ended. */
@@ -333,19 +343,17 @@ function observeEnd({ goal, observed }: VmLife, exit: VmExit, now: Moment): VmOb
   return isAsWanted ? machineStopped(observed, exit) : guestEnded(observed, goal.assignment, exit, now);
 }
 
-async function listen(
-  machine: Machine,
-  onEvent: (from: Machine, event: MachineEvent) => void,
-  { logger }: Telemetry,
-): Promise<void> {
-  for await (const event of machine.events) {
-    try {
-      onEvent(machine, event);
-    } catch (error) {
-      // The next events must still be heard, above all the end of the guest.
-      logger.error("an event of a VM is ignored", { "blixard.vm.id": machine.vmId }, error);
-    }
-  }
+function listen(machine: Machine, onEvent: (from: Machine, event: MachineEvent) => void, tasks: Tasks): void {
+  const task = {
+    name: "vm_events",
+    vmId: machine.vmId,
+    warning: "an event of a VM is ignored",
+    isUrgent: true,
+  } as const;
+  tasks.run(task, async () => {
+    // After a failure, the next events must still be heard, above all the end of the guest.
+    for await (const event of machine.events) tasks.run(task, async () => onEvent(machine, event));
+  });
 }
 
 function assignmentOf(goal: VmGoal): VmAssignment {

@@ -10,6 +10,7 @@ import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { Code } from "@connectrpc/connect";
 import type { Clock } from "#base/clock.ts";
 import { LimitedBuffer } from "#base/limited-buffer.ts";
+import { isBug, type Tasks } from "#base/tasks.ts";
 import { createTokenBucket } from "#base/token-bucket.ts";
 import {
   type GuestAnswer,
@@ -31,6 +32,7 @@ export interface OtlpReceiverOptions {
   /** The VM's limit. */
   readonly bytesPerSecond: number;
   readonly clock: Clock;
+  readonly tasks: Tasks;
 }
 
 type Format = "grpc" | GuestRequest["encoding"];
@@ -73,7 +75,7 @@ const READ_BURST_SECONDS = 8;
 const REQUEST_COST_BYTES = 16_384;
 const IDLE_TIMEOUT_MS = 15 * 60_000;
 
-export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceiverOptions): OtlpReceiver {
+export function createOtlpReceiver({ inlet, bytesPerSecond, clock, tasks }: OtlpReceiverOptions): OtlpReceiver {
   const readRate = READ_FACTOR * bytesPerSecond;
   const reading = createTokenBucket(READ_BURST_SECONDS * readRate, readRate, () => clock.monotonicMs());
   let [heldBytes, openRequests] = [0, 0];
@@ -87,7 +89,7 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceive
       idleTimeoutMs: IDLE_TIMEOUT_MS,
     },
     host: "localhost",
-    onRequest: (request, response) => void serve(request, response),
+    onRequest: (request, response) => void tasks.run({ name: "guest_telemetry" }, () => serve(request, response)),
     onOverload: () => inlet.countRefusal("rate_limited"),
   });
 
@@ -103,9 +105,10 @@ export function createOtlpReceiver({ inlet, bytesPerSecond, clock }: OtlpReceive
       if (signal !== undefined) return respond(response, format, signal, await answer(request, format, signal, body));
       const unknown = refuse("unsupported", "send POST to /v1/traces, /v1/metrics or /v1/logs");
       respond(response, format, "traces", unknown, 404);
-    } catch {
+    } catch (error) {
       // The program has closed its connection.
       response.destroy();
+      if (isBug(error)) throw error;
     } finally {
       openRequests--;
       heldBytes -= held.bytes;

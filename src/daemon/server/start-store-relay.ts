@@ -71,9 +71,10 @@ export async function useOtherMembers(
       turn: () => relay.turn(),
     },
     clock,
+    tasks: telemetry.tasks,
     logger: telemetry.logger,
   });
-  telemetry.tracing.run(undefined, () => choosing.start());
+  choosing.start();
   const stop = async (): Promise<void> => {
     await choosing.stop();
     probe.close();

@@ -13,6 +13,7 @@ import {
   createMemoryKeyValueStore,
   type MemoryKeyValueStore,
 } from "#test/support/memory-store/memory-key-value-store.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 describe("leadership", () => {
   let clock: ManualClock;
@@ -37,6 +38,7 @@ describe("leadership", () => {
     const leadership = createLeadership({
       store,
       clock,
+      tasks: strictTasks(),
       random: () => 0,
       logger: createMemoryTelemetry().logger,
       nodeId,
@@ -159,14 +161,9 @@ describe("leadership", () => {
 
   test("a leader whose work fails resigns and tries again", async () => {
     let runs = 0;
-    const leadership = createLeadership({
-      store,
-      clock,
-      random: () => 0,
-      logger: createMemoryTelemetry().logger,
-      nodeId: "node-1",
-      instanceId: "a",
-    });
+    const { logger, tasks } = createMemoryTelemetry();
+    const holder = { nodeId: "node-1", instanceId: "a" };
+    const leadership = createLeadership({ store, clock, tasks, random: () => 0, logger, ...holder });
     open.push(leadership);
     leadership.start(async () => {
       runs++;

@@ -20,7 +20,7 @@ export interface GuestRoutes {
   /** False until the projects are known: their data must not go to the site by mistake. */
   readonly isReady: boolean;
   forward(vm: VmIdentity, signal: GuestSignal, request: EncodedRequest): void;
-  /** Replaces the destinations of all projects. Call it again only after it has resolved. Never rejects. */
+  /** Replaces the destinations of all projects. Call it again only after it has resolved. */
   setProjects(projects: readonly ProjectDestination[]): Promise<void>;
   /** As in `OtlpClient`. */
   flush(): Promise<void>;
@@ -142,7 +142,7 @@ function openOutlet(
         cell.add(items);
       },
     });
-    void created.spool?.tidy();
+    options.tasks.run({ name: "telemetry_export" }, async () => created.spool?.tidy());
     return created.routes.map(({ route, destination: { requestLimits } }) => {
       route.start();
       return { signal, route, forwarder: createForwarder({ signal, sender: route.sender, requestLimits }) };

@@ -13,7 +13,7 @@ export interface PortConnection {
   readonly isCongested: boolean;
   /** Counts work that the guest has caused. Data for which it had credit is free. */
   charge(costBytes: number): void;
-  /** Keeps further writes back, and resolves when the guest's output has stopped. Never rejects. */
+  /** Keeps further writes back, and resolves when the guest's output has stopped. */
   hold(): Promise<void>;
   release(): void;
 }
@@ -60,7 +60,7 @@ export function createPortConnection(options: PortConnectionOptions): PortConnec
     allowance = Math.min(ALLOWANCE_BYTES, allowance + earned) - COST_OF_PIECE_BYTES;
     readAtMs = nowMs;
     options.onData(chunk);
-    if (allowance < 0) void throttle();
+    if (allowance < 0) throttle().catch((error: Error) => stream.destroy(error));
   });
   stream.on("drain", options.onRoom);
   stream.on("error", () => {});

@@ -18,7 +18,7 @@ const ZFS_AND_BTRFS = [0x2fc12fc1, 0x9123683e];
 const PROBE_TIMEOUT_MS = 20_000;
 
 /**
- * Never rejects: what fails is not used.
+ * What fails is not used.
  * @param directory on the file system of the disks
  * @param qemu QEMU's command, confined like a guest
  */
