@@ -13,6 +13,7 @@ import { acceptConnections } from "#runtime/qemu/channel/guest-connections.ts";
 import { createManualClock } from "#test/support/manual-clock.ts";
 import { ScriptedAgent } from "#test/support/scripted-agent.ts";
 import { createSeededRandom, testSeed } from "#test/support/seeded-random.ts";
+import { strictTasks } from "#test/support/strict-tasks.ts";
 
 const HTTP2 = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7 };
 const END_STREAM = 1;
@@ -64,6 +65,7 @@ async function connectGuest() {
   const answers = Promise.withResolvers<void>();
   const received = Promise.withResolvers<void>();
   const receiver = createOtlpReceiver({
+    tasks: strictTasks(),
     inlet: {
       countRefusal() {},
       async receive() {
