@@ -1,4 +1,8 @@
 import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { mkdtempDisposable } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { describe, it } from "node:test";
 import { runCommand } from "./run.ts";
 
@@ -9,6 +13,19 @@ const shell = (script: string): { command: string; args: string[]; timeoutMs: nu
 });
 
 describe("runCommand", () => {
+  it("returns the whole output even if this process is too busy to read it when the command ends", async () => {
+    await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-run-"));
+    const go = join(folder.path, "go");
+    const result = runCommand(shell(`until [ -e ${go} ]; do sleep 0.01; done; echo late`));
+    const block = (script: string): unknown => spawnSync("/bin/sh", ["-c", script]);
+    // Node.js learns of all ended children when it handles the end of one, before it has read their last output.
+    const other = spawn("/bin/sh", ["-c", "echo"]);
+    other.stdout.once("data", () => block(`touch ${go}; sleep 0.3`));
+    other.once("exit", () => setImmediate(() => block("sleep 0.7")));
+    setImmediate(() => block("sleep 0.3"));
+    assert.equal((await result).stdout, "late\n");
+  });
+
   it("returns output, errors and the exit code", async () => {
     const result = await runCommand({ ...shell("cat; echo oops >&2; exit 3"), input: "in" });
     const { code, stdout, stderr, timedOut } = result;

@@ -10,7 +10,7 @@
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
 import { accessSync, constants } from "node:fs";
 import { Duplex, type Readable, type Writable } from "node:stream";
-import { setTimeout as delay } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promises";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { type ProcessIdentity, readIdentity } from "./identity.ts";
 
@@ -176,7 +176,12 @@ function toHandle(
     ended,
     exited: ended.then(async (status) => {
       const waiting = new AbortController();
-      await Promise.race([closed, delay(OUTPUT_WAIT_MS, undefined, { signal: waiting.signal }).catch(() => {})]);
+      const late = delay(OUTPUT_WAIT_MS, undefined, { signal: waiting.signal }).then(
+        // If this process was busy, the timer ends before the pipes are read. The next turn reads them.
+        () => nextTurn(),
+        () => {},
+      );
+      await Promise.race([closed, late]);
       waiting.abort();
       return status;
     }),

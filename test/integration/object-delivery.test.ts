@@ -169,16 +169,16 @@ test("a large group arrives as a whole, and one more VM costs each of 200 nodes 
   const cluster = await startCluster(context);
   for (let index = 0; index < 600; index++) await cluster.addVm(`vm-${index}`, "shop", "node-0");
   for (let index = 0; index < 200; index++) await cluster.addVm(`own-${index}`, "blog", `node-${index + 1}`);
-  const changes = cluster.startNode("node-0").table.subscribe(context.signal)[Symbol.asyncIterator]();
   const streams = Array.from({ length: 200 }, (_, index) =>
     cluster.delivery.watch(`node-${index + 1}`, context.signal)[Symbol.asyncIterator](),
   );
-  assert.equal((await changes.next()).value.length, 601);
   for (const stream of streams) {
     // The server may still be catching up with the last VMs.
     const known = new Set<string>();
     while (known.size < 201) for (const { id } of (await stream.next()).value.objects) known.add(id);
   }
+  const changes = cluster.startNode("node-0").table.subscribe(context.signal)[Symbol.asyncIterator]();
+  assert.equal((await changes.next()).value.length, 601);
   await cluster.addVm("one-more", "blog", "node-1");
   for (const stream of streams) assert.equal((await stream.next()).value.objects.length, 1);
 });

@@ -55,9 +55,41 @@ async function pidOf(machine: SystemdMachine, unit: string, program: RegExp): Pr
   return [...(await machine.processesOf(unit))].find(([, commandLine]) => program.test(commandLine))?.[0];
 }
 
-describe("under systemd", { skip: skipWithoutRoot() }, () => {
-  let machine: SystemdMachine;
+let machine: SystemdMachine;
 
+const blixard = (...args: string[]): Promise<string> => machine.run("blixard", ...args);
+const getVm = async (name: string): Promise<Vm> =>
+  (JSON.parse(await blixard("vm", "get", name, "-o", "json")) as { vm: Vm }).vm;
+
+/** The PID of the VM's QEMU, which must be in the guardian's control group. */
+async function guestOf(vm: Vm): Promise<number | undefined> {
+  const isGuest = (commandLine: string): boolean => /qemu-system/.test(commandLine) && commandLine.includes(vm.id);
+  const others = [...(await machine.processesOf(NODE)).values()].filter(isGuest);
+  assert.deepEqual(others, [], "no guest is in the node's control group");
+  return [...(await machine.processesOf(GUARDIAN))].find(([, commandLine]) => isGuest(commandLine))?.[0];
+}
+
+const property = async (unit: string, name: string): Promise<string> =>
+  (await machine.run("systemctl", "show", "--value", "-p", name, unit)).trim();
+
+/** A guest may be ready a moment before its network is. */
+async function waitUntilAnswering(port: number): Promise<void> {
+  const url = `http://127.0.0.1:${port}/`;
+  await waitFor(`an answer at ${url}`, async () => (await askGuest(url)).exitCode === 0);
+}
+
+const askGuest = (url: string) => machine.tryRun("curl", "--silent", "--fail", "--max-time", "10", url);
+
+async function waitUntilRunning(name: string): Promise<number> {
+  return waitFor(`${name} to run`, async () => {
+    const answer = await machine.tryRun("blixard", "vm", "get", name, "-o", "json");
+    if (answer.exitCode !== 0) return false;
+    const { vm } = JSON.parse(answer.stdout) as { vm: Vm };
+    return vm.status.state === "VM_STATE_RUNNING" && guestOf(vm);
+  });
+}
+
+describe("under systemd", { skip: skipWithoutRoot() }, () => {
   before(async () => {
     machine = await SystemdMachine.create(SYSTEMD);
     await install(machine);
@@ -69,38 +101,6 @@ describe("under systemd", { skip: skipWithoutRoot() }, () => {
   after(async () => {
     await machine[Symbol.asyncDispose]();
   });
-
-  const blixard = (...args: string[]): Promise<string> => machine.run("blixard", ...args);
-  const getVm = async (name: string): Promise<Vm> =>
-    (JSON.parse(await blixard("vm", "get", name, "-o", "json")) as { vm: Vm }).vm;
-
-  /** The PID of the VM's QEMU, which must be in the guardian's control group. */
-  async function guestOf(vm: Vm): Promise<number | undefined> {
-    const isGuest = (commandLine: string): boolean => /qemu-system/.test(commandLine) && commandLine.includes(vm.id);
-    const others = [...(await machine.processesOf(NODE)).values()].filter(isGuest);
-    assert.deepEqual(others, [], "no guest is in the node's control group");
-    return [...(await machine.processesOf(GUARDIAN))].find(([, commandLine]) => isGuest(commandLine))?.[0];
-  }
-
-  const property = async (unit: string, name: string): Promise<string> =>
-    (await machine.run("systemctl", "show", "--value", "-p", name, unit)).trim();
-
-  /** A guest may be ready a moment before its network is. */
-  async function waitUntilAnswering(port: number): Promise<void> {
-    const url = `http://127.0.0.1:${port}/`;
-    await waitFor(`an answer at ${url}`, async () => (await askGuest(url)).exitCode === 0);
-  }
-
-  const askGuest = (url: string) => machine.tryRun("curl", "--silent", "--fail", "--max-time", "10", url);
-
-  async function waitUntilRunning(name: string): Promise<number> {
-    return waitFor(`${name} to run`, async () => {
-      const answer = await machine.tryRun("blixard", "vm", "get", name, "-o", "json");
-      if (answer.exitCode !== 0) return false;
-      const { vm } = JSON.parse(answer.stdout) as { vm: Vm };
-      return vm.status.state === "VM_STATE_RUNNING" && guestOf(vm);
-    });
-  }
 
   test("both units report that they are ready, and a guest starts in the guardian's control group", async () => {
     for (const unit of [NODE, GUARDIAN]) assert.equal(await property(unit, "ActiveState"), "active");
