@@ -40,8 +40,9 @@ export function daemonFaultSignal(): AbortSignal {
   return fault === undefined || currentTest.signal.aborted ? currentTest.signal : AbortSignal.abort(fault);
 }
 
-// A hook would make the test runner report on benchmarks and scripts, too.
-if (/(?:\.test|\/run-files)\.ts$/.test(process.argv[1] ?? "")) {
+// A hook would make the test runner report on benchmarks and scripts too, and on a test file that runs as a helper.
+const [, program = "", argument] = process.argv;
+if (program.endsWith("/run-files.ts") || (program.endsWith(".test.ts") && argument === undefined)) {
   afterEach(() => {
     const signal = daemonFaultSignal();
     currentTest = new AbortController();
