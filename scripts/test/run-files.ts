@@ -6,16 +6,25 @@ import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { run } from "node:test";
 import { spec, type TestEvent } from "node:test/reporters";
-import { lineOf } from "./test-lines.ts";
+import { inspect } from "node:util";
+import { lineOf, type TestLine } from "./test-lines.ts";
 
 const resultsPath = process.argv[2] ?? "";
+
+// If the test that caused such an error has ended, the report has only its message.
+process.on("uncaughtExceptionMonitor", (error) =>
+  writeLine({ kind: "failed", name: "an uncaught error", error: inspect(error) }),
+);
+
+function writeLine(line: TestLine): void {
+  appendFileSync(resultsPath, `${JSON.stringify({ ...line, timeMs: performance.now() })}\n`);
+}
 
 run({ files: [join(import.meta.dirname, "load-files.ts")], isolation: "none" })
   .compose(async function* (events: AsyncIterable<TestEvent>) {
     for await (const event of events) {
       const line = lineOf(event);
-      if (line !== undefined)
-        appendFileSync(resultsPath, `${JSON.stringify({ ...line, timeMs: performance.now() })}\n`);
+      if (line !== undefined) writeLine(line);
       if (event.type === "test:fail") process.exitCode = 1;
       yield event;
     }

@@ -59,6 +59,7 @@ const stack = (names: readonly string[], ...backends: readonly Need[]): Suite =>
 
 export const SUITES: readonly Suite[] = [
   { ...UNITS, files: ["images/{agent,kvm-probe}/build.test.ts"], level: "ci", reads: PROGRAM, needs: ["compiler"] },
+  { ...UNITS, files: ["src/{backup,telemetry}/**"], sharedProcess: "units-of-backups-and-telemetry" },
   { ...UNITS, files: ["src/**"], sharedProcess: "units" },
   { ...UNITS, files: ["test/simulation/**"], sharedProcess: "simulations" },
   { ...UNITS, files: ["test/*"], sharedProcess: "tools", reads: EVERYTHING },
@@ -66,7 +67,6 @@ export const SUITES: readonly Suite[] = [
   { ...PROCESSES, files: ["test/integration/**"], level: "quick" },
 
   { ...GUESTS, files: filesIn("test/docs", "guides"), level: "ci", limitMinutes: 40, reads: DOCUMENTS },
-  { ...GUESTS, files: filesIn("test/docs", "draw-trace"), level: "ci", reads: DOCUMENTS },
   { ...PROCESSES, files: ["test/docs/**"], level: "quick", limitMinutes: 30, reads: DOCUMENTS },
   { ...PROCESSES, files: filesIn("test/e2e", "cli-process"), level: "ci", needs: ["shells"] },
   { ...GUESTS, files: filesIn("test/e2e", "demo"), level: "ci", reads: [...PROGRAM, "scripts/demo{.ts,/**}"] },

@@ -22,7 +22,12 @@ function aCluster({ full, leader, dead = [] }: { full: string[]; leader: string;
       logger: createMemoryTelemetry().logger,
       maintenance: {
         status: async () =>
-          ({ memberId, leaderId, alarms: alarms.size > 0 ? ["NOSPACE"] : [] }) as unknown as MemberStatus,
+          ({
+            memberId,
+            leaderId,
+            alarms: alarms.size > 0 ? ["NOSPACE"] : [],
+            databaseSizeBytes: 0n,
+          }) as unknown as MemberStatus,
         fullMembers: async () => [...alarms],
         async recoverSpace(memberIds) {
           assert.notEqual(memberId, leaderId, "a leader that stands still stops everybody");
