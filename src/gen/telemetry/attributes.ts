@@ -87,7 +87,6 @@ export const attributes = {
   "blixard.task.name": { type: "string", brief: "Name of a background task, from a fixed list." },
   "blixard.task.subject": { type: "string", brief: "What a background task works on, unless that is a VM. Only in logs." },
   "blixard.telemetry.baggage_drop_reason": { type: "string", brief: "Reason why a baggage entry was not passed on.", values: ["untrusted","malformed","not_allowed","limit"] },
-  "blixard.telemetry.attribute": { type: "string", brief: "Key of an attribute." },
   "blixard.audit.action": { type: "string", brief: "Action, as the name of the API method." },
   "blixard.audit.caller": { type: "string", brief: "Caller: the owner of the node's socket or token, a user, or a node." },
   "blixard.audit.outcome": { type: "string", brief: "Result of the call.", values: ["accepted","denied"] },

@@ -254,7 +254,7 @@ test("an unregistered attribute is dropped, counted, and named once", () => {
   const records = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
   const warnings = records.filter((record) => record["level"] === "warn");
   assert.deepEqual(
-    warnings.map((record) => record["blixard.telemetry.attribute"]),
+    warnings.map((record) => /attribute (\S+) is not in the registry/.exec(String(record["message"]))?.[1]),
     ["blixard.vm.nmae", "baggage"],
   );
   for (const record of records.filter((one) => one["level"] === "info")) {

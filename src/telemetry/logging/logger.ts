@@ -142,9 +142,8 @@ export function createLogger(options: LoggerOptions): LoggerRuntime {
   function nameOnce(key: string, timeMs: number): void {
     if (named.has(key) || named.size >= MAXIMUM_NAMED_ATTRIBUTES) return;
     named.add(key);
-    const attribute = key.slice(0, MAXIMUM_KEY_LENGTH);
-    const message = "an attribute is not in the registry and is left out of log records";
-    emit({ timeMs, level: "warn", message, attributes: { "blixard.telemetry.attribute": attribute } });
+    const message = `the attribute ${key.slice(0, MAXIMUM_KEY_LENGTH)} is not in the registry and is left out of log records`;
+    emit({ timeMs, level: "warn", message, attributes: {} });
   }
 
   return {

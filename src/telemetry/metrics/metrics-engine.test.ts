@@ -7,6 +7,7 @@ import {
   telemetryMeasurementsDropped,
   telemetrySeriesCount,
   telemetrySeriesOverflows,
+  telemetryTombstonesDropped,
   vmCount,
   vmPanics,
   vmRestarts,
@@ -32,6 +33,12 @@ function valueWith(engine: MetricsEngine, descriptor: MetricDescriptor, value: s
   const found = seriesOf(engine, descriptor).find((series) => series.attributes.some((pair) => pair[1] === value));
   return found?.kind === "number" ? found.value : undefined;
 }
+
+test("the counters of dropped measurements and ends of series begin at 0", () => {
+  const engine = createMetricsEngine({ clock: createManualClock() });
+  assert.deepEqual(valuesOf(engine, telemetryMeasurementsDropped), [0, 0, 0]);
+  assert.deepEqual(valuesOf(engine, telemetryTombstonesDropped), [0]);
+});
 
 describe("cells", () => {
   test("are the same for the same attributes in any order", () => {

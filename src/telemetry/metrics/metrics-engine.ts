@@ -29,7 +29,7 @@ import { Family, type FamilyContext } from "./family.ts";
 import { inertCell } from "./inert-metrics.ts";
 import { type CollectionTask, ObservableGroup } from "./observable-group.ts";
 import { observeMetrics } from "./observed-metrics.ts";
-import type { CounterSeries, DropReason, SeriesByInstrument, UpDownCounterSeries } from "./series.ts";
+import { dropReasons, type SeriesByInstrument, type UpDownCounterSeries } from "./series.ts";
 import type { MetricFamily, MetricsSource } from "./snapshot.ts";
 
 export interface MetricsEngineOptions {
@@ -68,14 +68,13 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
   const byName = new Map<string, Family>();
   const counts = new Map<Family, UpDownCounterSeries>();
   const groups = new Set<ObservableGroup>();
-  const dropped = new Map<DropReason, CounterSeries>();
   let sorted: Family[] | undefined;
   let sequence = 0;
 
   const ended = createEndedLog({
     maximum: options.maximumEnded ?? DEFAULT_MAXIMUM_ENDED,
     sequence: () => sequence,
-    onDropped: () => cell(telemetryTombstonesDropped, {}).add(1),
+    onDropped: () => droppedEnds.add(1),
   });
 
   const keeper = new ExemplarKeeper(
@@ -105,13 +104,17 @@ export function createMetricsEngine(options: MetricsEngineOptions): MetricsEngin
       if (name !== telemetrySeriesOverflows.name)
         cell(telemetrySeriesOverflows, { "blixard.telemetry.metric": name }).add(1);
     },
-    onDropped(reason) {
-      const counter = dropped.getOrInsertComputed(reason, () =>
-        cell(telemetryMeasurementsDropped, { "blixard.telemetry.drop_reason": reason }),
-      );
-      counter.add(1);
-    },
+    onDropped: (reason) => dropped.get(reason)?.add(1),
   };
+
+  // These counters begin at 0, so that a backend shows their first increase.
+  const droppedEnds = cell(telemetryTombstonesDropped, {});
+  const dropped = new Map(
+    dropReasons.map((reason) => [
+      reason,
+      cell(telemetryMeasurementsDropped, { "blixard.telemetry.drop_reason": reason }),
+    ]),
+  );
 
   function familyOf(descriptor: MetricDescriptor): Family {
     const present = byName.get(descriptor.name);

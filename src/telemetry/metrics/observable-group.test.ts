@@ -31,6 +31,11 @@ function numberOf(engine: MetricsEngine, descriptor: MetricDescriptor): number |
   return series?.kind === "number" ? series.value : undefined;
 }
 
+function countDropped(engine: MetricsEngine): number {
+  const all = seriesOf(engine, telemetryMeasurementsDropped);
+  return all.reduce((sum, series) => sum + (series.kind === "number" ? series.value : 0), 0);
+}
+
 function names(engine: MetricsEngine): string[] {
   return seriesOf(engine, vmUptime).map((series) => String(series.attributes[1]?.[1]));
 }
@@ -219,7 +224,7 @@ describe("a group that is collected in the background", () => {
     });
     await clock.advance(0);
     assert.equal(numberOf(engine, vmPanics), undefined);
-    assert.equal(numberOf(engine, telemetryMeasurementsDropped), 1);
+    assert.equal(countDropped(engine), 1);
   });
 
   test("ends with the engine", async () => {
@@ -353,7 +358,7 @@ describe("foreign counts", () => {
         observer.observeHistogram(raftWalFsyncDuration, { ...good, cumulativeCounts: [1] }, {});
       },
     ]);
-    assert.equal(numberOf(engine, telemetryMeasurementsDropped), 4);
+    assert.equal(countDropped(engine), 4);
   });
 
   test("a histogram with an infinite sum keeps its buckets", async () => {

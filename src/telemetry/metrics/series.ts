@@ -15,7 +15,8 @@ import type {
   SeriesAttribute,
 } from "./snapshot.ts";
 
-export type DropReason = "negative" | "not_finite" | "type";
+export const dropReasons = ["negative", "not_finite", "type"] as const;
+export type DropReason = (typeof dropReasons)[number];
 
 /** The part of the family that its series use. */
 export interface SeriesOwner {

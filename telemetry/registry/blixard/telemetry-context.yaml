@@ -13,11 +13,6 @@ groups:
             - { id: malformed, value: malformed, brief: It is not in the format., stability: development }
             - { id: not_allowed, value: not_allowed, brief: The allow-list does not name it., stability: development }
             - { id: limit, value: limit, brief: There were too many or they were too large., stability: development }
-      - id: blixard.telemetry.attribute
-        type: string
-        stability: development
-        brief: Key of an attribute.
-        examples: ["vm.nmae"]
       - id: blixard.audit.action
         type: string
         stability: development
