@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { freePort } from "../test/support/free-port.ts";
-import { fullConfiguration, liveFully, placeVariables } from "../test/support/full-life.ts";
+import { fullConfiguration, liveFully, fullEnvironment } from "../test/support/full-life.ts";
 import { startOtlpReceiver } from "../test/support/otlp-receiver.ts";
 import { TestNode } from "../test/support/test-node.ts";
 
@@ -68,7 +68,7 @@ async function live(folder: string, weaverEndpoint: string): Promise<void> {
   await writeFile(configuration, otelConfiguration(weaverEndpoint, receiver.grpcEndpoint));
   await using node = await TestNode.start({
     toml: fullConfiguration,
-    environment: { ...placeVariables, OTEL_CONFIG_FILE: configuration },
+    environment: { ...fullEnvironment, OTEL_CONFIG_FILE: configuration },
   });
   await liveFully(node, receiver);
 }

@@ -1,33 +1,22 @@
 /** An error that nothing handles ends the daemon in limited time, and is never lost. */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { type OtlpReceiver, startOtlpReceiver } from "#test/support/otlp-receiver.ts";
+import { crash, plantBug, THROW } from "#test/support/planted-bug.ts";
 import { SIMULATED_NODE, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
-const THROW = `throw new RangeError("a planted bug")`;
 const REJECT = `Promise.reject(new RangeError("a planted bug"))`;
 
 /** Its daemon runs `bug` when it gets SIGUSR2. */
 function startNode(bug: string, receiver?: OtlpReceiver, toml = SIMULATED_NODE): Promise<TestNode> {
-  const module = `process.on("SIGUSR2", function plantedHandler() { ${bug} })`;
   const environment = {
-    NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(module)}`,
+    ...plantBug(bug),
     ...(receiver && { BLIXARD_OBSERVABILITY__TRACING__OTLP_ENDPOINT: receiver.grpcEndpoint }),
   };
   return TestNode.start({ toml, environment });
-}
-
-async function crash(node: TestNode, status = "3"): Promise<void> {
-  using _ = node.watch.expectError(/exits after an unhandled error.*planted/);
-  node.watch.expectEnd(new RegExp(`^${status}\n[^]*RangeError.*a planted bug.*at process.plantedHandler`));
-  const pid = node.daemonPid;
-  process.kill(pid, "SIGUSR2");
-  await waitFor("the end of the daemon", () => !existsSync(`/proc/${pid}`));
-  assert.equal(String(await node.endDaemon()), status);
 }
 
 async function readMetric(node: TestNode, name: string): Promise<number> {

@@ -1,7 +1,8 @@
 /**
  * Everything that can happen to a node with real guests, to check its signals: images, every operation on a VM, every
- * kind of failure, a store that hangs and ends, a collector that refuses data, a killed daemon and a killed guardian.
- * It waits until the receiver has the expected signals, and ends by stopping the node.
+ * kind of failure, a store that hangs and ends, a collector that refuses data, a daemon that crashes or is
+ * killed, and a killed guardian. It waits until the receiver has the expected signals, and ends by stopping
+ * the node.
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -10,6 +11,7 @@ import { createServer, type AddressInfo } from "node:net";
 import { GUARDIAN_DIED, MEMBER_ENDED } from "./daemon-watch.ts";
 import { importDemoImage } from "./demo-image.ts";
 import type { OtlpReceiver } from "./otlp-receiver.ts";
+import { crash, plantBug, THROW } from "./planted-bug.ts";
 import { type CliResult, pidsMentioning, type TestNode } from "./test-node.ts";
 import { waitFor } from "./wait-for.ts";
 
@@ -28,8 +30,9 @@ enabled = true
 bind = "127.0.0.1:0"
 `;
 
-/** Environment of a pod in a cloud. */
-export const placeVariables = {
+/** Environment of a pod in a cloud, with a bug that ends the daemon on request. */
+export const fullEnvironment = {
+  ...plantBug(THROW),
   OTEL_RESOURCE_ATTRIBUTES: "deployment.environment.name=test",
   KUBERNETES_SERVICE_HOST: "127.0.0.1",
   K8S_CLUSTER_NAME: "cluster",
@@ -73,6 +76,7 @@ class FullLife {
     await this.#askAboutTelemetry();
     await this.#loseTheStore();
     await this.#loseTheCollector();
+    await this.#crashDaemon();
     await this.#loseDaemonAndGuardian();
     for (const name of ["one", "giant", "late", "panics", "taken", "hiccup"])
       await this.#cli(`vm delete ${name} --force --wait`);
@@ -167,6 +171,13 @@ class FullLife {
     await waitFor("the gap to be told", () => this.#sawEvent("blixard.telemetry.gap"));
   }
 
+  async #crashDaemon(): Promise<void> {
+    await crash(this.#node);
+    await this.#node.startDaemon();
+    for (const name of ["blixard.node.crashed", "blixard.node.crash_found"])
+      await waitFor(`the event ${name}`, () => this.#sawEvent(name));
+  }
+
   /** The daemon is killed and adopts its guests; the guardian is killed and takes its guests with it. */
   async #loseDaemonAndGuardian(): Promise<void> {
     await this.#node.endDaemon("SIGKILL");
@@ -202,7 +213,7 @@ class FullLife {
 }
 
 /** @param program name of the program, or of the script that Node.js runs */
-async function pidsOf(program: RegExp, mention: string): Promise<number[]> {
+export async function pidsOf(program: RegExp, mention: string): Promise<number[]> {
   const found: number[] = [];
   for (const pid of await pidsMentioning(mention)) {
     const [executable = "", ...rest] = (await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "")).split("\0");

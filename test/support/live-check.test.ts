@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import { create } from "@bufbuild/protobuf";
 import { Span_SpanKind, SpanSchema } from "#gen/otlp/opentelemetry/proto/trace/v1/trace_pb.ts";
 import { parseRegistry } from "../../scripts/generate/registry.ts";
-import { checkLive, type LiveTelemetry } from "./live-check.ts";
+import { checkLive, type LiveTelemetry, unregisteredOnPage } from "./live-check.ts";
 import type { ReceivedLog, ReceivedPoint } from "./otlp-collect.ts";
 
 const registry = parseRegistry(
@@ -137,6 +137,17 @@ describe("the live check", () => {
       assert.deepEqual(ids, [id]);
     });
   }
+
+  test("names the metrics and labels of a page that the registry lacks", () => {
+    const page = [
+      "# TYPE a_things counter",
+      'a_things_total{a_required="x",a_colour="}"} 1 # {trace_id="1"} 1',
+      'a_things_total{otel_metric_overflow="true"} 1',
+      "# TYPE a_others gauge",
+      "a_others 1",
+    ];
+    assert.deepEqual(unregisteredOnPage(registry, page.join("\n")), ["a_things{a_colour}", "a_others"]);
+  });
 
   test("returns the received signals", () => {
     const { seen } = checkLive(registry, point());

@@ -11,6 +11,7 @@ import type {
   RegistryMetric,
   RegistrySpan,
 } from "../../scripts/generate/registry.ts";
+import { prometheusLabelName, prometheusMetricName } from "#telemetry/exposition/prometheus-names.ts";
 import type { PlainValue } from "./otlp-checks.ts";
 import type { ReceivedLog, ReceivedPoint, ReceivedSpan } from "./otlp-collect.ts";
 
@@ -49,16 +50,40 @@ export function checkLive(registry: Registry, { spans, points, logs }: LiveTelem
   for (const span of spans) check.span(span);
   for (const point of points) check.point(point);
   for (const log of logs) check.log(log);
-  const resources = new Set([...spans, ...points, ...logs].map(({ resource }) => JSON.stringify(resource)));
-  for (const resource of resources) check.resource(JSON.parse(resource) as Values);
+  for (const resource of new Set([...spans, ...points, ...logs].map((item) => item.resource))) check.resource(resource);
   return { findings: [...check.findings.values()], seen: check.seen };
 }
 
-/** Finds the span in the registry: protocol spans by kind and attributes, others by name. */
+/** Returns what a page in the OpenMetrics format has and the registry lacks: metrics, and labels of metrics. */
+export function unregisteredOnPage(registry: Registry, page: string): string[] {
+  const known = new Map(
+    registry.metrics.map((metric) => [prometheusMetricName(metric).replace(/_(total|info)$/, ""), metric.attributes]),
+  );
+  const unregistered = new Set<string>();
+  for (const block of page.split(/^# TYPE /m).slice(1)) {
+    const family = block.slice(0, block.indexOf(" "));
+    if (family === "target") continue;
+    const attributes = known.get(family);
+    if (attributes === undefined) {
+      unregistered.add(family);
+      continue;
+    }
+    const allowed = new Set([...attributes.map(({ name }) => name), OVERFLOW, "le"].map(prometheusLabelName));
+    for (const [, labels = ""] of block.matchAll(/^\w+\{((?:[^"}]|"(?:[^"\\]|\\.)*")*)\} /gm)) {
+      for (const [, label = ""] of labels.matchAll(/(\w+)="(?:[^"\\]|\\.)*"/g)) {
+        if (!allowed.has(label)) unregistered.add(`${family}{${label}}`);
+      }
+    }
+  }
+  return [...unregistered];
+}
+
+/** Finds the span in the registry: by its attributes if its name varies, otherwise by its name. */
 export function registeredSpanOf(name: string, kind: SpanKind | undefined, attributes: Values): string {
   if (kind === "server" && "rpc.system.name" in attributes) return "rpc.server";
   if (kind === "client" && "rpc.system.name" in attributes) return "rpc.client";
   if (kind === "client" && "db.system.name" in attributes) return "db.client";
+  if ("blixard.vm.interruption.kind" in attributes) return "vm.interruption";
   return "blixard.cli.command" in attributes ? "cli.command" : name;
 }
 

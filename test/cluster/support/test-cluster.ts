@@ -25,6 +25,8 @@ export interface TestClusterOptions {
   readonly driver: "simulated" | "qemu";
   /** More lines for the section `[runtime]` of each node. */
   readonly runtime?: string;
+  /** Called for each machine before its node starts for the first time. */
+  readonly prepare?: (machine: ClusterMachine, network: MachineNetwork) => Promise<void>;
   /** Called for each machine when its node is ready for the first time. */
   readonly onStarted?: (machine: ClusterMachine) => void;
 }
@@ -83,9 +85,13 @@ export class ClusterMachine {
   }
 
   /** Its metrics page, which only the machine itself reaches. */
-  async scrape(): Promise<string> {
-    const { metrics } = await this.node.endpoints();
-    const script = `console.log(await (await fetch("${metrics}")).text())`;
+  async scrape(headers: Readonly<Record<string, string>> = {}): Promise<string> {
+    return this.fetch((await this.node.endpoints()).metrics, headers);
+  }
+
+  /** The body of the answer to a request that the machine itself sends. */
+  async fetch(url: string, headers: Readonly<Record<string, string>> = {}): Promise<string> {
+    const script = `console.log(await (await fetch("${url}", ${JSON.stringify({ headers })})).text())`;
     const [program, ...args] = [...this.#network.prefix(this.number), process.execPath, "-e", script];
     return (await promisify(execFile)(program, args, { maxBuffer: 2 ** 24 })).stdout;
   }
@@ -244,6 +250,7 @@ export class TestCluster implements AsyncDisposable {
         const machine = new ClusterMachine(number, node, network);
         machines.push(machine);
         await machine.mountMemberDisk();
+        await options.prepare?.(machine, network);
         await machine.start(number === 1 ? [] : ["--join", await cluster.machine(1).node.invite()]);
         options.onStarted?.(machine);
       }

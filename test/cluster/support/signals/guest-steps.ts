@@ -1,0 +1,111 @@
+/** What guests and their programs cause. */
+import assert from "node:assert/strict";
+import { mkdir, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { findTool } from "#process/find-tool.ts";
+import { writeContainerImage } from "#test/support/container-image.ts";
+import { imageTools } from "#test/support/image-files.ts";
+import type { SignalScene, SignalStep } from "./signal-scene.ts";
+import { APPLICATION_SCOPE } from "./signal-watch.ts";
+import { WEB_PORT } from "./start-steps.ts";
+
+export const guestSteps: readonly SignalStep[] = [
+  runContainers,
+  measureGuests,
+  sendFromApplication,
+  usePortOfOtherNode,
+  outliveLifetime,
+];
+
+async function runContainers({ cluster, watch, blixard }: SignalScene): Promise<void> {
+  const { directory } = cluster.machine(1).node;
+  await writeContainerImage(directory);
+  await blixard("image import app", join(directory, "layers"));
+  const options = "--image app --memory 128MiB --restart never --constraint machine=node-1";
+  for (const [name, script] of Object.entries({ exits: "exit 3", killed: "kill -9 $$" })) {
+    await blixard(`vm create ${name} ${options} --entrypoint sh --entrypoint=-c --entrypoint`, script);
+  }
+  await watch.expect(["attribute blixard.vm.exit_code", "attribute blixard.vm.exit_signal"]);
+}
+
+async function measureGuests({ cluster, watch, inDb }: SignalScene): Promise<void> {
+  await inDb("mke2fs /dev/vda && mkdir /data && mount /dev/vda /data");
+  // Not every host has cgroup v2. So the node of db gets the two files that it reads there.
+  const machine = cluster.machine(2);
+  const [pid = assert.fail("db has a hypervisor")] = await machine.hypervisorPids();
+  const groups = join(machine.node.directory, "groups");
+  await mkdir(join(groups, "blixard-guests", "db"), { recursive: true });
+  await writeFile(join(groups, "blixard-guests", "db", "cpu.stat"), "throttled_usec 1000\n");
+  await writeFile(join(groups, "membership"), "0::/blixard-guests/db\n");
+  const mounts = { "/sys/fs/cgroup": groups, [`/proc/${pid}/cgroup`]: join(groups, "membership") };
+  for (const [path, source] of Object.entries(mounts)) await cluster.network.run(2, "mount", "--bind", source, path);
+  await watch.expect([
+    "metric blixard.vm.cpu.throttled_time",
+    "metric blixard.vm.filesystem.usage",
+    "metric blixard.vm.load",
+    "metric system.memory.linux.available",
+    "metric system.filesystem.limit",
+    "metric blixard.telemetry.forwarded",
+  ]);
+  for (const path of Object.keys(mounts)) await cluster.network.run(2, "umount", "--lazy", path);
+}
+
+/** It sends a span in which its guest was paused, a span from the future, a reserved attribute, and invalid JSON. */
+async function sendFromApplication({ watch, blixard, inDb }: SignalScene): Promise<void> {
+  const guestTime = async () => BigInt(await inDb("date +%s")) * 1_000_000_000n;
+  const post = (body: string) =>
+    inDb(
+      'wget -qO- --header Content-Type:application/json --post-data "$0" http://localhost:4318/v1/traces || true',
+      body,
+    );
+  const spanOf = (digit: string, startNano: bigint, endNano: bigint) => ({
+    name: "job",
+    kind: 1,
+    traceId: digit.repeat(32),
+    spanId: digit.repeat(16),
+    startTimeUnixNano: String(startNano),
+    endTimeUnixNano: String(endNano),
+    attributes: [{ key: "blixard.vm.id", value: { stringValue: "another" } }],
+  });
+  const signals = [
+    "span vm.interruption",
+    "metric blixard.vm.telemetry.accepted",
+    "metric blixard.vm.telemetry.dropped",
+    "metric blixard.vm.telemetry.refused",
+    "metric blixard.vm.telemetry.attributes.removed",
+  ];
+  const startNano = await guestTime();
+  for (const verb of ["pause", "resume"]) await blixard(`vm ${verb} db --wait`);
+  await watch.expect(signals, async () => {
+    const spans = [spanOf("1", startNano, await guestTime()), spanOf("2", 2n * startNano, 2n * startNano)];
+    await post(JSON.stringify({ resourceSpans: [{ scopeSpans: [{ scope: { name: APPLICATION_SCOPE }, spans }] }] }));
+    await post("{");
+  });
+}
+
+async function usePortOfOtherNode({ cluster, watch }: SignalScene): Promise<void> {
+  const request = () =>
+    cluster
+      .machine(1)
+      .fetch(`http://127.0.0.1:${WEB_PORT}/`)
+      .catch(() => "");
+  const nft = (rules: string) => cluster.network.run(3, findTool("nft", imageTools.tools), rules);
+  await nft(
+    `table inet port { chain output { type filter hook output priority 0; tcp dport ${WEB_PORT} reject with tcp reset; }; }`,
+  );
+  await watch.expect(
+    [
+      "metric blixard.peer.port.count",
+      "metric blixard.peer.port.connection.active",
+      "metric blixard.peer.port.connection.failures",
+      "metric blixard.peer.port.io",
+    ],
+    request,
+  );
+  await nft("delete table inet port");
+}
+
+async function outliveLifetime({ watch, blixard }: SignalScene): Promise<void> {
+  await blixard("vm create brief --image demo --stopped --lifetime 1s");
+  await watch.expect(["event blixard.vm.expired"]);
+}

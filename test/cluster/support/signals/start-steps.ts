@@ -1,0 +1,76 @@
+/**
+ * The first steps create what the others use.
+ *
+ *   db    on node-2, in the network `shop`, behind the service `data`, with a copy of its disk on node-1
+ *   web   on node-3, with a published port, and a backup each minute
+ */
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
+import { KEY_TEXT } from "#test/support/archive-scene.ts";
+import { importDemoImage } from "#test/support/demo-image.ts";
+import type { SignalScene, SignalStep } from "./signal-scene.ts";
+
+export const WEB_PORT = 8080;
+
+export const startSteps: readonly SignalStep[] = [createVms, scheduleBackups, publishService, watchPeers];
+
+async function createVms({ cluster, watch, blixard, vmWhen }: SignalScene): Promise<void> {
+  await importDemoImage(cluster.machine(1).node);
+  await blixard("network create shop");
+  const small = "--image demo --memory 128MiB";
+  await blixard("node cordon node-1");
+  await blixard(`vm create web ${small} --publish ${WEB_PORT}:80 --label app=web --constraint machine!=node-2`);
+  await vmWhen("web", "to be placed", ({ status }) => status?.nodeId === "node-3");
+  await blixard("node cordon node-3");
+  const disk = "--disk name=data,size=16MiB,persistent --disk-copies 2";
+  await blixard(`vm create db ${small} ${disk} --network shop --label app=db`);
+  // No node may take its copy yet.
+  await watch.expect(["metric blixard.vm.disk.copy.missing"]);
+  await vmWhen("db", "to be placed", ({ status }) => status?.nodeId === "node-2");
+  await blixard("node uncordon node-1");
+  for (const name of ["db", "web"]) await vmWhen(name, "to run", ({ status }) => status?.state === VmState.RUNNING);
+}
+
+/** The policy waits for the next full minute, so a later step expects its signals. */
+async function scheduleBackups({ cluster, blixard }: SignalScene): Promise<void> {
+  const { directory } = cluster.machine(1).node;
+  await writeFile(join(directory, "key"), KEY_TEXT);
+  await blixard("backup target create nas", join(directory, "backups"), "--key-file", join(directory, "key"));
+  await blixard("backup policy create often --select app=web --target nas --schedule", "* * * * *");
+}
+
+async function publishService({ watch, blixard }: SignalScene): Promise<void> {
+  await blixard("network allow shop --from outside --to app=db --port 80");
+  await blixard("service create data --network shop --select app=db --port 80 --check tcp --address 10.77.0.100");
+  await watch.expect([
+    "metric blixard.network.synced",
+    "metric blixard.network.update.failures",
+    "metric blixard.network.path.state",
+    "metric blixard.network.rule.hits",
+    "metric blixard.network.address.utilization",
+    "metric blixard.network.service.member.count",
+    "metric blixard.network.program.up",
+    "metric blixard.network.program.restarts",
+    "metric blixard.network.dns.queries",
+    "metric blixard.network.dhcp.requests",
+    "metric blixard.network.check.runs",
+    "metric blixard.network.published.connections",
+    "metric blixard.network.floating_address.held",
+    "metric blixard.vm.network.drops",
+  ]);
+}
+
+/** Nodes report these by themselves. */
+function watchPeers({ watch }: SignalScene): Promise<void> {
+  return watch.expect([
+    "metric blixard.raft.peer.up",
+    "metric blixard.raft.peer.round_trip.duration",
+    "metric blixard.raft.peer.disconnects",
+    "metric blixard.peer.latency",
+    "metric blixard.peer.clock.offset",
+    "entity container",
+    "attribute container.id",
+    "attribute host.type",
+  ]);
+}
