@@ -73,6 +73,8 @@ export const SUITES: readonly Suite[] = [
   { ...GUESTS, files: ["test/e2e/**"], level: "ci" },
 
   { ...CLUSTERS, files: filesIn("test/cluster", "forming"), level: "ci" },
+  // It runs four nodes with real guests, which export all their telemetry.
+  { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), level: "gate", reads: DEPLOYMENT, slots: Infinity },
   { ...CLUSTERS, files: ["test/cluster/**"], level: "gate" },
   { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
   { ...PROCESSES, files: filesIn("test/deploy", "systemd"), level: "ci", reads: DEPLOYMENT, needs: ["systemd"] },
