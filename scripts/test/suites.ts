@@ -66,15 +66,24 @@ export const SUITES: readonly Suite[] = [
   { ...UNITS, files: ["{bench,images,scripts}/**", "test/**/support/**"], sharedProcess: "tools", reads: DEPLOYMENT },
   { ...PROCESSES, files: ["test/integration/**"], level: "quick" },
 
-  { ...GUESTS, files: filesIn("test/docs", "guides"), level: "ci", limitMinutes: 40, reads: DOCUMENTS },
+  {
+    ...GUESTS,
+    files: filesIn("test/docs", "guides"),
+    level: "ci",
+    limitMinutes: 40,
+    reads: DOCUMENTS,
+    needs: ["ssh-guest"],
+  },
   { ...PROCESSES, files: ["test/docs/**"], level: "quick", limitMinutes: 30, reads: DOCUMENTS },
   { ...PROCESSES, files: filesIn("test/e2e", "cli-process"), level: "ci", needs: ["shells"] },
   { ...GUESTS, files: filesIn("test/e2e", "demo"), level: "ci", reads: [...PROGRAM, "scripts/demo{.ts,/**}"] },
+  { ...GUESTS, files: filesIn("test/e2e", "vm-ssh"), level: "ci", needs: ["ssh-guest"] },
   { ...GUESTS, files: ["test/e2e/**"], level: "ci" },
 
   { ...CLUSTERS, files: filesIn("test/cluster", "forming"), level: "ci" },
   // It runs four nodes with real guests, which export all their telemetry.
   { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), level: "gate", reads: DEPLOYMENT, slots: Infinity },
+  { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), level: "gate", needs: ["ssh-guest"] },
   { ...CLUSTERS, files: ["test/cluster/**"], level: "gate" },
   { ...PROCESSES, files: ["test/web/**"], level: "ci", needs: ["browser"] },
   { ...PROCESSES, files: filesIn("test/deploy", "systemd"), level: "ci", reads: DEPLOYMENT, needs: ["systemd"] },

@@ -1,7 +1,7 @@
 /**
  * A guest that behaves like a cloud image, but starts within seconds: the demo image with Debian's sshd and QEMU guest
- * agent, and a script instead of cloud-init that mounts the disk with the label `cidata` and applies its settings. `npm
- * run test:images` uses the real cloud-init.
+ * agent, and a script instead of cloud-init that mounts the disk with the label `cidata` and applies its settings.
+ * `test/images/` uses the real cloud-init.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -98,11 +98,12 @@ function programFolder(cacheDir: string): string {
   return join(cacheDir, "guest-programs");
 }
 
-/** Debian's programs and the libraries they need, unpacked into the cache and never installed. */
-async function findPrograms(cacheDir: string): Promise<string[]> {
-  const folder = programFolder(cacheDir);
-  if (!existsSync(folder)) {
-    const partial = `${folder}.${process.pid}`;
+/** Unpacks Debian's programs and their libraries into the cache. The test runner calls it while it has a network. */
+export async function downloadSshGuest(): Promise<void> {
+  const folder = programFolder(findCacheDir(process.env));
+  if (existsSync(folder)) return;
+  const partial = `${folder}.${process.pid}`;
+  try {
     const packages = await downloadPackages({
       roots: PACKAGES,
       isWanted: (name) => /^lib(?!pam-)|^zlib1g$/.test(name),
@@ -113,8 +114,15 @@ async function findPrograms(cacheDir: string): Promise<string[]> {
     mkdirSync(join(partial, "root"));
     for (const file of packages) run("dpkg-deb", ["--extract", file, join(partial, "root")]);
     if (!existsSync(folder)) renameSync(join(partial, "root"), folder);
+  } finally {
     rmSync(partial, { recursive: true, force: true });
   }
+}
+
+/** The programs and the libraries that they need. */
+async function findPrograms(cacheDir: string): Promise<string[]> {
+  await downloadSshGuest();
+  const folder = programFolder(cacheDir);
   const programs = PROGRAMS.map((program) => join(folder, program));
   const loader = join(folder, "lib64/ld-linux-x86-64.so.2");
   const libraries = ["lib/x86_64-linux-gnu", "usr/lib/x86_64-linux-gnu"].map((path) => join(folder, path)).join(":");

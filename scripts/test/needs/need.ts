@@ -14,6 +14,7 @@ export type Need =
   | "pip"
   | "s3-servers"
   | "shells"
+  | "ssh-guest"
   | "stack-namespaces"
   | "systemd";
 

@@ -134,10 +134,20 @@ export function keepMember(
 
   /** etcd creates its sockets only at startup. Without them, new clients cannot connect. */
   function restartWithoutSocket(): void {
-    if (state.kind !== "ready" || running === undefined || existsSync(socketPath)) return;
+    if (state.kind !== "ready" || running === undefined || requestedRestart !== undefined) return;
+    if (existsSync(socketPath)) return;
     logger.warn(`${socketPath} was removed; restarting the consensus member to create it again`);
+    requestRestart();
     running.child.kill("SIGTERM");
     state = { kind: "starting" };
+  }
+
+  /** The next end of the process is then no failure. */
+  function requestRestart(): PromiseWithResolvers<void> {
+    requestedRestart = Promise.withResolvers<void>();
+    // A start that fails is logged and repeated, so nobody has to wait for this.
+    requestedRestart.promise.catch(() => undefined);
+    return requestedRestart;
   }
 
   async function endRunning(): Promise<void> {
@@ -157,10 +167,7 @@ export function keepMember(
     },
     async restart() {
       if (running === undefined || requestedRestart !== undefined) throw notRunning();
-      const request = Promise.withResolvers<void>();
-      // Awaited below. Until then, an error must not count as unhandled.
-      request.promise.catch(() => undefined);
-      requestedRestart = request;
+      const request = requestRestart();
       await endMember(running);
       await request.promise;
     },
