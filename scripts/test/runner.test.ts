@@ -134,7 +134,7 @@ describe("a second run", () => {
 
   it("is not given after a daemon has died, data may be lost, or a test without guests has failed", () => {
     assert.deepEqual(planSecondRun([failure(guest, "Error: a daemon ended by itself with 1")]), []);
-    assert.deepEqual(planSecondRun([failure(guest), failure("test/e2e/backup.test.ts")]), []);
+    assert.deepEqual(planSecondRun([failure(guest), failure("test/e2e/runtime-backups.test.ts")]), []);
     assert.deepEqual(planSecondRun([failure(guest), failure("test/integration/apply.test.ts")]), []);
   });
 });

@@ -78,9 +78,15 @@ export const SUITES: readonly Suite[] = [
   { ...PROCESSES, files: filesIn("test/e2e", "cli-process"), level: "ci", needs: ["shells"] },
   { ...GUESTS, files: filesIn("test/e2e", "demo"), level: "ci", reads: [...PROGRAM, "scripts/demo{.ts,/**}"] },
   { ...GUESTS, files: filesIn("test/e2e", "vm-ssh"), level: "ci", needs: ["ssh-guest"] },
-  { ...GUESTS, files: ["test/e2e/**"], level: "ci" },
+  { ...PROCESSES, files: filesIn("test/e2e", "guest-calls"), level: "ci" },
+  {
+    ...GUESTS,
+    files: filesIn("test/e2e", "{apply,container-image,demo-image,guest*,guide,runtime-*,templates}"),
+    level: "ci",
+  },
+  { ...PROCESSES, files: ["test/e2e/**"], level: "ci" },
 
-  { ...CLUSTERS, files: filesIn("test/cluster", "forming"), level: "ci" },
+  { ...CLUSTERS, files: filesIn("test/cluster", "forming"), level: "ci", hasGuests: false },
   // It runs four nodes with real guests, which export all their telemetry.
   { ...CLUSTERS, files: filesIn("test/cluster", "live-check"), level: "gate", reads: DEPLOYMENT, slots: Infinity },
   { ...CLUSTERS, files: filesIn("test/cluster", "vm-ssh"), level: "gate", needs: ["ssh-guest"] },
