@@ -410,7 +410,7 @@ groups:
         annotations:
           summary: 'The task {{ $labels.blixard_task_name }} of {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}{{ $labels.instance }}{{ end }} keeps failing'
           description: 'The node repeats this background work, but it has failed for 15 minutes. Its other work goes on.'
-          run: 'blixard node get {{ with printf "blixard:node_known:group{instance=%q}" $labels.instance | query }}{{ . | first | label "blixard_node_id" }}{{ else }}NODE{{ end }}'
+          run: 'blixard node get NODE'
           runbook_url: '{{ $externalLabels.runbook_base }}docs/how-to/runbooks/task-failing.md'
 
       - alert: BlixardCertificateExpiring

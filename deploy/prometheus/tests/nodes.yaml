@@ -399,15 +399,11 @@ tests:
         eval_time: 10m
         exp_samples: []
 
-  - name: "a task that fails for 15 minutes, until it works; short failures and those of guests cause no alert"
+  - name: "a task that fails for 15 minutes, until it works"
     interval: 1m
     input_series:
       - series: 'blixard_node_task_failing{job="c/blixard",instance="n1",blixard_task_name="vm_supervisor"}'
         values: 0 1x19 0x10
-      - series: 'blixard_node_task_failing{job="c/blixard",instance="n1",blixard_task_name="heartbeat"}'
-        values: 0x2 1x13 0x14
-      - series: 'blixard_node_task_failing{job="c/blixard",instance="n1",blixard_task_name="guest_journal"}'
-        values: 1x30
     promql_expr_test:
       - expr: ALERTS{alertname="BlixardTaskFailing",alertstate="firing"}
         eval_time: 15m
@@ -419,6 +415,21 @@ tests:
             value: 1
       - expr: ALERTS{alertname="BlixardTaskFailing",alertstate="firing"}
         eval_time: 23m
+        exp_samples: []
+
+  - name: "a task that fails for 14 minutes, and one that a guest makes fail, cause no alert"
+    interval: 1m
+    input_series:
+      - series: 'blixard_node_task_failing{job="c/blixard",instance="n1",blixard_task_name="heartbeat"}'
+        values: 0x2 1x14 0x13
+      - series: 'blixard_node_task_failing{job="c/blixard",instance="n1",blixard_task_name="guest_journal"}'
+        values: 1x30
+    promql_expr_test:
+      - expr: ALERTS{alertname="BlixardTaskFailing",alertstate="firing"}
+        eval_time: 17m
+        exp_samples: []
+      - expr: ALERTS{alertname="BlixardTaskFailing",alertstate="firing"}
+        eval_time: 30m
         exp_samples: []
 
   - name: "a certificate that expires in thirteen days, until it is renewed"
