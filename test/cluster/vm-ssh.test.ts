@@ -59,6 +59,7 @@ test("ssh, exec, cp and console reach a VM from another node and from a laptop",
     const counted = await onLaptop(["vm", "exec", "web", ...identity, "--", "sh", "-c", "tee copy | sha256sum"], large);
     assert.equal(counted.stdout.toString(), `${sum}  -\n`, counted.stderr);
     const back = await onLaptop(["vm", "exec", "web", ...identity, "--", "cat", "copy"]);
+    assert.deepEqual([back.exitCode, back.stdout.length], [0, LARGE_BYTES], back.stderr);
     assert.ok(back.stdout.equals(large), "binary output arrives as it is");
 
     const page = join(first.node.directory, "page");
