@@ -29,7 +29,8 @@ test("ssh, exec, cp and console reach a VM from another node and from a laptop",
     const [vm] = await first.vms();
     const [other] = cluster.others(cluster.machineOf(vm?.status?.nodeId ?? ""));
     assert.ok(other !== undefined);
-    const identity = ["-i", key.path];
+    // Otherwise, the commands would use the agent that this guest gets, too.
+    const identity = ["--ssh", "-i", key.path];
 
     const onNode = (words: readonly string[], input?: Buffer) =>
       callFrom(cluster, other, ["--data-dir", other.node.dataDirectory, ...words], {}, input);
