@@ -74,7 +74,9 @@ export function avoidServer<C extends ClusterServers>(cluster: C, avoided: strin
 
 /** Neither a lost server nor a laptop that was asleep may leave a command waiting. */
 function limited(socket: TLSSocket): TLSSocket {
-  const timeout = new Error(`no answer within ${CONNECT_TIMEOUT_MS / 1000} s`);
+  // Like the kernel's own timeout, so that the caller tries another server.
+  const systemError = { code: "ETIMEDOUT", syscall: "connect" };
+  const timeout = Object.assign(new Error(`no answer within ${CONNECT_TIMEOUT_MS / 1000} s`), systemError);
   const timer = setTimeout(() => socket.destroy(timeout), CONNECT_TIMEOUT_MS);
   const settle = (): void => clearTimeout(timer);
   return socket.setKeepAlive(KEEP_ALIVE).once("secureConnect", settle).once("close", settle);
