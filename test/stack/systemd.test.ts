@@ -5,6 +5,7 @@ import { copyFile, cp, mkdir, readFile, realpath, symlink, writeFile } from "nod
 import { basename, dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { findCacheDir } from "../../scripts/setup/cache-dir.mjs";
+import { KEY_TEXT } from "#test/support/archive-scene.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { demoImage } from "#test/support/demo-image.ts";
@@ -221,11 +222,19 @@ describe("under systemd", { skip: skipWithoutRoot() }, () => {
     await blixard("image", "import", "disk", "/srv/images/disk.vmdk.xz");
   });
 
-  test("every command in the runbooks works", async () => {
-    // It may have crashed already.
-    await machine.tryRun("blixard", "vm", "create", "ill", "--image", "demo", "--cmdline", CRASH, "--wait");
-    assert.deepEqual(await followRunbooks(machine, { VM: "ill", NODE: "node-1" }), []);
-    await blixard("vm", "delete", "ill", "--force", "--wait");
+  test("every command in the runbooks works", async (context) => {
+    context.after(() => blixard("vm", "delete", "ill", "--force", "--wait"));
+    await blixard("network", "create", "shop");
+    await blixard("service", "create", "front", "--network", "shop", "--select", "app=front", "--port", "80");
+    await writeFile(machine.path("/srv/backup.key"), KEY_TEXT);
+    await machine.run("mkdir", "-p", "/mnt/backups");
+    await blixard("backup", "target", "create", "nas", "/mnt/backups", "--key-file", "/srv/backup.key");
+    // Its guest may have crashed already, also during the backup.
+    const ill = ["--image", "demo", "--cmdline", CRASH, "--disk", "name=data,size=16MiB,persistent"];
+    await machine.tryRun("blixard", "vm", "create", "ill", ...ill, "--wait");
+    await machine.tryRun("blixard", "backup", "create", "ill", "--target", "nas", "--wait");
+    const names = { VM: "ill", NODE: "node-1", NETWORK: "shop", SERVICE: "front", TARGET: "nas" };
+    assert.deepEqual(await followRunbooks(machine, names), []);
   });
 
   test("stopping the guardian stops the guests gracefully; the node continues, reports this, and starts them again later", async (context) => {
@@ -267,7 +276,7 @@ async function importDemo(machine: SystemdMachine): Promise<void> {
 /** Runs every command of every runbook as it is written. Returns those that fail. */
 async function followRunbooks(
   machine: SystemdMachine,
-  names: Readonly<Record<"VM" | "NODE", string>>,
+  names: Readonly<Record<string, string>>,
 ): Promise<readonly string[]> {
   const certificate = "/srv/certificate.pem";
   await writeFile(machine.path(certificate), loopbackCertificate);
