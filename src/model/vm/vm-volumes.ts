@@ -84,9 +84,10 @@ export function hasFollowedVolumes(spec: Pick<VmSpec, "disks">, status: Pick<VmS
 
 /** The guest has exactly the disks of the spec. Only then can they be copied, or the guest be saved or moved. */
 export function areVolumesSettled(spec: Pick<VmSpec, "disks">, status: Pick<VmStatus, "volumesKey">): boolean {
-  // The node may not have heard yet that a released one has gone, which changes nothing for it.
-  const kept = status.volumesKey?.split(" ").filter((word) => !word.includes(":released:"));
-  const isAttached = volumeDisksOf(spec).every(({ volume }) => volume.state === "attached");
+  const disks = volumeDisksOf(spec);
+  // The VM gives a volume up as soon as the node has stored its file. The node's status may say so only later.
+  const kept = status.volumesKey?.split(" ").filter((word) => disks.some(({ name }) => word.startsWith(`${name}:`)));
+  const isAttached = disks.every(({ volume }) => volume.state === "attached");
   return isAttached && hasFollowedVolumes(spec, { volumesKey: kept?.join(" ") });
 }
 
