@@ -55,6 +55,14 @@ test("a member that was removed from its cluster exits with 0 and reports it", (
   assert.equal(codeOf("", { code: 0, signal: undefined }), "STORE_UNAVAILABLE");
 });
 
+test("a member that crashes after its own removal is removed, but not one that crashes after another's", () => {
+  const crash = { code: 2, signal: undefined };
+  const removalOf = (id: string): string =>
+    `{"level":"info","msg":"removed member","cluster-id":"c1","local-member-id":"7ac6","removed-remote-peer-id":"${id}"}`;
+  assert.equal(codeOf(removalOf("7ac6"), crash), "removed");
+  assert.equal(codeOf(removalOf("7ac61"), crash), "STORE_UNAVAILABLE");
+});
+
 test("the error contains the relevant lines, without stack traces", () => {
   const trace = Array.from({ length: 100 }, (_, index) => `\tgo.etcd.io/etcd/frame.go:${index}`);
   const end = diagnoseMemberEnd(

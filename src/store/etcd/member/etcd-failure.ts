@@ -23,6 +23,11 @@ export const REPAIR_HINT =
 const SURROUNDINGS = /address already in use|listen|tls|certificate/i;
 
 const REMOVED = /the member has been permanently removed from the cluster|removed itself from the cluster/i;
+/**
+ * The member has applied its own removal. etcd 3.4.23 then runs for another second, and may crash in that time. It has
+ * been removed all the same.
+ */
+const APPLIED_OWN_REMOVAL = /"msg":"removed member".*"local-member-id":"(\w+)","removed-remote-peer-id":"\1"/;
 
 const CORRUPT: Symptom = {
   text: /crc mismatch|wal: .*(corrupt|not found|slice bounds|max entry size|conflict)|failed to (read|open|recover|load) (the )?(wal|snapshot|v3 backend)|failed to find (database )?snapshot|invalid database|database file .*(corrupt|invalid)|version mismatch|checksum error|freepages|failed to open database|fatal error: fault|failed to get all reachable pages|unexpected (fault|EOF)|tocommit\(\d+\) is out of range|no such snapshot|walpb: |snappb: |proto: |panic: (runtime|page|invalid|assertion)/i,
@@ -95,7 +100,7 @@ export function diagnoseMemberEnd(
   isStarting = false,
 ): MemberEnd {
   const text = lines.join("\n");
-  if (exit.code === 0 && REMOVED.test(text)) return { kind: "removed" };
+  if ((exit.code === 0 && REMOVED.test(text)) || APPLIED_OWN_REMOVAL.test(text)) return { kind: "removed" };
   // Usually the last message is the most important one. But a full disk is followed by a panic, so the order matters.
   const ownText = lines.filter((line) => !ABOUT_OTHERS.test(line)).join("\n");
   const symptom =
