@@ -4,6 +4,8 @@ import type { Outcome } from "./job.ts";
 import { logPathOf } from "./run-process.ts";
 
 const MARKS: Readonly<Record<Outcome["result"], string>> = { passed: "✔", failed: "✖", waived: "–" };
+/** Of the beginning and of the end of each error. */
+const SUMMARY_LINES = 10;
 
 /** Prints one line for a process, and what has failed in it. */
 export function printOutcomes(outcomes: readonly Outcome[], progress: string): void {
@@ -15,17 +17,34 @@ export function printOutcomes(outcomes: readonly Outcome[], progress: string): v
   const testCount = sum(outcomes, ({ tests }) => tests.passed + tests.failed);
   const duration = formatDuration(sum(outcomes, ({ durationMs }) => durationMs));
   console.log(`${MARKS[result]} ${name} (${testCount > 0 ? `${testCount} tests, ` : ""}${duration}) [${progress}]`);
-  // A fault of a shared process is a detail of each of its files.
-  for (const detail of new Set(unusual.flatMap(({ details }) => details)))
-    console.log(detail.replaceAll(/^/gm, "    "));
+  for (const detail of detailsOf(unusual)) console.log(detail);
 }
 
-/** Names what did not pass, and counts the tests. A job without tests of its own counts as one. */
+/** Indented. A fault of a shared process is a detail of each of its files, but is listed once. */
+function detailsOf(outcomes: readonly Outcome[]): string[] {
+  return [...new Set(outcomes.flatMap(({ details }) => details))].map((detail) => detail.replaceAll(/^/gm, "    "));
+}
+
+function keepEnds(text: string): string {
+  const lines = text.split("\n");
+  if (lines.length <= 2 * SUMMARY_LINES) return text;
+  return [...lines.slice(0, SUMMARY_LINES), "    …", ...lines.slice(-SUMMARY_LINES)].join("\n");
+}
+
+/**
+ * Repeats what did not pass and why, because CI may keep only the end of the output. Then it counts the tests. A job
+ * without tests of its own counts as one.
+ */
 export function printSummary(outcomes: readonly Outcome[], durationMs: number): void {
   console.log(`\nThe run took ${formatDuration(durationMs)}, with BLIXARD_TEST_SEED=${testSeed()}.`);
   for (const { job, result, details } of outcomes) {
-    if (result === "failed") console.log(`✖ ${job.name} failed. Its output is in ${logPathOf(job)}.`);
     if (result === "waived") console.log(`– ${job.name} (${details.join("; ")})`);
+  }
+  const failures = outcomes.filter(({ result }) => result === "failed");
+  for (const [logPath, failed] of Map.groupBy(failures, ({ job }) => logPathOf(job))) {
+    const names = failed.length > 3 ? `${failed.length} files` : failed.map(({ job }) => job.name).join(", ");
+    console.log(`✖ ${names} failed. The output is in ${logPath}.`);
+    for (const detail of detailsOf(failed)) console.log(keepEnds(detail));
   }
   const count = (kind: Outcome["result"]): number =>
     sum(outcomes, ({ tests, result }) => Math.max(tests[kind], result === kind ? 1 : 0));

@@ -12,9 +12,11 @@ import { lineOf, type TestLine } from "./test-lines.ts";
 const resultsPath = process.argv[2] ?? "";
 
 // If the test that caused such an error has ended, the report has only its message.
-process.on("uncaughtExceptionMonitor", (error) =>
-  writeLine({ kind: "failed", name: "an uncaught error", error: inspect(error) }),
-);
+for (const event of ["uncaughtExceptionMonitor", "unhandledRejection"]) {
+  process.on(event, (error: unknown) =>
+    writeLine({ kind: "failed", name: "an uncaught error", error: inspect(error) }),
+  );
+}
 
 function writeLine(line: TestLine): void {
   appendFileSync(resultsPath, `${JSON.stringify({ ...line, timeMs: performance.now() })}\n`);
