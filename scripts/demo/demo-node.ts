@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { rm, writeFile } from "node:fs/promises";
 import { type IncomingMessage, request } from "node:http";
 import { join, resolve } from "node:path";
+import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { currentUserId, resolveRunDirectory } from "../../src/config/paths.ts";
@@ -68,6 +69,9 @@ export class DemoNode {
     for (const stream of [daemon.stdout, daemon.stderr]) {
       stream.on("data", (chunk: Buffer) => (this.#output = (this.#output + chunk.toString()).slice(-KEPT_OUTPUT)));
     }
+    createInterface({ input: daemon.stderr }).on("line", (line) => {
+      if (this.#state !== "ended" && /^\S+ ERROR /.test(line)) console.error(`${name} has logged an error: ${line}`);
+    });
     daemon.once("error", onDeath);
     daemon.once("close", (code, signalName) => {
       if (this.#state !== "ended") onDeath(new Error(`${name} ended with ${code ?? signalName}:\n${this.#output}`));

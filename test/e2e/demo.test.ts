@@ -62,6 +62,7 @@ async function leavesNothing(output: string): Promise<void> {
 test("the demo loses a node, keeps its service, shows how the VM restarts on another node, and ends by itself", async () => {
   const { exitCode, output } = await startDemo(["--once"]).ended;
   assert.equal(exitCode, 0, output);
+  assert.doesNotMatch(output, /has logged an error/);
   const [before = "", after = ""] = output.split("kill -9");
   const lost = /unplug (node-\d)/.exec(before)?.[1] ?? "";
   assert.match(before, new RegExp(`^web-\\d +running +${lost} `, "m"));
