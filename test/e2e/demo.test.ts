@@ -28,11 +28,11 @@ interface RunningDemo {
 }
 
 function startDemo(args: readonly string[], env = process.env): RunningDemo {
-  const demo = spawn(process.execPath, [DEMO, ...args], { stdio: ["ignore", "pipe", "pipe"], env });
+  // One pipe keeps stdout and stderr in the order in which a terminal shows them.
+  const command = ["-c", 'exec "$@" 2>&1', "sh", process.execPath, DEMO, ...args];
+  const demo = spawn("sh", command, { stdio: ["ignore", "pipe", "ignore"], env });
   let output = "";
-  for (const stream of [demo.stdout, demo.stderr]) {
-    stream.setEncoding("utf8").on("data", (text: string) => (output += text));
-  }
+  demo.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
   return {
     ended: once(demo, "close").then(() => ({ exitCode: demo.exitCode, output })),
     prints: (text) =>
