@@ -343,10 +343,10 @@ describe("quotas", () => {
         }),
       ),
     );
-    const outcomes = (await Promise.allSettled(creates)).map((each) =>
-      each.status === "fulfilled" ? "created" : fromRpcError(each.reason).code,
+    const refusals = (await Promise.allSettled(creates)).flatMap((each) =>
+      each.status === "rejected" ? fromRpcError(each.reason) : [],
     );
-    assert.equal(outcomes.filter((each) => each === "created").length, 100);
-    assert.deepEqual(new Set(outcomes).difference(new Set(["created", "QUOTA_EXCEEDED", "VM_NAME_TAKEN"])), new Set());
+    assert.ifError(refusals.find(({ code }) => code !== "QUOTA_EXCEEDED" && code !== "VM_NAME_TAKEN"));
+    assert.equal(creates.length - refusals.length, 100);
   });
 });

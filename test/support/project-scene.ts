@@ -3,10 +3,12 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
+import { connect, type ConnectionOptions } from "node:tls";
 import type { DescService } from "@bufbuild/protobuf";
 import { type Client, createClient, type Transport } from "@connectrpc/connect";
 import { createApiServer } from "#api/api-server.ts";
 import { createAgentServices } from "#api/api-services.ts";
+import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { openContextFiles } from "#cli/client/contexts.ts";
 import { runCli } from "#cli/run-cli.ts";
 import { checkKeys } from "#peer/check-keys.ts";
@@ -14,7 +16,10 @@ import { joinCluster } from "#peer/join-cluster.ts";
 import { createPeerConnections } from "#peer/peer-connections.ts";
 import { createServerList } from "#peer/server-list.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
+import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
+import { parseServerAddress } from "#trust/invitation.ts";
+import { clientTlsOptions } from "#trust/tls-options.ts";
 import {
   type ApiFixture,
   type ApiFixtureOptions,
@@ -82,6 +87,15 @@ function openTerminal(own: Readonly<Record<string, string>>): Terminal {
   };
 }
 
+/** An ordinary gRPC client. The connections of nodes would give up when a server is busy for two seconds. */
+function openTransport(context: TestContext, address: string, tls: ConnectionOptions): Transport {
+  const baseUrl = `https://${COMMON_SERVER_NAME}`;
+  const createConnection = () => connect({ ...tls, ...parseServerAddress(address), ALPNProtocols: ["h2"] });
+  const sessionManager = new Http2SessionManager(baseUrl, {}, { createConnection });
+  context.after(() => sessionManager.abort());
+  return createGrpcTransport({ baseUrl, sessionManager });
+}
+
 export async function startProjects(context: TestContext, options: ApiFixtureOptions = {}): Promise<ProjectScene> {
   const api = await startApi(context, { ...options, trust: true });
   const owner = openTerminal({ BLIXARD_ENDPOINT: `unix:${api.addresses.unix}` });
@@ -97,9 +111,10 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
       await terminal.run(`login ${(await owner.run(`access create ${name} ${grants}`)).trim()}`);
       const files = openContextFiles(environment);
       const [{ clusterId }, trust] = await Promise.all([files.read("test"), files.readTrust("test")]);
-      const connections = createPeerConnections({ ...parts, clusterId, trust: () => trust });
-      context.after(() => connections.close());
-      const transport = (address = api.addresses.tcp): Transport => connections.transport(address);
+      const tls = clientTlsOptions(trust, { clusterId, now: parts.now });
+      const transports = new Map<string, Transport>();
+      const transport = (address = api.addresses.tcp): Transport =>
+        transports.getOrInsertComputed(address, () => openTransport(context, address, tls));
       return { ...terminal, transport, client: (service) => createClient(service, transport()) };
     },
     async addImage(project, name, more) {
