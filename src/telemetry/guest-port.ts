@@ -55,6 +55,8 @@ export interface GuestInlet extends Disposable {
   /** Counts a request or a connection that did not get as far as `receive`. */
   countRefusal(reason: GuestRefusal): void;
   reportSystem(figures: SystemFigures): void;
+  /** Ends the series of the last report. Otherwise Prometheus would show their values for five more minutes. */
+  endSystem(): void;
   /**
    * Forwards the output of `journalctl -o export`, and reads it no faster than the VM's limit allows.
    * @param onCursor everything up to this entry was forwarded

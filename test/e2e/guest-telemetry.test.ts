@@ -129,3 +129,13 @@ test("a guest can be deleted while it has a request open", async () => {
   await holding;
   await node.json(["vm", "list"]);
 });
+
+test("the series of a guest's system end with the guest", async () => {
+  await node.json(["vm", "stop", "web", "--force", "--wait"]);
+  await waitFor("the end of the guest's metrics", () =>
+    site.points.some(
+      ({ name, resource, noRecordedValue }) =>
+        name === "system.memory.limit" && resource["host.name"] === "web" && noRecordedValue,
+    ),
+  );
+});

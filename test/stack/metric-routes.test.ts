@@ -6,16 +6,16 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { importDemoImage } from "#test/support/demo-image.ts";
-import { DEADLINE_MS } from "#test/support/wait-for.ts";
+import { DEADLINE_MS, waitFor } from "#test/support/wait-for.ts";
 import { Cluster } from "./support/cluster.ts";
 import {
-  countAt,
   differences,
   isAtRest,
   nameOf,
   type Route,
   type RouteOptions,
   samplesOf,
+  seriesAt,
   type SeriesSamples,
   startRoutes,
 } from "./support/metric-routes.ts";
@@ -97,19 +97,33 @@ async function assertEqual(
 }
 
 async function assertEnds({ routes, cluster }: Scene): Promise<void> {
-  const selector = '{blixard_vm_name="short-lived"}';
-  const before = await Promise.all(routes.map((route) => countAt(route, selector, Date.now() / 1_000)));
-  assert.ok(Math.min(...before) > 5, `series of the VM before: ${before.join(", ")}`);
+  // The Collector makes `target_info` from a resource, and OTLP cannot say that a resource has ended.
+  const ofNode = '{__name__!="target_info",blixard_vm_name="short-lived"}';
+  const [, ...throughCollector] = routes;
+  const [written = assert.fail()] = throughCollector;
+  const instance = await waitFor("the guest's own metrics", async () => {
+    const [guest] = await seriesAt(written, 'target_info{blixard_vm_name="short-lived"}', Date.now() / 1_000);
+    return guest?.["instance"];
+  });
+  const ofGuest = `{__name__!="target_info",instance="${instance}"}`;
+  const cases = [
+    ...routes.map((route) => ({ route, selector: ofNode })),
+    ...throughCollector.map((route) => ({ route, selector: ofGuest })),
+  ];
+  for (const { route, selector } of cases) {
+    const hasSeries = async () => (await seriesAt(route, selector, Date.now() / 1_000)).length > 5;
+    await waitFor(`${route.name} to have ${selector}`, hasSeries);
+  }
   await cluster.run("vm delete short-lived --wait");
   const deadlineMs = performance.now() + DEADLINE_MS;
-  for (const route of routes) {
+  for (const { route, selector } of cases) {
     // Compares the times of samples, so a slow machine has no effect. Without an end, they would continue for 300 s.
     for (;;) {
       const samples = [...(await samplesOf(route, selector, 600)).values()];
       const lastSeconds = Math.max(...samples.map((one) => one.lastSeconds));
-      const count = await countAt(route, selector, lastSeconds + STALE_WITHIN_SECONDS);
-      if (count === 0) break;
-      assert.ok(performance.now() < deadlineMs, `${route.name} goes on to show ${count} series of a deleted VM`);
+      const left = await seriesAt(route, selector, lastSeconds + STALE_WITHIN_SECONDS);
+      if (left.length === 0) break;
+      assert.ok(performance.now() < deadlineMs, `${route.name} still shows a deleted VM: ${JSON.stringify(left)}`);
       await delay(POLL_MS);
     }
   }

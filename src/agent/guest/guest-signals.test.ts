@@ -14,7 +14,7 @@ function prepare(t: TestContext, options: AgentBenchOptions = {}) {
     ...options,
     openGuestEndpoint(source) {
       sources.push(source);
-      const inlet = { reportSystem() {} } as unknown as GuestInlet;
+      const inlet = { reportSystem() {}, endSystem() {} } as unknown as GuestInlet;
       return { inlet, accept() {}, [Symbol.dispose]() {} };
     },
   });

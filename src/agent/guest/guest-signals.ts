@@ -30,9 +30,10 @@ export interface GuestSignalsEnvironment {
 }
 
 export interface GuestSignals extends Pick<GuestHistory, "begin" | "halted" | "continued"> {
-  /** Until the machine has exited, or until `detach`. */
   attach(machine: Machine): void;
+  /** The guest goes on, as when the daemon stops. */
   detach(): void;
+  exited(): void;
   /** @param faultTrace the span about the fault of a disk, if the event has one */
   follow(event: MachineEvent, faultTrace: TraceContext | undefined): void;
   /** Call it for each new assignment. */
@@ -164,6 +165,10 @@ export function createGuestSignals(
     ...history,
     attach,
     detach,
+    exited() {
+      attached?.endpoint.inlet.endSystem();
+      detach();
+    },
     follow,
     assigned(before, after) {
       if (before !== undefined && before.spec.cpuLimit !== after.spec.cpuLimit) limitTrace = after.updateCause;

@@ -67,7 +67,7 @@ export function createVmSignals(environment: VmEnvironment, first: VmLife, repor
   function machineChanged(machine: Machine | undefined): void {
     currentMachine = machine;
     if (machine !== undefined) return tracing.run(undefined, () => guest.attach(machine));
-    guest.detach();
+    guest.exited();
     endFault();
   }
 

@@ -27,6 +27,7 @@ import {
   type GuestSignal,
   type GuestSource,
   MAXIMUM_GUEST_REQUEST_BYTES,
+  type SystemFigures,
 } from "../guest-port.ts";
 import { spanEncoding } from "../otlp/encode/encode-spans.ts";
 import { MalformedError } from "../otlp/encode/wire-reader.ts";
@@ -88,6 +89,7 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
   const closed = new AbortController();
   /** One request after the other: many that unpack at once would pass the limit together. */
   let last: Promise<unknown> = Promise.resolve();
+  let lastFigures: SystemFigures | undefined;
 
   async function receive({ signal, encoding, isGzip, body }: GuestRequest): Promise<GuestAnswer> {
     if (!routes.isReady) return refuse("unavailable", "the node is starting");
@@ -171,6 +173,13 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
     routes.forward(source, "traces", request);
   }
 
+  function forwardSystem(figures: SystemFigures, isEnd: boolean): void {
+    const guest = createGuestResource(environment.resource, source);
+    const resource = { ...guest, attributes: { ...guest.attributes, ...identity } };
+    const options = { resource, scope, startTimeMs, timeMs: clock.now(), isEnd };
+    routes.forward(source, "metrics", encodeSystemMetrics(figures, options));
+  }
+
   function refuseFor(error: unknown): GuestAnswer {
     if (error instanceof TooLargeError) return refuse("too_large", `the request is too large: ${error.message}`);
     if (error instanceof MalformedError) return refuse("malformed", `the request is not valid OTLP: ${error.message}`);
@@ -195,10 +204,11 @@ export function openGuestInlet(environment: InletEnvironment, source: GuestSourc
       const fileSystems = figures.fileSystems.filter(({ device, type, mountPoint }) => {
         return admitSeries(JSON.stringify([device, type, mountPoint]), 4);
       });
-      const guest = createGuestResource(environment.resource, source);
-      const resource = { ...guest, attributes: { ...guest.attributes, ...identity } };
-      const options = { resource, scope, startTimeMs, timeMs: clock.now() };
-      routes.forward(source, "metrics", encodeSystemMetrics({ ...figures, fileSystems }, options));
+      lastFigures = { ...figures, fileSystems };
+      forwardSystem(lastFigures, false);
+    },
+    endSystem() {
+      if (lastFigures !== undefined) forwardSystem(lastFigures, true);
     },
     async forwardJournal(output, onCursor, signal) {
       const parse = createJournalParser();

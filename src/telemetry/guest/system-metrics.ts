@@ -10,6 +10,7 @@ import {
 import type { SpanAttributes } from "#model/telemetry/recorded-span.ts";
 import type { SystemFigures } from "../guest-port.ts";
 import { writeAttributes } from "../otlp/encode/encode-common.ts";
+import { NO_RECORDED_VALUE } from "../otlp/encode/encode-points.ts";
 import type { EncodedRequest } from "../otlp/encode/encoded-request.ts";
 import type { ProtobufWriter } from "../otlp/encode/protobuf-writer.ts";
 import { encodeRequest, type ItemOrigin } from "../otlp/request-queue.ts";
@@ -19,6 +20,8 @@ export interface SystemMetricsOptions extends ItemOrigin {
   /** The host's Unix time in ms. */
   readonly startTimeMs: number;
   readonly timeMs: number;
+  /** The points have no values, and end their series. */
+  readonly isEnd: boolean;
 }
 
 interface Point {
@@ -73,7 +76,7 @@ function writeMetric(
   field: number,
   { name, brief, unit, instrument }: MetricDescriptor,
   points: readonly Point[],
-  { startTimeMs, timeMs }: SystemMetricsOptions,
+  { startTimeMs, timeMs, isEnd }: SystemMetricsOptions,
 ): void {
   const metric = writer.begin(field);
   writer.string(1, name);
@@ -84,7 +87,8 @@ function writeMetric(
     const mark = writer.begin(1);
     writer.integer64(2, startTimeMs * 1e6);
     writer.integer64(3, timeMs * 1e6);
-    writer.double(4, value);
+    if (isEnd) writer.uint(8, NO_RECORDED_VALUE);
+    else writer.double(4, value);
     writeAttributes(writer, 7, attributes);
     writer.end(mark);
   }

@@ -102,12 +102,11 @@ export async function samplesOf(
   return new Map(series.map((one) => [identityOf(one.labels), one]));
 }
 
-/** Number of series for a selector over time. */
-export async function countAt({ url }: Route, selector: string, timeSeconds: number): Promise<number> {
-  const query = encodeURIComponent(`count(${selector})`);
-  const response = await fetch(`${url}/api/v1/query?query=${query}&time=${timeSeconds}`);
-  const { data } = (await response.json()) as { data: { result: { value: [number, string] }[] } };
-  return Number(data.result[0]?.value[1] ?? 0);
+/** The labels of the series that a selector has at this time. */
+export async function seriesAt({ url }: Route, selector: string, timeSeconds: number): Promise<Labels[]> {
+  const response = await fetch(`${url}/api/v1/query?query=${encodeURIComponent(selector)}&time=${timeSeconds}`);
+  const { data } = (await response.json()) as { data: { result: { metric: Labels }[] } };
+  return data.result.map(({ metric }) => metric);
 }
 
 interface MatrixSeries {

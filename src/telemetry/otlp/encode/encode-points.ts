@@ -5,7 +5,7 @@ import { writeAttribute } from "./encode-common.ts";
 import type { ProtobufWriter } from "./protobuf-writer.ts";
 
 const POINT_FIELD = 1;
-const NO_RECORDED_VALUE = 1;
+export const NO_RECORDED_VALUE = 1;
 const NUMBER_ATTRIBUTES_FIELD = 7;
 const HISTOGRAM_ATTRIBUTES_FIELD = 9;
 const EXPONENTIAL_ATTRIBUTES_FIELD = 1;
