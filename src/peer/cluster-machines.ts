@@ -32,14 +32,12 @@ export function createClusterMachines({ local, peers, locate }: ClusterMachinesO
     async openConsole(vmId, signal) {
       const address = locate(vmId);
       if (address === undefined) return local.openConsole(vmId, signal);
-      const { openConsole } = peers.client(MachineService, address);
-      return openRemoteStream(openConsole, vmId, signal);
+      return openRemoteStream((until) => peers.client(MachineService, address, until).openConsole, vmId, signal);
     },
     async openSsh(vmId, signal) {
       const address = locate(vmId);
       if (address === undefined) return local.openSsh(vmId, signal);
-      const { openSsh } = peers.client(MachineService, address);
-      return openRemoteStream(openSsh, vmId, signal);
+      return openRemoteStream((until) => peers.client(MachineService, address, until).openSsh, vmId, signal);
     },
     async saveGuest(vmId, signal) {
       const address = locate(vmId);
@@ -128,11 +126,15 @@ type OpenStream = (
 ) => AsyncIterable<{ readonly output: Uint8Array }>;
 type StreamInput = Pick<OpenConsoleRequest, "message">;
 
-async function openRemoteStream(open: OpenStream, vmId: string, signal: AbortSignal): Promise<MachineConsole> {
+async function openRemoteStream(
+  methodFor: (until: AbortSignal) => OpenStream,
+  vmId: string,
+  signal: AbortSignal,
+): Promise<MachineConsole> {
   const closed = new AbortController();
   const until = AbortSignal.any([signal, closed.signal]);
   const input = createInput(vmId);
-  const responses = open(input.requests, { signal: until, timeoutMs: 0 });
+  const responses = methodFor(until)(input.requests, { signal: until, timeoutMs: 0 });
   until.addEventListener("abort", () => input.end(), { once: true });
   return {
     output: outputOf(responses, closed.signal),

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createSecureServer } from "node:http2";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, createServer as createTcpServer, type Socket } from "node:net";
 import { createServer, type TLSSocket } from "node:tls";
 import { test } from "node:test";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
@@ -86,4 +86,25 @@ test("a connection whose certificate has expired is replaced by one with the ren
   await call();
   await call();
   assert.equal(connections, 2);
+});
+
+test("a user's long call outlasts a busy peer that the node's own calls give up", async (context) => {
+  const material = await (await createTrustedCluster("c")).node("node-1");
+  const server = createSecureServer(identityOptions(material), (_request, response) => response.writeHead(404).end());
+  const waiting: Socket[] = [];
+  const busy = createTcpServer({ pauseOnConnect: true }, (socket) => waiting.push(socket.on("error", () => undefined)));
+  await once(busy.listen(0, "127.0.0.1"), "listening");
+  const telemetry = createMemoryTelemetry();
+  const peers = createPeerConnections({ clusterId: "c", trust: () => material, now: () => Date.now(), telemetry });
+  context.after(() => {
+    peers.close();
+    for (const socket of waiting) socket.destroy();
+    busy.close();
+  });
+  const address = `127.0.0.1:${(busy.address() as AddressInfo).port}`;
+  const long = peers.client(NodeService, address, context.signal).listNodes({}, { timeoutMs: 0 });
+  const answered = assert.rejects(long, /404/);
+  await assert.rejects(peers.client(NodeService, address).listNodes({}), /took too long/);
+  for (const socket of waiting) server.emit("connection", socket);
+  await answered;
 });

@@ -33,7 +33,8 @@ export interface PeerConnections {
   /**
    * @param address `host:port`
    * @param until for one long call of a user, which has ended when this is aborted. Such calls have connections of their
-   * own: a connection carries only so many calls, and heartbeats must not wait behind them
+   * own: a connection carries only so many calls, and heartbeats must not wait behind them. They also wait longer for a
+   * busy peer
    * @throws BlixardError INVALID_ARGUMENT
    */
   transport(address: string, until?: AbortSignal): Transport;
@@ -49,9 +50,10 @@ export interface PeerTunnel {
   readonly raw: Socket;
 }
 
-const CONNECT_TIMEOUT_MS = 2_000;
-/** A peer that does not respond to pings for this long counts as lost. */
-const PING_INTERVAL_MS = 2_000;
+/** A peer that does not answer a handshake or a ping for this long counts as lost. Nodes then repeat their calls elsewhere. */
+const SILENCE_MS = 2_000;
+/** Nobody can repeat a user's command or SSH session, so it must outlast a peer that is only busy. */
+const LONG_CALL_SILENCE_MS = 15_000;
 const UNARY_TIMEOUT_MS = 10_000;
 const MAXIMUM_MESSAGE_BYTES = 64 * 1024 * 1024;
 const BASE_URL = `https://${COMMON_SERVER_NAME}`;
@@ -60,7 +62,8 @@ const WINDOW_BYTES = 4 * 1024 * 1024;
 export function createPeerConnections(options: PeerConnectionsOptions): PeerConnections {
   const peers = new Map<string, { readonly transport: Transport; readonly session: PeerSession }>();
   const pools = new Map<string, CallPool>();
-  const openSession = (address: string): PeerSession => new PeerSession(BASE_URL, requireAddress(address), options);
+  const openSession = (address: string, silenceMs: number): PeerSession =>
+    new PeerSession(requireAddress(address), options, silenceMs);
 
   function transportOn(sessionManager: CallSession, address: string): Transport {
     return createGrpcTransport({
@@ -75,13 +78,15 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
   }
 
   function open(address: string) {
-    const session = openSession(address);
+    const session = openSession(address, SILENCE_MS);
     return { transport: transportOn(session, address), session };
   }
 
   function transportTo(address: string, until: AbortSignal | undefined): Transport {
     if (until === undefined) return peers.getOrInsertComputed(address, open).transport;
-    const pool = pools.getOrInsertComputed(address, () => createCallPool(() => openSession(address)));
+    const pool = pools.getOrInsertComputed(address, () =>
+      createCallPool(() => openSession(address, LONG_CALL_SILENCE_MS)),
+    );
     return transportOn(pool.take(until), address);
   }
 
@@ -97,7 +102,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       const encrypted = connect({ ...tlsOptions, socket: raw, ALPNProtocols: [protocol] });
       // Its user may begin to listen later, and a TLS socket can report several errors.
       encrypted.on("error", () => undefined);
-      limitHandshake(encrypted);
+      limitHandshake(encrypted, SILENCE_MS);
       return { encrypted, raw };
     },
     close() {
@@ -109,15 +114,9 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
   };
 }
 
-function connectTo(address: ServerAddress, { clusterId, trust, now }: PeerConnectionsOptions): TLSSocket {
-  const socket = connect({ ...clientTlsOptions(trust(), { clusterId, now }), ...address, ALPNProtocols: ["h2"] });
-  limitHandshake(socket);
-  return socket;
-}
-
 /** Without this timeout, a connection attempt can take minutes after a network failure, and every call waits for it. */
-function limitHandshake(socket: TLSSocket): void {
-  const timer = setTimeout(() => socket.destroy(noAnswer("the connection took too long")), CONNECT_TIMEOUT_MS);
+function limitHandshake(socket: TLSSocket, timeoutMs: number): void {
+  const timer = setTimeout(() => socket.destroy(noAnswer("the connection took too long")), timeoutMs);
   socket.once("secureConnect", () => clearTimeout(timer)).once("close", () => clearTimeout(timer));
 }
 
@@ -139,17 +138,22 @@ function requireAddress(text: string): ServerAddress {
 class PeerSession extends Http2SessionManager {
   readonly #seen = new WeakSet<object>();
   readonly #options: PeerConnectionsOptions;
+  readonly #silenceMs: number;
   /** The certificate with which the connection was opened. */
   #opened: { readonly material: TrustMaterial; readonly expireTimeMs: number } | undefined;
 
-  constructor(baseUrl: string, address: ServerAddress, options: PeerConnectionsOptions) {
+  constructor(address: ServerAddress, options: PeerConnectionsOptions, silenceMs: number) {
+    const { clusterId, now } = options;
     const createConnection = (): TLSSocket => {
       const material = options.trust();
       this.#opened = { material, expireTimeMs: new X509Certificate(material.certificatePem).validToDate.getTime() };
-      return connectTo(address, options);
+      const socket = connect({ ...clientTlsOptions(material, { clusterId, now }), ...address, ALPNProtocols: ["h2"] });
+      limitHandshake(socket, silenceMs);
+      return socket;
     };
-    super(baseUrl, {}, { createConnection, settings: { initialWindowSize: WINDOW_BYTES } });
+    super(BASE_URL, {}, { createConnection, settings: { initialWindowSize: WINDOW_BYTES } });
     this.#options = options;
+    this.#silenceMs = silenceMs;
   }
 
   /** A connection can outlive its certificate. The peer then refuses all its calls, although there is a renewed one. */
@@ -168,14 +172,14 @@ class PeerSession extends Http2SessionManager {
       this.#seen.add(session);
       session.on("error", () => undefined);
       session.setLocalWindowSize(4 * WINDOW_BYTES);
-      watchOver(session);
+      watchOver(session, this.#silenceMs);
     }
     return stream;
   }
 }
 
 /** Closes a session whose peer does not respond, and aborts its calls. */
-function watchOver(session: Http2Session): void {
+function watchOver(session: Http2Session, silenceMs: number): void {
   let answered = true;
   const timer = setInterval(() => {
     // After a pause of this process, the answer may have arrived, but is only read after the timers.
@@ -188,7 +192,7 @@ function watchOver(session: Http2Session): void {
       answered = false;
       session.ping(() => void (answered = true));
     });
-  }, PING_INTERVAL_MS);
+  }, silenceMs);
   timer.unref();
   session.once("close", () => clearInterval(timer));
 }
