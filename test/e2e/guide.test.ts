@@ -88,17 +88,20 @@ function guideTests(): void {
     await node.cli(["vm", "list"]);
     const openMetrics = await fetch("http://localhost:9090/metrics", { headers: OPENMETRICS });
     assert.equal(openMetrics.headers.get("content-type"), "application/openmetrics-text; version=1.0.0; charset=utf-8");
+    const plain = await fetch("http://localhost:9090/metrics");
+    assert.equal(plain.headers.get("content-type"), "text/plain; version=0.0.4; charset=utf-8");
+    // The parsers block this process, which would then not notice that the node has closed an idle connection.
+    const [openMetricsText, plainText] = await Promise.all([openMetrics.text(), plain.text()]);
+
     const strict =
       "import sys; from prometheus_client.openmetrics.parser import text_string_to_metric_families as parse; print(len(list(parse(sys.stdin.read()))))";
     const families = execFileSync("python3", ["-c", strict], {
-      input: await openMetrics.text(),
+      input: openMetricsText,
       env: { ...process.env, PYTHONPATH: join(cacheRoot, "usr/lib/python3/dist-packages") },
     });
     assert.ok(Number(families.toString()) > 50, families.toString());
 
-    const plain = await fetch("http://localhost:9090/metrics");
-    assert.equal(plain.headers.get("content-type"), "text/plain; version=0.0.4; charset=utf-8");
-    const lint = spawnSync(join(cacheRoot, "usr/bin/promtool"), ["check", "metrics"], { input: await plain.text() });
+    const lint = spawnSync(join(cacheRoot, "usr/bin/promtool"), ["check", "metrics"], { input: plainText });
     const findings = `${lint.stdout.toString()}${lint.stderr.toString()}`.split("\n").filter((line) => line !== "");
     const allowed = / non-histogram and non-summary metrics should not have "_count" suffix$/;
     assert.deepEqual(
