@@ -61,7 +61,8 @@ async function isGoneWithin(
   return true;
 }
 
-function hasThreads({ pid }: ProcessIdentity): boolean {
+/** The first thread of a process may end before the others, which then still hold its files and their locks. */
+export function hasThreads({ pid }: Pick<ProcessIdentity, "pid">): boolean {
   try {
     return readdirSync(`/proc/${pid}/task`).length > 1;
   } catch {

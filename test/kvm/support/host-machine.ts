@@ -7,6 +7,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { hasThreads } from "#process/kill-ladder.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { runCommand } from "../../../scripts/setup/run-command.mjs";
@@ -97,12 +98,15 @@ export async function powerOn(settings: RunSettings, number: HostNumber, kernelO
 /** Ends the host at once. It loses what it has not written to its disk. */
 export async function cutPower(directory: string): Promise<void> {
   const pid = findMachine(directory);
+  const off = waitUntilOff(directory);
   if (pid !== undefined) process.kill(pid, "SIGKILL");
-  await waitUntilOff(directory);
+  await off;
 }
 
 export async function waitUntilOff(directory: string): Promise<void> {
-  await waitFor("the host to be off", () => findMachine(directory) === undefined);
+  const pid = findMachine(directory);
+  if (pid === undefined) return;
+  await waitFor("the host to be off", () => findMachine(directory) === undefined && !hasThreads({ pid }));
 }
 
 /** Ends both hosts, and deletes their disks. */
