@@ -35,7 +35,8 @@ rm -f system/etc/init.d/cloud-*
 ssh-keygen -q -A -f system
 uuid=$(blkid -s UUID -o value "$root")
 echo "UUID=$uuid / btrfs defaults 0 0" >system/etc/fstab
-echo '/dev/vda2 none swap defaults 0 0' >>system/etc/fstab
+# In a busy emulator, udev needs longer than the 90 s that systemd waits for a device.
+echo '/dev/vda2 none swap x-systemd.device-timeout=15min 0 0' >>system/etc/fstab
 cat >start.cfg <<END
 search --no-floppy --fs-uuid --set=root $uuid
 linux /$(cd system && echo boot/vmlinuz-*) root=UUID=$uuid console=ttyS0

@@ -15,7 +15,16 @@ type Provider = (cleanup: AsyncDisposableStack) => Promise<Provision>;
 const PROVIDERS: Readonly<Record<Need, Provider>> = {
   browser: fromDebian("chromium"),
   compiler: fromDebian("gcc", "libc6-dev", "binutils"),
-  "disk-tools": fromDebian("grub-pc-bin", "grub-efi-amd64-bin", "btrfs-progs", "lvm2", "mtools", "ovmf", "fdisk"),
+  "disk-tools": fromDebian(
+    "grub-pc-bin",
+    "grub-efi-amd64-bin",
+    "btrfs-progs",
+    "lvm2",
+    "dosfstools",
+    "mtools",
+    "ovmf",
+    "fdisk",
+  ),
   lintian: fromDebian("lintian"),
   mmdebstrap: fromDebian("mmdebstrap"),
   pip: fromDebian("python3-pip"),
