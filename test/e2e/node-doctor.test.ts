@@ -2,8 +2,13 @@
 import assert from "node:assert/strict";
 import { readdir } from "node:fs/promises";
 import { test } from "node:test";
+import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { freePort } from "#test/support/free-port.ts";
+import { clientOf } from "#test/support/open-calls.ts";
 import { runCli, TestNode } from "#test/support/test-node.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+import { fromRpcError } from "#wire/rpc-error.ts";
 
 interface Line {
   readonly check?: { step: string; outcome: string; message: string; finding: string; fix: string };
@@ -46,4 +51,23 @@ test("checks a host without a node, beside its node, and beside another program 
   const other = await check(`${node.dataDirectory}-2`);
   assert.deepEqual(other.result, [1, 1]);
   assert.equal(other.stepOf("port")?.finding, "port_taken");
+});
+
+test("a server has another node check its own machine, and says what to do when that node is down", async () => {
+  const port = await freePort();
+  await using server = await TestNode.start({ toml: clusterNodeToml("node-1", `127.0.0.1:${port}`) });
+  await using agent = await TestNode.prepare({ toml: clusterNodeToml("node-2", `127.0.0.2:${port}`) });
+  await agent.startDaemon(["--join", await server.invite()]);
+  const nodes = await clientOf(server, NodeService);
+  const { hostChecks } = await nodes.diagnoseNode({ node: "node-2" }, { timeoutMs: 0 });
+  const messages = hostChecks.map(({ message }) => message).join("\n");
+  assert.ok(messages.includes(agent.dataDirectory) && !messages.includes(server.dataDirectory), messages);
+
+  await agent.endDaemon();
+  await waitFor("the server to give up", () =>
+    nodes.diagnoseNode({ node: "node-2" }).then(
+      () => false,
+      (error: unknown) => fromRpcError(error).hint?.includes("`blixard node doctor` on its machine"),
+    ),
+  );
 });
