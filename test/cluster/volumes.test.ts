@@ -36,7 +36,9 @@ test("volumes keep their data through growth, a suspension, a move, a snapshot, 
 
     await create("--volume data:/srv/data --volume raw");
     await run("volume attach logs:/srv/data/logs app --wait");
-    await inGuest(`echo precious >/srv/data/file; echo noted >/srv/data/logs/file; echo foreign >${RAW}; sync`);
+    await inGuest("echo precious >/srv/data/file; echo noted >/srv/data/logs/file; sync");
+    // `sync` does not flush a raw device, and the guest is fenced if its daemon needs too long to return.
+    await inGuest(`echo foreign | dd of=${RAW} conv=fsync`);
     const first = cluster.machineOf((await statusOf("data"))?.nodeIds[0] ?? "");
     await first.killDaemon();
     await first.start();
