@@ -103,8 +103,11 @@ describe("on a machine without QEMU", () => {
   test("without root or sudo, it prints the command for an administrator", async () => {
     const { home, env } = createBareMachine();
     const isRoot = process.getuid?.() === 0;
+    // The checkout may be in a folder that only its owner can enter.
+    const node = join(home, "node");
+    cpSync(process.execPath, node);
     if (isRoot) assert.equal(spawnSync("chown", ["-R", "65534:65534", home]).status, 0);
-    const setup = startSetup(env, home, isRoot ? { uid: 65534, gid: 65534 } : {});
+    const setup = startSetup(env, home, isRoot ? { uid: 65534, gid: 65534 } : {}, node);
     assert.equal(await setup.exitCode(), 2);
     assert.match(setup.output(), /neither root nor sudo.*\n.*apt-get .*install .*qemu-system-x86/);
   });
@@ -171,8 +174,9 @@ function startSetup(
   env: Record<string, string>,
   home = repositoryDir,
   identity: { uid?: number; gid?: number } = {},
+  node = process.execPath,
 ): Setup {
-  const child = spawn(process.execPath, [join(home, "scripts", "setup", "main.mjs")], {
+  const child = spawn(node, [join(home, "scripts", "setup", "main.mjs")], {
     cwd: home,
     env: { ...process.env, ...env, [MARK]: mark },
     stdio: ["ignore", "pipe", "pipe"],
