@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { create, type DescMessage, type MessageInitShape } from "@bufbuild/protobuf";
 import {
   type CallOptions,
@@ -113,4 +114,13 @@ test("after a server was lost in the middle of a stream, the next call goes to a
   await assert.rejects(Array.fromAsync(client.watchVms({})), /CANCEL/);
   assert.equal((await Array.fromAsync(client.watchVms({}))).length, 1);
   assert.deepEqual(asked, ["first", "second"]);
+});
+
+test("a stream that is refused before its caller reads it fails that read, and not the process", async (context) => {
+  const refuse = () => Promise.reject(new ConnectError("not for you", Code.PermissionDenied));
+  const refusing = { transport: { unary: refuse, stream: refuse }, reconnect: () => Promise.resolve(undefined) };
+  const transport = createRepeatingTransport(refusing, { defaultTimeoutMs: 1_000, closed: context.signal });
+  const events = createClient(VmService, transport).watchVms({});
+  await nextTurn();
+  await assert.rejects(Array.fromAsync(events), /not for you/);
 });

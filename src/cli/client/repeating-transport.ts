@@ -35,6 +35,16 @@ export function createRepeatingTransport(
   async function replaceBroken(signal: AbortSignal | undefined, timeoutMs = defaultTimeoutMs): Promise<void> {
     if (broken === current) current = (await current.reconnect(endOfRepetitions(signal, timeoutMs, closed))) ?? current;
   }
+  const openStream: Transport["stream"] = async (method, signal, ...call) => {
+    await replaceBroken(signal);
+    const used = current;
+    const noteEnd = (error: unknown): never => {
+      if (isInterrupted(error)) broken = used;
+      throw error;
+    };
+    const response = await used.transport.stream(method, signal, ...call).catch(noteEnd);
+    return { ...response, message: noteErrors(response.message, noteEnd) };
+  };
   return {
     abandon() {
       broken = current;
@@ -58,15 +68,11 @@ export function createRepeatingTransport(
         }
       }
     },
-    async stream(method, signal, ...call) {
-      await replaceBroken(signal);
-      const used = current;
-      const noteEnd = (error: unknown): never => {
-        if (isInterrupted(error)) broken = used;
-        throw error;
-      };
-      const response = await used.transport.stream(method, signal, ...call).catch(noteEnd);
-      return { ...response, message: noteErrors(response.message, noteEnd) };
+    stream(...call) {
+      const opening = openStream(...call);
+      // Connect waits for it only when the caller reads the first message. An earlier refusal would end the process.
+      opening.catch(() => undefined);
+      return opening;
     },
   };
 }
