@@ -5,6 +5,7 @@ import { type AddressInfo, createServer as createTcpServer, type Socket } from "
 import { createServer, type TLSSocket } from "node:tls";
 import { test } from "node:test";
 import { NodeService } from "#gen/api/blixard/v1/node_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import type { BlixardError } from "#base/errors.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import { createTrustedCluster } from "#test/support/trust-fixtures.ts";
@@ -107,4 +108,21 @@ test("a user's long call outlasts a busy peer that the node's own calls give up"
   await assert.rejects(peers.client(NodeService, address).listNodes({}), /took too long/);
   for (const socket of waiting) server.emit("connection", socket);
   await answered;
+});
+
+test("a stream that a peer refuses before it is read fails that read, and not the daemon", async (context) => {
+  const material = await (await createTrustedCluster("c")).node("node-1");
+  const server = createSecureServer(identityOptions(material), (_request, response) => response.writeHead(404).end());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const telemetry = createMemoryTelemetry();
+  const peers = createPeerConnections({ clusterId: "c", trust: () => material, now: () => Date.now(), telemetry });
+  context.after(() => {
+    peers.close();
+    server.close();
+  });
+  const client = peers.client(VmService, `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const early = client.watchVms({});
+  await assert.rejects(Array.fromAsync(client.watchVms({})), /404/);
+  await assert.rejects(client.listVms({}), /404/);
+  await assert.rejects(Array.fromAsync(early), /404/);
 });

@@ -18,6 +18,7 @@ import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
+import { deferRefusals } from "#wire/deferred-refusal.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import { type CallPool, type CallSession, createCallPool } from "./call-pool.ts";
 
@@ -66,7 +67,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
     new PeerSession(requireAddress(address), options, silenceMs);
 
   function transportOn(sessionManager: CallSession, address: string): Transport {
-    return createGrpcTransport({
+    const transport = createGrpcTransport({
       baseUrl: BASE_URL,
       sessionManager,
       readMaxBytes: MAXIMUM_MESSAGE_BYTES,
@@ -75,6 +76,7 @@ export function createPeerConnections(options: PeerConnectionsOptions): PeerConn
       interceptors: [traceCalls(options.telemetry, requireAddress(address))],
       defaultTimeoutMs: UNARY_TIMEOUT_MS,
     });
+    return deferRefusals(transport);
   }
 
   function open(address: string) {

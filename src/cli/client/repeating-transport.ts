@@ -5,6 +5,7 @@
 import { getOption } from "@bufbuild/protobuf";
 import type { Transport } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import { deferRefusals } from "#wire/deferred-refusal.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
 import { isInterrupted } from "#wire/rpc-error.ts";
 
@@ -35,20 +36,7 @@ export function createRepeatingTransport(
   async function replaceBroken(signal: AbortSignal | undefined, timeoutMs = defaultTimeoutMs): Promise<void> {
     if (broken === current) current = (await current.reconnect(endOfRepetitions(signal, timeoutMs, closed))) ?? current;
   }
-  const openStream: Transport["stream"] = async (method, signal, ...call) => {
-    await replaceBroken(signal);
-    const used = current;
-    const noteEnd = (error: unknown): never => {
-      if (isInterrupted(error)) broken = used;
-      throw error;
-    };
-    const response = await used.transport.stream(method, signal, ...call).catch(noteEnd);
-    return { ...response, message: noteErrors(response.message, noteEnd) };
-  };
-  return {
-    abandon() {
-      broken = current;
-    },
+  const repeating: Transport = {
     async unary(method, signal, timeoutMs, header, input, contextValues) {
       await replaceBroken(signal, timeoutMs);
       const request = toRepeatableRequest(method.input, input);
@@ -68,11 +56,21 @@ export function createRepeatingTransport(
         }
       }
     },
-    stream(...call) {
-      const opening = openStream(...call);
-      // Connect waits for it only when the caller reads the first message. An earlier refusal would end the process.
-      opening.catch(() => undefined);
-      return opening;
+    async stream(method, signal, ...call) {
+      await replaceBroken(signal);
+      const used = current;
+      const noteEnd = (error: unknown): never => {
+        if (isInterrupted(error)) broken = used;
+        throw error;
+      };
+      const response = await used.transport.stream(method, signal, ...call).catch(noteEnd);
+      return { ...response, message: noteErrors(response.message, noteEnd) };
+    },
+  };
+  return {
+    ...deferRefusals(repeating),
+    abandon() {
+      broken = current;
     },
   };
 }
