@@ -13,7 +13,8 @@ test("guests on two hosts talk through WireGuard, also after the daemons have re
     await first.blixard("network", "delete", "shop");
   });
   await first.createVm("web", "--network", "shop", "--label", "app=web");
-  await first.createVm("db", "--network", "shop", "--anti-affinity", "app=web");
+  // An emulated host needs more than 12 s to restart the only server. Other guests of the second host would end then.
+  await first.createVm("db", "--network", "shop", "--anti-affinity", "app=web", "--on-node-loss", "hold");
   // The largest packet that a guest can send.
   const ping = () => first.exec("web", `ping -c 3 -W 30 -s 1362 -p c0 db`);
 
@@ -32,5 +33,6 @@ test("guests on two hosts talk through WireGuard, also after the daemons have re
   for (const host of [first, second]) await host.run("nft flush ruleset; systemctl restart blixard");
   await Promise.all([first, second].map((host) => host.waitForKvm()));
   await ping();
+  for (const name of ["web", "db"]) assert.equal((await first.statusOf(name)).restarts, 0, name);
   assert.doesNotMatch(await second.run("ip -brief link show"), /blixard-|blx/);
 });
