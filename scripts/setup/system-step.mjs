@@ -14,6 +14,7 @@ const PACKAGES = {
   curl: ["curl"],
   gcc: ["gcc", "libc6-dev"],
   "ssh-keygen": ["openssh-client"],
+  zstd: ["zstd"],
 };
 // The pinned Node.js needs it, and minimal systems lack it.
 const LIBRARY = "libatomic1";

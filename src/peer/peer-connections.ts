@@ -18,8 +18,7 @@ import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
 import { parseServerAddress, type ServerAddress } from "#trust/invitation.ts";
 import { clientTlsOptions } from "#trust/tls-options.ts";
 import type { TrustMaterial } from "#trust/trust-material.ts";
-import { deferRefusals } from "#wire/deferred-refusal.ts";
-import { fromRpcError } from "#wire/rpc-error.ts";
+import { deferRefusals, fromRpcError } from "#wire/rpc-error.ts";
 import { type CallPool, type CallSession, createCallPool } from "./call-pool.ts";
 
 export interface PeerConnectionsOptions {

@@ -1,5 +1,5 @@
 /** Converts the error of a call to a `BlixardError` with the code, causes and hint from the node. */
-import { Code, ConnectError } from "@connectrpc/connect";
+import { Code, ConnectError, type Transport } from "@connectrpc/connect";
 import { type ErrorDetail, ErrorDetailSchema } from "#gen/api/blixard/v1/common_pb.ts";
 import { BlixardError, type ErrorCode, errorCodes } from "#base/errors.ts";
 import { systemCodeOf } from "#base/system-error.ts";
@@ -11,6 +11,21 @@ export function fromRpcError(error: unknown): BlixardError {
   if (detail !== undefined) return withDetail(failure, detail);
   // Our own error: the request could not be completed.
   return failure.cause instanceof BlixardError ? failure.cause : withoutDetail(failure);
+}
+
+/**
+ * Connect opens a stream at once, but waits for it only when the caller reads the first message. A refusal before that
+ * would be an unhandled rejection, which ends the process. With the returned transport, it fails the first read.
+ */
+export function deferRefusals(transport: Transport): Transport {
+  return {
+    unary: (...call) => transport.unary(...call),
+    stream(...call) {
+      const opening = transport.stream(...call);
+      opening.catch(() => undefined);
+      return opening;
+    },
+  };
 }
 
 /** @throws BlixardError instead of the errors of calls */

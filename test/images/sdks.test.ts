@@ -12,7 +12,7 @@ import { waitFor } from "#test/support/wait-for.ts";
 import { buildSdkImage } from "./sdk-image.ts";
 
 const commands = {
-  python: "python3 -W ignore::DeprecationWarning shop.py",
+  python: "python3 shop.py",
   nodejs: "node shop.cjs",
   go: "shop",
 } as const;

@@ -5,9 +5,8 @@
 import { getOption } from "@bufbuild/protobuf";
 import type { Transport } from "@connectrpc/connect";
 import { rules } from "#gen/api/blixard/v1/method_rules_pb.ts";
-import { deferRefusals } from "#wire/deferred-refusal.ts";
 import { toRepeatableRequest } from "#wire/repeatable-request.ts";
-import { isInterrupted } from "#wire/rpc-error.ts";
+import { deferRefusals, isInterrupted } from "#wire/rpc-error.ts";
 
 /** Enough for a node that starts again, and for the election of a leader behind it. */
 const MAXIMUM_ATTEMPTS = 5;
