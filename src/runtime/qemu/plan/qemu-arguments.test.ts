@@ -31,7 +31,7 @@ describe("QEMU's command line", () => {
     const argv = planQemuArguments(plan);
     assert.deepEqual(valuesOf(argv, "-smp"), ["2"]);
     assert.deepEqual(valuesOf(argv, "-m"), ["256M"]);
-    assert.deepEqual(valuesOf(argv, "-machine"), ["microvm,pcie=on,rtc=on"]);
+    assert.deepEqual(valuesOf(argv, "-machine"), ["microvm,pcie=on,rtc=on,firmware=qboot.rom"]);
     // Everybody on the host may read it here.
     assert.deepEqual(valuesOf(argv, "-append"), []);
     assert.ok(valuesOf(argv, "-fw_cfg").includes("name=opt/org.blixard/name,string=www"));

@@ -30,7 +30,9 @@ const TCG_CACHE_MIB = 256;
 const MEBIBYTE = 1024 * 1024;
 const STATE_FILE_SET = 1;
 // With KVM, a microvm has no real-time clock by default, and Linux then waits for one for 5 s.
-const MICROVM = "microvm,pcie=on,rtc=on";
+// The default firmware depends on the distribution. With SeaBIOS, as in Debian 13, guests hung at their start, because
+// QEMU 10.0 keeps no room for the ACPI tables of a microvm. qboot, as in Debian 12, has them in the first megabyte.
+const MICROVM = "microvm,pcie=on,rtc=on,firmware=qboot.rom";
 // Named models have addresses of 40 bits, which must also reach the devices above the memory.
 const MAXIMUM_MEMORY_OF_MODELS = 512 * 1024 * MEBIBYTE;
 export function planQemuArguments(plan: QemuPlan): string[] {
