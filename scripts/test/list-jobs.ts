@@ -2,7 +2,7 @@
 import { matchesGlob, normalize } from "node:path";
 import { BENCHMARKS } from "../../bench/benchmarks.ts";
 import type { Job } from "./job.ts";
-import { BENCHMARK, CHECK, CHECKS, GUARDS_DATA, type Suite, SUITES, VARIANTS } from "./suites.ts";
+import { BENCHMARK, BENCHMARK_NEEDS, CHECK, CHECKS, GUARDS_DATA, type Suite, SUITES, VARIANTS } from "./suites.ts";
 
 /**
  * @param files paths of the repository
@@ -29,7 +29,7 @@ export function listJobs(files: readonly string[]): Job[] {
         }),
     ),
     ...Object.keys(BENCHMARKS).map((name) => ({
-      ...jobOf(BENCHMARK, `bench/${name}.ts`, `bench/${name}.ts`),
+      ...jobOf({ ...BENCHMARK, needs: BENCHMARK_NEEDS[name] ?? [] }, `bench/${name}.ts`, `bench/${name}.ts`),
       command: ["node", "bench/run.ts", name],
     })),
   ];

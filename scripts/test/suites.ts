@@ -177,3 +177,6 @@ export const CHECKS: Readonly<Record<string, readonly string[]>> = {
 export const CHECK = { level: "quick", limitMinutes: 20, reads: EVERYTHING, environment: { GOGC: "400" } } as const;
 
 export const BENCHMARK = { level: "gate", limitMinutes: 60, reads: [...PROGRAM, "bench/**"], slots: Infinity } as const;
+
+/** The peers with which benchmarks compare Blixard. */
+export const BENCHMARK_NEEDS: Readonly<Record<string, readonly Need[]>> = { backups: ["restic"] };

@@ -12,6 +12,7 @@ export type Need =
   | "mmdebstrap"
   | "newer-qemu"
   | "pip"
+  | "restic"
   | "s3-servers"
   | "shells"
   | "ssh-guest"

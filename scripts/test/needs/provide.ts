@@ -28,6 +28,7 @@ const PROVIDERS: Readonly<Record<Need, Provider>> = {
   lintian: fromDebian("lintian"),
   mmdebstrap: fromDebian("mmdebstrap"),
   pip: fromDebian("python3-pip"),
+  restic: fromDebian("restic"),
   shells: fromDebian("zsh", "fish"),
   systemd: fromDebian("systemd"),
   go: provideGo,
