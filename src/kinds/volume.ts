@@ -110,7 +110,8 @@ function checkUpdate(view: VolumeView, before: VolumeObject, { spec, metadata }:
     throw invalid("spec.sizeBytes", "volumes cannot shrink", hint);
   }
   const user = spec.copies === before.spec.copies ? undefined : userOf(view, before);
-  if (user === undefined) return;
+  // A detach waits for the second copy. If no node can take it, this is how a user does without it.
+  if (user === undefined || user.disk.volume.state === "released") return;
   const problem = `VM ${user.vm.intent.name} uses volume ${metadata.name}, so its number of copies cannot change`;
   throw invalid("spec.copies", problem, `Detach it first: \`blixard volume detach ${metadata.name} --wait\`.`);
 }
@@ -291,5 +292,8 @@ function whyNoCopy(data: VolumeAssigned, user: VolumeUser | undefined, silent: r
   }
   const wanted = data.files.find((file) => file.state === "wanted" && isCurrent(data, file));
   if (wanted !== undefined) return `it is being copied to ${wanted.nodeId}`;
-  return "it has no second copy: no other node that answers has room for it and a fixed address";
+  const lack = "it has no second copy: no other node that answers has room for it and a fixed address";
+  if (user?.disk.volume.state !== "released") return lack;
+  const command = `\`blixard volume update ${user.disk.name} --copies 1\``;
+  return `${lack}. Until then, VM ${user.vm.intent.name} keeps it and its earlier copy. To go on with one copy: ${command}`;
 }

@@ -274,6 +274,42 @@ test("if only the older disks of its VM have a volume, neither a detach nor the 
   assert.equal((await createUser(cluster, "next")).status.state, "running");
 });
 
+/** The VM has moved to its copy and is being deleted. The node that it has left is down, and the third one is cordoned. */
+async function deleteWithoutSecondNode(t: TestContext) {
+  const cluster = await startWithVolume(t, 2);
+  await createUser(cluster, "db");
+  const { nodeIds } = volumeOf(cluster);
+  const [down = "", last = ""] = nodeIds;
+  const third = cluster.members.find(({ id }) => !nodeIds.includes(id))?.id ?? "";
+  await request(cluster, ({ admission }) => admission.setNodeCordoned({ node: third, cordoned: true }));
+  const copied = cluster.writes.get(volumeOf(cluster).id) ?? 0;
+  memberOf(cluster, down).crash();
+  await cluster.pass(FAILOVER_MS);
+  await change(cluster, "delete", "db");
+  assert.partialDeepStrictEqual(volumeOf(cluster), { state: "detaching", nodeIds: [last] });
+  return { cluster, down, last, copied };
+}
+
+test("while no node can take the second copy of a volume, its VM keeps the earlier one", async (t) => {
+  const { cluster, down, last, copied } = await deleteWithoutSecondNode(t);
+  await destroy(cluster, last);
+  memberOf(cluster, down).start();
+  await cluster.pass(FAILOVER_MS);
+  assert.match(volumeOf(cluster).message, /vm older-disks restore db/);
+  await restoreOlderDisks(cluster, "db");
+  cluster.ledger.accepted.set(volumeOf(cluster).id, copied);
+  assert.equal((await createUser(cluster, "next")).status.state, "running");
+});
+
+test("a user who accepts one copy of a volume does not have to wait for a second node", async (t) => {
+  const { cluster } = await deleteWithoutSecondNode(t);
+  assert.match(volumeOf(cluster).message, /VM db keeps it .*blixard volume update data --copies 1/);
+  const spec = create(VolumeSpecSchema, { copies: 1 });
+  await request(cluster, ({ objects }) => objects.update(volumeKind, { name: "data", spec }));
+  assert.equal(volumeOf(cluster).state, "detached");
+  assert.equal((await createUser(cluster, "next")).status.state, "running");
+});
+
 test("the last node with a volume is not removed without force, also if the other one was removed before", async (t) => {
   const cluster = await startWithVolume(t, 2);
   await createUser(cluster, "first");

@@ -3,6 +3,7 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { runCli } from "#cli/run-cli.ts";
 import {
   DesiredVmState,
+  type DiskSchema,
   type Vm,
   type VmMigrationSchema,
   type VmOperationSchema,
@@ -17,6 +18,7 @@ export interface VmInit {
   readonly name?: string;
   readonly generation?: bigint;
   readonly desiredState?: DesiredVmState;
+  readonly disks?: MessageInitShape<typeof DiskSchema>[];
   readonly status?: MessageInitShape<typeof VmStatusSchema>;
   readonly operations?: MessageInitShape<typeof VmOperationSchema>[];
   readonly migration?: MessageInitShape<typeof VmMigrationSchema>;
@@ -28,7 +30,7 @@ export function fakeVm(init: VmInit = {}): Vm {
     id: "11111111-1111-4111-8111-111111111111",
     generation: init.generation ?? 1n,
     desiredState: init.desiredState ?? DesiredVmState.RUNNING,
-    spec: { vcpus: 1, memoryBytes: 256n << 20n, image: "demo" },
+    spec: { vcpus: 1, memoryBytes: 256n << 20n, image: "demo", disks: init.disks ?? [] },
     name: init.name ?? "web",
     status: init.status ?? { state: VmState.PENDING },
     operations: init.operations ?? [],

@@ -112,7 +112,13 @@ function failureOfMigration({ status, migration, lastMove }: Vm, asked: Vm): str
 }
 
 function describeUnfinished(goal: WaitGoal, vm: Vm, detail: string): Unfinished {
-  const { status } = vm;
+  const { status, spec } = vm;
+  const kept = spec?.disks.find(({ volume }) => volume?.state === "released");
+  if (goal === "deleted" && kept !== undefined) {
+    const reason = `it keeps volume ${kept.name} until the volume has all its copies`;
+    const hint = `\`blixard volume get ${kept.name}\` shows what is missing.`;
+    return { state: stateName(status?.state), detail: reason, reason, hint };
+  }
   const why = status?.message || status?.reason || "";
   // If the VM seems to have the requested state, it has it from before the request.
   const isOld = Object.entries(GOAL_STATES).some(([name, state]) => name === goal && status?.state === state);

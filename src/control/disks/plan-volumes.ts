@@ -71,12 +71,9 @@ function planDisk(view: StoreView, volume: VolumeObject, user: VolumeUser, timeM
 
 /** The VM's copy and its older disks protect the volume until its file has a copy of its own. They end with the VM. */
 function mayGiveUp(view: StoreView, volume: VolumeObject, user: VolumeUser): boolean {
-  const data = dataOf(volume);
-  const fileCount = remainingFilesOf(view, data).length;
-  if (fileCount >= volume.spec.copies) return true;
+  if (remainingFilesOf(view, dataOf(volume)).length >= volume.spec.copies) return true;
   if (!hasNodeFinished(view, user)) return false;
-  if (completeDiskCopy(user.vm.placement) === undefined && olderDisksWith(view, user).length === 0) return true;
-  return fileCount > 0 && !data.files.some((file) => file.state === "wanted" && isCurrent(data, file));
+  return completeDiskCopy(user.vm.placement) === undefined && olderDisksWith(view, user).length === 0;
 }
 
 function planFiles(

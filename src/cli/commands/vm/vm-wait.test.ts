@@ -148,6 +148,22 @@ test("vm delete --wait waits until it is gone", async () => {
   assert.equal(io.output, "web is deleted\n");
 });
 
+test("vm delete --wait names the volume for which the deletion waits", async () => {
+  const vm = fakeVm({ disks: [{ name: "data", volume: { state: "released" } }] });
+  await using node = await FakeNode.start({
+    vms: {
+      deleteVm: () => ({ vm }),
+      async *watchVms(_request, { signal }) {
+        yield { event: { case: "changed", value: vm } };
+        await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
+      },
+    },
+  });
+  const { exitCode, io } = await runOn(node, ["vm", "delete", "web", "--wait", "--timeout", "1s"]);
+  assert.equal(exitCode, 4);
+  assert.match(io.errors, /it keeps volume data until the volume has all its copies.*blixard volume get data/s);
+});
+
 test("a VM that was gone before the command could watch it counts as deleted", async () => {
   await using node = await FakeNode.start({
     vms: {
