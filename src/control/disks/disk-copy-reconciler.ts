@@ -67,6 +67,7 @@ export function createDiskCopyReconciler(options: DiskCopyReconcilerOptions): Re
 
   return {
     name: "disk_copy",
+    waitingVmIds: () => missing.vmIds(),
     termEnded() {
       for (const gauge of gauges) gauge.clear();
     },

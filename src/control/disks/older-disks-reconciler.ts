@@ -28,6 +28,8 @@ export function createOlderDisksReconciler(options: OlderDisksReconcilerOptions)
   );
   return {
     name: "older_disks",
+    // The trash ends at a time, and going back to older disks needs room.
+    waitingVmIds: ({ strayVmIds }) => [...strayVmIds, ...gauge.vmIds()],
     termEnded: () => gauge.clear(),
     async reconcile({ term, view, vmIds, turns }) {
       gauge.forgetDeleted(view());

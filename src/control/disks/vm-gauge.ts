@@ -6,6 +6,8 @@ import type { GaugeCell } from "#telemetry/port.ts";
 
 export interface VmGauge {
   follow(view: StoreView, vmId: string): void;
+  /** Those with a series. */
+  vmIds(): Iterable<string>;
   /** A pass over everything does not look at VMs that were deleted. */
   forgetDeleted(view: StoreView): void;
   clear(): void;
@@ -30,6 +32,7 @@ export function createVmGauge(
       const attributes = intentAttributes(vm.intent);
       cells.getOrInsertComputed(vmId, () => bind(attributes)).set(value);
     },
+    vmIds: () => cells.keys(),
     forgetDeleted({ intents }) {
       for (const vmId of cells.keys()) if (!intents.has(vmId)) remove(vmId);
     },

@@ -4,10 +4,12 @@ import { describe, test } from "node:test";
 import { schedulerQueueAge, schedulerQueueSize, vmCount, vmPlacementAttempts } from "#gen/telemetry/metrics.ts";
 import { cliCommand } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
+import { newIntent } from "#model/image/vm-from-image.ts";
 import { parseVmSpec } from "#model/vm/vm-spec.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import { createAssignmentRepository } from "#store/repositories/assignment-repository.ts";
 import { createChangeFeed } from "#store/cache/change-feed.ts";
+import { createStoreTables } from "#store/cache/store-tables.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import { assignmentKey, leadershipKey, STORE_PREFIX } from "#store/kv/keys.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
@@ -303,13 +305,13 @@ describe("an operation id", () => {
 
 describe("a control loop", () => {
   const term = (signal: AbortSignal) => ({ nodeId: "n", instanceId: "i", key: "k", createRevision: 1n, signal });
-  const nothing = { snapshot: () => assert.fail("not looked at"), waitForRevision: async () => {} };
-  const loopOver = (reconciler: Reconciler) => {
+  const nothing = { snapshot: () => createStoreTables(() => 0).view, waitForRevision: async () => {} };
+  const loopOver = (reconciler: Reconciler, snapshot = nothing.snapshot) => {
     const clock = createManualClock();
     const telemetry = createMemoryTelemetry();
     // Without content, so only the period wakes the loop.
     const feed = createChangeFeed({ maximumPendingIds: 10 });
-    const cache = { ...nothing, subscribe: feed.subscribe };
+    const cache = { ...nothing, snapshot, subscribe: feed.subscribe };
     return {
       clock,
       telemetry,
@@ -353,6 +355,31 @@ describe("a control loop", () => {
     }
     assert.equal(scopes.filter((size) => size === undefined).length, 4);
     assert.ok(scopes.length > 20);
+    over.abort();
+    await acting;
+  });
+
+  test("in a large cluster, regularly checks the VMs that wait, and all others in portions", async () => {
+    const vm = { value: newIntent("vm", aCreateVm(), anImage()), modRevision: 1n };
+    const intents = new Map(Array.from({ length: 5000 }, (_, index) => [`vm-${index}`, vm]));
+    const scopes: (ReadonlySet<string> | undefined)[] = [];
+    const reconciler: Reconciler = {
+      name: "counting",
+      waitingVmIds: () => ["waiting"],
+      reconcile: async ({ vmIds }) => {
+        scopes.push(vmIds);
+        return nothingDone;
+      },
+    };
+    const { clock, loop } = loopOver(reconciler, () => ({ ...nothing.snapshot(), intents }));
+    const over = new AbortController();
+    const acting = loop.act(term(over.signal));
+    await clock.advance(4500);
+    assert.deepEqual(
+      scopes.map((scope) => scope?.has("waiting") && scope.size - 1),
+      [undefined, 2000, 2000, 1000, 2000],
+    );
+    assert.equal(new Set(scopes.slice(1, 4).flatMap((scope) => [...(scope ?? [])])).size, intents.size + 1);
     over.abort();
     await acting;
   });

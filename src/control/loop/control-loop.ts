@@ -2,11 +2,12 @@
  * The leader's control loops. The composition root passes `act` to the leader election, which runs it once per term.
  *
  *   watch cache ──changes──► pending scope of each reconciler ──► pass ──► writes under the term
- *   period ─────everything──►        (merged while a pass runs)    │
+ *   period ─────a portion───►        (merged while a pass runs)    │
  *                                     pause ◄── store in trouble ──┘
  *
  * Reconcilers run concurrently, each one pass at a time. Changes wake them, and also a timer, in case a change was
- * missed. A failed pass is followed by a delay and a full scan. If this node is no longer the leader, the term ends.
+ * missed. The timer's work does not grow with the cluster: it goes through many VMs in portions. A failed pass is
+ * followed by a delay and a full scan. If this node is no longer the leader, the term ends.
  */
 import { schedulerReconcileDuration } from "#gen/telemetry/metrics.ts";
 import { type Clock, type Moment, momentOf } from "#base/clock.ts";
@@ -26,7 +27,7 @@ export interface ControlLoopOptions {
   readonly reconcilers: readonly Reconciler[];
   readonly clock: Clock;
   readonly telemetry: Telemetry;
-  /** Interval of full scans. Default 15 s. */
+  /** Interval of the timer. Default 15 s. */
   readonly periodMs?: number;
 }
 
@@ -41,6 +42,7 @@ export interface ControlLoop {
 }
 
 const DEFAULT_PERIOD_MS = 15_000;
+const VMS_PER_PERIOD = 2000;
 /**
  * After a pass that wrote something, the loop rests for this many times the duration of the pass, within limits. When
  * many VMs are created at once, the next pass handles the following ones together, in few transactions, and the users'
@@ -78,7 +80,7 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
 
   async function runUntil(run: Run, term: LeaderTerm): Promise<void> {
     /** Also in a cluster that changes all the time. */
-    let fullScanMs = clock.monotonicMs();
+    let timerMs = clock.monotonicMs();
     const { name } = run.reconciler;
     const warning = `the ${name} loop failed; retrying`;
     const task = { name: "control_loop", subject: name, warning, clock, backoff: RETRY, signal: term.signal } as const;
@@ -87,19 +89,20 @@ export function createControlLoop(options: ControlLoopOptions): ControlLoop {
       try {
         for (;;) {
           signal.throwIfAborted();
-          if (clock.monotonicMs() >= fullScanMs) run.noteEverything();
-          if (run.isFull()) fullScanMs = Number.POSITIVE_INFINITY;
+          const isDue = clock.monotonicMs() >= timerMs;
+          if (isDue) run.noteTimer(cache.snapshot());
+          if (isDue || run.isFull()) timerMs = Number.POSITIVE_INFINITY;
           const startMs = clock.monotonicMs();
           const { revision } = await pass(run, term);
           const restMs = REST.factor * (clock.monotonicMs() - startMs);
           const lookAgainMs = clock.monotonicMs() + (run.reconciler.lookAgainAfterMs?.() ?? periodMs);
-          fullScanMs = Math.min(fullScanMs, lookAgainMs);
+          timerMs = Math.min(timerMs, lookAgainMs);
           onProgress();
           if (revision !== undefined) {
             await cache.waitForRevision(revision, signal);
             await pause(clock, Math.min(Math.max(restMs, REST.minimumMs), REST.maximumMs), signal);
           }
-          await run.wake.wait(signal, fullScanMs);
+          await run.wake.wait(signal, timerMs);
         }
       } catch (error) {
         if (toBlixardError(error).code === "NOT_LEADER") return error;
@@ -152,6 +155,7 @@ interface Run {
   readonly turns: Turns;
   note(change: StoreChange): void;
   noteEverything(): void;
+  noteTimer(view: StoreView): void;
   /** The next pass looks at everything. */
   isFull(): boolean;
   takeScope(view: () => StoreView): Pick<ReconcilePass, "vmIds" | "objectIds" | "nodesChanged">;
@@ -162,6 +166,8 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
   const vmIds = new Set<string>();
   const nodeIds = new Set<string>();
   const objectIds = new Set<string>();
+  /** The VMs that the timer has not reached in this round. An iterator of a map follows its changes. */
+  let rest: Iterator<string> | undefined;
   return {
     reconciler,
     wake,
@@ -176,6 +182,14 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
     noteEverything() {
       everything = true;
     },
+    noteTimer(view) {
+      everything ||= reconciler.waitingVmIds === undefined || view.intents.size <= VMS_PER_PERIOD;
+      if (everything) return;
+      rest ??= view.intents.keys();
+      const portion = Iterator.from(rest).take(VMS_PER_PERIOD).toArray();
+      if (portion.length < VMS_PER_PERIOD) rest = undefined;
+      for (const vmId of [...portion, ...(reconciler.waitingVmIds?.(view) ?? [])]) vmIds.add(vmId);
+    },
     isFull: () => everything,
     takeScope(view) {
       const affected = everything
@@ -186,6 +200,8 @@ function createRun(reconciler: Reconciler, wake: WakeSignal, turns: Turns): Run 
         objectIds: everything ? undefined : new Set(objectIds),
         nodesChanged: everything || nodeIds.size > 0,
       };
+      // The view may have other tables now, and the iterator would keep the earlier ones.
+      if (everything) rest = undefined;
       everything = false;
       vmIds.clear();
       nodeIds.clear();

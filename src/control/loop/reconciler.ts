@@ -17,6 +17,11 @@ export interface Reconciler {
   reconcile(pass: ReconcilePass): Promise<PassOutcome>;
   /** Time until the next pass if the store does not change. Default: the loop's interval. */
   lookAgainAfterMs?(): number | undefined;
+  /**
+   * The VMs that wait for a time or for room, so that no change of their own wakes it. With this, a pass of the timer
+   * gets these and a portion of the others. Without it, such a pass looks at everything, which needs an index.
+   */
+  waitingVmIds?(view: StoreView): Iterable<string>;
   /** Withdraw metrics that only the leader reports, and forget what belongs to the term. */
   termEnded?(): void;
 }

@@ -57,7 +57,7 @@ export function createAssignmentReconciler(options: AssignmentReconcilerOptions)
   /** Tells nodes to remove what they have of VMs that were placed elsewhere. */
   async function recall(pass: ReconcilePass, leftOvers: readonly AssignmentWithdrawal[]): Promise<PassOutcome> {
     const writes = await flatMapInTurns(leftOvers, pass.turns, (leftOver) => planRecall(pass.view(), leftOver));
-    const forgotten = pass.vmIds === undefined ? recallForgotten(pass.view()) : [];
+    const forgotten = recallForgotten(pass.view(), pass.vmIds);
     return outcomeOfBatch("recalled", await assignments.apply(pass.term, [...writes, ...forgotten]));
   }
 
@@ -81,6 +81,7 @@ export function createAssignmentReconciler(options: AssignmentReconcilerOptions)
 
   return {
     name: "assignment",
+    waitingVmIds: (view) => [...view.strayVmIds, ...view.orphans().map(({ vmId }) => vmId)],
     async reconcile(pass) {
       const changed = [await callOff(pass), await rewrite(pass)];
       const leftOvers = await flatMapInTurns(strayVmIds(pass), pass.turns, (vmId) => leftOversOf(pass.view(), vmId));
@@ -175,9 +176,10 @@ function planRecall(view: StoreView, { nodeId, previous }: AssignmentWithdrawal)
  * twice. VMs with persistent disks are left to the user: only these nodes may have their latest data. The exception
  * is a removed node that returns with older disks, which it then sets aside.
  */
-function recallForgotten(view: StoreView): readonly AssignmentWrite[] {
+function recallForgotten(view: StoreView, vmIds: ReadonlySet<string> | undefined): readonly AssignmentWrite[] {
   return view
     .orphans()
+    .filter(({ vmId }) => vmIds?.has(vmId) ?? true)
     .flatMap(({ vmId, nodeId }): readonly AssignmentWrite[] => {
       const vm = view.intents.get(vmId);
       const placement = view.placements.get(vmId)?.value;

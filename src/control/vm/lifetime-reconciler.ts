@@ -22,7 +22,7 @@ export interface LifetimeReconcilerOptions {
 }
 
 const CONCURRENT_DELETIONS = 16;
-/** Each look reads all VMs. The longest pause also limits the effect of a clock that was set. */
+/** Each look reads all VMs with a lifetime. The longest pause also limits the effect of a clock that was set. */
 const PAUSE = { minimumMs: 1000, maximumMs: 15_000 };
 
 export function createLifetimeReconciler({ admission, clock, logger }: LifetimeReconcilerOptions): Reconciler {
@@ -46,7 +46,7 @@ export function createLifetimeReconciler({ admission, clock, logger }: LifetimeR
     name: "lifetime",
     async reconcile({ term, view, vmIds, turns }) {
       if (vmIds === undefined) nextTimeMs = Infinity;
-      const due = await flatMapInTurns([...(vmIds ?? view().intents.keys())], turns, (vmId) => {
+      const due = await flatMapInTurns([...(vmIds ?? view().expiringVmIds)], turns, (vmId) => {
         const intent = view().intents.get(vmId)?.value;
         const timeMs = intent && expireTimeOf(intent);
         if (intent === undefined || timeMs === undefined) return [];

@@ -52,6 +52,8 @@ export interface StoreView extends KindView {
   readonly placements: ReadonlyMap<string, Versioned<VmPlacement>>;
   /** IDs of VMs that were requested to be deleted. */
   readonly deletedVmIds: ReadonlySet<string>;
+  /** IDs of VMs with a lifetime. */
+  readonly expiringVmIds: ReadonlySet<string>;
   /** VMs without a node, oldest first. */
   readonly unplacedVms: SortedItems<VmIntent>;
   /** Placed VMs by their labels. */

@@ -20,6 +20,7 @@ export type VmView = Pick<
   StoreView,
   | "intents"
   | "deletedVmIds"
+  | "expiringVmIds"
   | "unplacedVms"
   | "neighbours"
   | "roomRevision"
@@ -51,6 +52,7 @@ const nothingAllocated: NodeAllocation = { ...nothing, stopped: nothing };
 export function createVmIndex(): VmIndex {
   const intents = new Map<string, Versioned<VmIntent>>();
   const deleted = new Set<string>();
+  const expiring = new Set<string>();
   const joined = new Map<string, Vm>();
   /** By qualified name. */
   const idsByName = new Map<string, string>();
@@ -158,6 +160,7 @@ export function createVmIndex(): VmIndex {
     view: {
       intents,
       deletedVmIds: deleted,
+      expiringVmIds: expiring,
       unplacedVms: unplaced,
       neighbours,
       get roomRevision() {
@@ -186,10 +189,13 @@ export function createVmIndex(): VmIndex {
       intents.set(vmId, intent);
       if (intent.value.desiredState === "deleted") deleted.add(vmId);
       else deleted.delete(vmId);
+      if (intent.value.spec.lifetimeMs > 0) expiring.add(vmId);
+      else expiring.delete(vmId);
     },
     deleteIntent(vmId) {
       intents.delete(vmId);
       deleted.delete(vmId);
+      expiring.delete(vmId);
       const before = joined.get(vmId);
       subtract(vmId);
       noteChange(before, undefined);
