@@ -19,6 +19,8 @@ const fullSize: ClusterSize = { nodes: 1000, vms: 100_000 };
 const PLACEMENT_ROUNDS = 7;
 const CREATE_BLOCKS = { warmUp: 1, measured: 7 };
 const STEADY_MS = 30_000;
+/** Longer than nodes wait for the answer to a heartbeat. */
+const HALT_MS = 5000;
 const LIMIT_MS = 1_800_000;
 
 export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<BenchmarkRow[]> {
@@ -97,6 +99,16 @@ export async function benchLargeCluster(size: ClusterSize = fullSize): Promise<B
     );
     rows.push(once("the same, time on this machine", "s", (performance.now() - startMs) / 1000));
   });
+
+  const { snapshots } = agents;
+  process.kill(pid, "SIGSTOP");
+  await pause(HALT_MS);
+  process.kill(pid, "SIGCONT");
+  const continuedMs = performance.now();
+  await waitFor("a heartbeat of every node", () => agents.areConfirmedSince(continuedMs), LIMIT_MS);
+  const halted = `the server was halted for ${HALT_MS / 1000} s`;
+  rows.push(once(`${halted}: all heartbeats confirmed after`, "s", (performance.now() - continuedMs) / 1000));
+  rows.push(once(`${halted}: nodes that fetch their VMs again`, "nodes", agents.snapshots - snapshots, { atMost: 0 }));
   return rows;
 }
 

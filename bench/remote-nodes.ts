@@ -28,6 +28,10 @@ import { inParallel, nodeIdAt, registrationOf } from "./stored-cluster.ts";
 export interface RemoteNodes extends AsyncDisposable {
   /** Number of guests that run or ran on these nodes. A guest that moves counts again. */
   readonly startedGuests: number;
+  /** Number of times that a node has fetched all its VMs. */
+  readonly snapshots: number;
+  /** Whether the server has confirmed a heartbeat of every node that began after this `performance.now()`. */
+  areConfirmedSince(startMs: number): boolean;
   /** Ends some nodes without notice. Resolves with their leases, by node. */
   lose(count: number): Promise<ReadonlyMap<string, string>>;
 }
@@ -56,6 +60,8 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
   const tracing = { active: () => undefined };
   const nodes: RemoteNode[] = [];
   const startedGuests = new Set<string>();
+  const confirmedMs = new Map<string, number>();
+  let snapshots = 0;
 
   async function connect(nodeId: string): Promise<RemoteNode> {
     const material = await requestCertificate((requestPem) =>
@@ -67,8 +73,13 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
     const { leaseId } = await retry(() => controlPlane.register(registrationOf(nodeId), true, ABSENCE_MS));
     const ended = new AbortController();
     const { signal } = ended;
+    async function beat(): Promise<void> {
+      const startMs = performance.now();
+      await controlPlane.heartbeat(leaseId);
+      confirmedMs.set(nodeId, startMs);
+    }
     const work = Promise.allSettled([
-      sendHeartbeats(() => controlPlane.heartbeat(leaseId), clock, signal),
+      sendHeartbeats(beat, clock, signal),
       runGuests(controlPlane, nodeId, signal),
       followPortRoutes(controlPlane, signal),
     ]);
@@ -97,6 +108,7 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
       for await (const event of controlPlane.watchAssignments(signal)) {
         if (event.kind === "assigned") await report(event.assignment);
         if (event.kind !== "snapshot") continue;
+        snapshots++;
         const known = new Map(event.statuses.map((status) => [status.vmId, status]));
         for (const assignment of event.assignments) {
           if (known.get(assignment.vmId)?.epoch === assignment.epoch) noteStart(assignment);
@@ -118,6 +130,10 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
     get startedGuests() {
       return startedGuests.size;
     },
+    get snapshots() {
+      return snapshots;
+    },
+    areConfirmedSince: (startMs) => nodes.every(({ nodeId }) => (confirmedMs.get(nodeId) ?? 0) >= startMs),
     async lose(lost) {
       const ended = nodes.splice(-lost);
       await Promise.all(ended.map((node) => node.end()));

@@ -67,6 +67,9 @@ const MAXIMUM_REJECTED_STREAMS = 50;
 /**
  * Limits cancelled calls over all connections of a listener. Above this rate, the connection of a cancelled call is
  * closed. Otherwise, a client could cheaply open and reset streams, and cause work for the node each time.
+ *
+ * Each connection of a node has this limit to itself. All nodes give up their heartbeats when a server is slow, and
+ * their new connections would keep it slow for good.
  */
 const RESETS_PER_SECOND = 100;
 const RESET_BURST = 500;
@@ -120,7 +123,7 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   }
 
   function countReset(session: Http2Session): void {
-    if (resets.take() || session.destroyed) return;
+    if (bySession.get(session)?.isNode === true || resets.take() || session.destroyed) return;
     onOverload();
     session.destroy(undefined, constants.NGHTTP2_ENHANCE_YOUR_CALM);
   }

@@ -24,7 +24,8 @@ export interface EtcdLeases {
 
 type RenewalStream = ClientDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
 
-const MAXIMUM_IDLE_STREAMS = 16;
+/** One for each node of a large cluster. A busy server has many renewals at once, and must not get more work for that. */
+const MAXIMUM_IDLE_STREAMS = 1024;
 
 export function createEtcdLeases(environment: RetryEnvironment, defaultTimeoutMs: number): EtcdLeases {
   const { connection, clock } = environment;
