@@ -1,13 +1,13 @@
 /** What each node was told to do with each VM, and what it last reported about it. */
 import type { VmAssignment, VmStatus } from "#model/vm/vm.ts";
 import { isOutdated } from "#model/vm/vm-epoch.ts";
-import type { DecodeVmSpec } from "#wire/vm-spec-codec.ts";
 import type { ReportedVmStatus } from "#wire/vm-status-codec.ts";
 import { statusKey } from "../kv/keys.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
 import { assignmentCodec } from "../records/placement-codec.ts";
 import type { Versioned } from "../records/record-codec.ts";
 import { vmStatusCodec } from "../records/vm-status-codec.ts";
+import type { DecodeRecord } from "./shared-values.ts";
 import type { StoreView } from "./store-view.ts";
 
 export type NodeVmsView = Pick<
@@ -32,7 +32,7 @@ type Table<T> = Map<string, Map<string, Versioned<T>>>;
 
 const noRecords: ReadonlyMap<string, never> = new Map<string, never>();
 
-export function createNodeVms(decodeSpec: DecodeVmSpec): NodeVms {
+export function createNodeVms(decode: DecodeRecord): NodeVms {
   const assignments: Table<VmAssignment> = new Map();
   const statuses: Table<ReportedVmStatus> = new Map();
   const orphans = new Map<string, VmStatus>();
@@ -78,10 +78,10 @@ export function createNodeVms(decodeSpec: DecodeVmSpec): NodeVms {
       nodeIdsHolding: (vmId) => holders.get(vmId) ?? [],
     },
     orphans,
-    putAssignment: (nodeId, vmId, entry) => set(assignments, nodeId, vmId, assignmentCodec.decode(entry, decodeSpec)),
+    putAssignment: (nodeId, vmId, entry) => set(assignments, nodeId, vmId, decode(assignmentCodec, entry)),
     deleteAssignment: (nodeId, vmId) => remove(assignments, nodeId, vmId),
     putStatus(nodeId, vmId, entry) {
-      const status = vmStatusCodec.decode(entry);
+      const status = decode(vmStatusCodec, entry);
       set(statuses, nodeId, vmId, status);
       if (status.value.orphan === undefined) orphans.delete(entry.key);
       else orphans.set(entry.key, status.value);

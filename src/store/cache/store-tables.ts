@@ -11,7 +11,6 @@ import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { VmStatus } from "#model/vm/vm.ts";
 import { isOutdated } from "#model/vm/vm-epoch.ts";
 import { addUsage, noUsage } from "#model/quota.ts";
-import { createSharingSpecDecoder } from "#wire/shared-specs.ts";
 import { parseKey, type RecordKind } from "../kv/keys.ts";
 import type { KeyValue } from "../kv/key-value-store.ts";
 import { nodeKeysCodec, userCodec } from "../records/access-codec.ts";
@@ -27,6 +26,7 @@ import { placementCodec } from "../records/placement-codec.ts";
 import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 import { traceRuleCodec } from "../records/trace-rule-codec.ts";
 import { vmIntentCodec } from "../records/vm-codec.ts";
+import { createSharingDecoder } from "./shared-values.ts";
 import type { Leader, SeenMemberReport, StoreView } from "./store-view.ts";
 import { createVmIndex } from "./vm-index.ts";
 import { otherHoldersOf } from "./check-quota.ts";
@@ -123,10 +123,10 @@ function backupTables({ setBackup, setJob, setListing }: BackupIndex) {
 
 /** @param monotonicMs time at which heartbeats and reports are received */
 export function createStoreTables(monotonicMs: () => number): StoreTables {
-  const decodeSpec = createSharingSpecDecoder();
+  const decode = createSharingDecoder();
   const vmIndex = createVmIndex();
   const nodeIndex = createNodeIndex(monotonicMs);
-  const nodeVms = createNodeVms(decodeSpec);
+  const nodeVms = createNodeVms(decode);
   const objectIndex = createObjectIndex();
   const backupIndex = createBackupIndex();
   const placements = new Map<string, Versioned<VmPlacement>>();
@@ -189,7 +189,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const tables: Readonly<Record<RecordKind, RecordTable>> = {
     vms: {
       put(vmId, _, entry) {
-        vmIndex.setIntent(vmId, vmIntentCodec.decode(entry, decodeSpec));
+        vmIndex.setIntent(vmId, decode(vmIntentCodec, entry));
         return refreshVm(vmId);
       },
       delete(vmId) {
@@ -198,7 +198,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
         return { kind: "vm", id: vmId };
       },
     },
-    placements: recordsIn(placements, placementCodec.decode, refreshVm),
+    placements: recordsIn(placements, (entry) => decode(placementCodec, entry), refreshVm),
     assign: {
       put(nodeId, vmId, entry) {
         nodeVms.putAssignment(nodeId, vmId, entry);

@@ -27,7 +27,7 @@ import { vmOperationKinds } from "#model/vm/vm.ts";
 import { withoutSecrets } from "#model/vm/vm-spec.ts";
 import { allRights } from "#model/access/principal.ts";
 import { anyVmSpec } from "#test/support/vm-spec-arbitrary.ts";
-import { createSharingSpecDecoder } from "#wire/shared-specs.ts";
+import { createSharingDecoder } from "../cache/shared-values.ts";
 import { carryUnknown } from "#wire/unknown-fields.ts";
 import { encodeVmSpec, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { accessTokenCodec, authoritiesCodec, nodeKeysCodec, userCodec } from "./access-codec.ts";
@@ -230,13 +230,16 @@ test("a record that is edited or created again keeps fields of newer versions", 
 
 test("VMs with the same spec share one value, and others keep their own", () => {
   fc.assert(
-    fc.property(anyIntent, fc.array(anyAssignment, { minLength: 1, maxLength: 5 }), ({ spec }, others) => {
-      const decodeSpec = createSharingSpecDecoder();
-      const shared = decodeSpec(encodeVmSpec(spec));
+    fc.property(anyIntent, fc.array(anyAssignment, { minLength: 1, maxLength: 5 }), (intent, others) => {
+      const decode = createSharingDecoder();
+      const stored = entryOf(vmIntentCodec.encode(intent));
+      assert.deepEqual(decode(vmIntentCodec, stored), vmIntentCodec.decode(stored));
+      const { spec } = intent;
+      const shared = decode(vmIntentCodec, stored).value.spec;
       for (const other of others) {
         const entry = entryOf(assignmentCodec.encode(other));
-        assert.deepEqual(assignmentCodec.decode(entry, decodeSpec), assignmentCodec.decode(entry));
-        const alike = assignmentCodec.decode(entryOf(assignmentCodec.encode({ ...other, spec })), decodeSpec);
+        assert.deepEqual(decode(assignmentCodec, entry), assignmentCodec.decode(entry));
+        const alike = decode(assignmentCodec, entryOf(assignmentCodec.encode({ ...other, spec })));
         assert.deepEqual(alike.value.spec, shared);
         if (encodeVmSpec(spec).length <= 2048) assert.equal(alike.value.spec, shared);
       }
