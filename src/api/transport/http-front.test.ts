@@ -25,7 +25,7 @@ test("when many nodes give up their calls to a slow server at once, they keep th
     tls: createTlsFront({ material: () => server, identify: () => "node", anonymous: "", refuse: () => "" }),
     isNode: (certified) => certified === "node",
     // The answer begins, and never ends.
-    onRequest: (_request, response) => void response.writeHead(200),
+    onRequest: (_request, response) => void ("stream" in response && response.writeHead(200)),
     onOverload: () => overloads++,
   });
   const listener = createServer((socket) => front.accept(socket));
