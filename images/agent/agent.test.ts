@@ -163,7 +163,8 @@ describe("a file", () => {
     const names = (): Promise<string[]> => readdir(join(agent.directory, "kept"));
     async function* until(breaks: () => void): AsyncGenerator<Uint8Array> {
       yield* piecesOf(randomBytes(500_000));
-      assert.equal((await names()).length, 2);
+      // The stream takes this much before the agent has read any of it.
+      await waitFor("the temporary file", async () => (await names()).length === 2);
       breaks();
     }
     for (const [breaks, error] of [
