@@ -6,7 +6,7 @@
  *                                     pause ◄── store in trouble ──┘
  *
  * Reconcilers run concurrently, each one pass at a time. Changes wake them, and also a timer, in case a change was
- * missed. The timer's work does not grow with the cluster: it goes through many VMs in portions. A failed pass is
+ * missed. In a large cluster, the timer goes through the VMs that do not wait in portions. A failed pass is
  * followed by a delay and a full scan. If this node is no longer the leader, the term ends.
  */
 import { schedulerReconcileDuration } from "#gen/telemetry/metrics.ts";
