@@ -8,6 +8,7 @@ import { createServer, type Server, Socket } from "node:net";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import type { KEEP_ALIVE } from "#base/keep-alive.ts";
+import { O_PATH } from "./foreign-folder.ts";
 
 export interface ChildListener {
   /** For our other processes, until it is closed. */
@@ -16,9 +17,6 @@ export interface ChildListener {
   connect(): Promise<Socket | undefined>;
   close(): void;
 }
-
-// Refers to a file without opening it. Node.js has no name for this flag.
-export const O_PATH = 0o10000000;
 
 /** A path by which other processes of this user, too, reach the file of one of our descriptors. */
 export function pathOfDescriptor(descriptor: number): string {

@@ -1,7 +1,7 @@
 /** Imports container images from a real registry, and from a directory that other tools have written. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, rename, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -112,4 +112,10 @@ test("a container image is read from a directory, by its tag if there are severa
     message: /no image "new", only: .*old/,
   });
   assert.equal(await readAdded(await openLayoutDirectory(join(directory, "layers"), "old")), "new");
+  // A link could make an import send any file of this machine.
+  await rename(join(directory, "layers", "blobs"), join(directory, "elsewhere"));
+  await symlink("../elsewhere", join(directory, "layers", "blobs"));
+  await assert.rejects(openLayoutDirectory(join(directory, "layers"), "old"), { code: "IMAGE_INVALID" });
+  await rm(join(directory, "layers", "blobs"));
+  await rename(join(directory, "elsewhere"), join(directory, "layers", "blobs"));
 });

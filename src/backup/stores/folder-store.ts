@@ -1,13 +1,17 @@
-/** A target in a folder, which may be a network file system. Each object is a file. */
+/**
+ * A target in a folder, which may be a network file system. Each object is a file. Others may write to the folder and to
+ * those above it, so no link is followed in any part of a path.
+ */
 import { randomUUID } from "node:crypto";
-import { mkdir, open, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { lstat, rename, unlink, writeFile } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
 import { forEachConcurrently } from "#base/concurrency.ts";
 import { BlixardError } from "#base/errors.ts";
 import { approximateSize } from "#base/quantity.ts";
 import { isDiskFull, systemCodeOf } from "#base/system-error.ts";
 import { succeeds } from "#base/waiting.ts";
 import { syncDirectory } from "#process/durable-file.ts";
+import { ForeignFolder } from "#process/foreign-folder.ts";
 import { readSpace } from "#process/free-space.ts";
 import {
   MAXIMUM_OBJECT_BYTES,
@@ -20,6 +24,7 @@ import {
 } from "./object-store.ts";
 
 const CONCURRENCY = 8;
+const FOLDER_MODE = 0o700;
 /** Locks are smaller, so a prune can still free a full target. */
 const SMALL_BYTES = 4096;
 const MAKE_ROOM =
@@ -42,77 +47,98 @@ export function createFolderStore(root: string): ObjectStore {
     }
   }
 
-  /** An empty mount point must not look like an empty target, and must not be filled. */
-  async function requireTarget(): Promise<void> {
-    if ((await stat(join(root, TARGET_FILE), { throwIfNoEntry: false })) === undefined) throw targetGone(root);
+  /** For each request again, because a folder that was unmounted or moved is not the target any more. */
+  async function inFolder<T>(folder: string, work: (opened: ForeignFolder) => Promise<T>): Promise<T | undefined> {
+    await using opened = await unlessMissing(openTargetFolder(join(root, folder)));
+    return opened && (await unlessMissing(work(opened)));
   }
 
-  async function inFolder(folder: string, key: string, work: () => Promise<void>): Promise<void> {
-    if ((await unlessMissing(work().then(() => true))) === true) return;
-    if (key !== TARGET_FILE) await requireTarget();
-    await mkdir(join(root, folder), { recursive: true, mode: 0o700 });
-    await work();
+  /** An empty mount point must not look like an empty target, and must not be filled. */
+  async function makeFolder(folder: string, key: string): Promise<ForeignFolder> {
+    const existing = await unlessMissing(openTargetFolder(join(root, folder)));
+    if (existing !== undefined) return existing;
+    await using target = await unlessMissing(openTargetFolder(root, key === TARGET_FILE ? FOLDER_MODE : undefined));
+    if (target === undefined || (key !== TARGET_FILE && !(await findFile(target, TARGET_FILE)))) throw targetGone(root);
+    return await target.openFolder(folder, FOLDER_MODE);
   }
 
   return {
     name: root,
     isRemote: false,
     get: (key) =>
-      guarded(async () => {
-        await using file = await unlessMissing(open(join(root, key), "r"));
-        if (file === undefined) return undefined;
-        if ((await file.stat()).size > MAXIMUM_OBJECT_BYTES) throw tooLarge(key);
-        return await file.readFile();
-      }),
+      guarded(() =>
+        inFolder(dirname(key), async (folder) => {
+          await using file = await folder.openFile(basename(key));
+          if ((await file.stat()).size > MAXIMUM_OBJECT_BYTES) throw tooLarge(key);
+          return await file.readFile();
+        }),
+      ),
     sizeOf: (key) =>
       guarded(async () => {
-        const found = await stat(join(root, key), { throwIfNoEntry: false });
+        const found = await inFolder(dirname(key), (folder) => findFile(folder, basename(key)));
         if (found !== undefined) noteFolder(dirname(key));
-        return found?.size;
+        return found?.sizeBytes;
       }),
     put: (key, data, signal) =>
       guarded(async () => {
-        if (data.length > SMALL_BYTES) await requireRoom(root, data.length);
-        const partial = join(root, TEMPORARY_FOLDER, randomUUID());
-        try {
-          await inFolder(TEMPORARY_FOLDER, key, () => writeFile(partial, data, { mode: 0o600, flush: true }));
-          signal.throwIfAborted();
-          await inFolder(dirname(key), key, () => rename(partial, join(root, key)));
-          noteFolder(dirname(key));
-        } catch (error) {
-          await succeeds(rm(partial, { force: true }));
-          throw error;
-        }
+        await using temporary = await makeFolder(TEMPORARY_FOLDER, key);
+        if (data.length > SMALL_BYTES) await requireRoom(temporary, root, data.length);
+        await temporary.at(randomUUID(), async (partial) => {
+          try {
+            await writeFile(partial, data, { flag: "wx", mode: 0o600, flush: true });
+            signal.throwIfAborted();
+            await using folder = await makeFolder(dirname(key), key);
+            await folder.at(basename(key), (path) => rename(partial, path));
+            noteFolder(dirname(key));
+          } catch (error) {
+            await succeeds(unlink(partial));
+            throw error;
+          }
+        });
       }),
     delete: (key) =>
       guarded(async () => {
-        await rm(join(root, key), { force: true });
+        await inFolder(dirname(key), (folder) => folder.at(basename(key), unlink));
         noteFolder(dirname(key));
       }),
-    list: (folder) =>
+    list: (path) =>
       guarded(async () => {
-        const names = await unlessMissing(readdir(join(root, folder)));
         const objects: StoredObject[] = [];
-        await forEachConcurrently(names ?? [], CONCURRENCY, async (name) => {
-          const found = await stat(join(root, folder, name), { throwIfNoEntry: false });
-          if (found?.isFile() === true) objects.push({ name, sizeBytes: found.size, modifiedMs: found.mtimeMs });
+        await inFolder(path, async (folder) => {
+          await forEachConcurrently(await folder.list(), CONCURRENCY, async (name) => {
+            const found = await findFile(folder, name);
+            if (found !== undefined) objects.push(found);
+          });
+          noteFolder(path);
         });
-        if (names !== undefined) noteFolder(folder);
         return { objects, next: undefined };
       }),
     flush: () =>
       guarded(async () => {
-        const folders = [...unsynced];
-        await forEachConcurrently(folders, CONCURRENCY, (folder) => unlessMissing(syncDirectory(join(root, folder))));
-        for (const folder of folders) unsynced.delete(folder);
+        const paths = [...unsynced];
+        await forEachConcurrently(paths, CONCURRENCY, (path) =>
+          inFolder(path, (folder) => folder.at(".", syncDirectory)),
+        );
+        for (const path of paths) unsynced.delete(path);
       }),
     [Symbol.dispose]() {},
   };
 }
 
+/** @param path absolute. @throws BlixardError FILE_UNUSABLE if any part of it is a link; errors of the file system */
+export function openTargetFolder(path: string, createMode?: number): Promise<ForeignFolder> {
+  return ForeignFolder.below("/", path.slice(1), createMode);
+}
+
+/** Links, pipes and devices are not objects. */
+async function findFile(folder: ForeignFolder, name: string): Promise<StoredObject | undefined> {
+  const found = await unlessMissing(folder.at(name, (path) => lstat(path)));
+  return found?.isFile() === true ? { name, sizeBytes: found.size, modifiedMs: found.mtimeMs } : undefined;
+}
+
 /** The folder may share its file system with the disks of guests, which are halted when that is full. */
-async function requireRoom(root: string, sizeBytes: number): Promise<void> {
-  const { freeBytes = 0, reserveBytes = 0 } = (await unlessMissing(readSpace(root))) ?? {};
+async function requireRoom(folder: ForeignFolder, root: string, sizeBytes: number): Promise<void> {
+  const { freeBytes, reserveBytes } = await folder.at(".", readSpace);
   if (reserveBytes === 0 || sizeBytes + reserveBytes <= freeBytes) return;
   const message = `there is no space left in ${root}: the last ${approximateSize(reserveBytes)} stay free`;
   throw new BlixardError("BACKUP_TARGET_FULL", message, { hint: MAKE_ROOM });
@@ -128,7 +154,10 @@ async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
 }
 
 function toTargetError(cause: unknown, root: string): BlixardError {
-  if (cause instanceof BlixardError) return cause;
+  if (cause instanceof BlixardError) {
+    const { code, message, hint } = cause;
+    return code === "FILE_UNUSABLE" ? new BlixardError("BACKUP_TARGET_REFUSED", message, { hint }) : cause;
+  }
   if (isDiskFull(cause)) {
     return new BlixardError("BACKUP_TARGET_FULL", `there is no space left in ${root}`, { cause, hint: MAKE_ROOM });
   }

@@ -1,7 +1,6 @@
 /** A container image as one stream, in the format of `skopeo copy … oci-archive:FILE`, without a copy on the disk. */
 import { createHash } from "node:crypto";
-import { createReadStream } from "node:fs";
-import { stat } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
 import { BlixardError } from "#base/errors.ts";
 import type { OciDescriptor, OciImage } from "#model/image/oci-image.ts";
 import { sha256OfDigest } from "#model/image/oci-image.ts";
@@ -15,13 +14,13 @@ export interface ContainerArchive {
 interface Entry {
   readonly name: string;
   readonly sizeBytes: number;
-  readonly content: Buffer | { readonly path: string };
+  readonly content: Buffer | (() => Promise<FileHandle>);
 }
 
-/** @param pathOf returns the file with a descriptor's content, which must have its size */
+/** @param openBlob opens the file with a descriptor's content, which must have its size */
 export function createContainerArchive(
   { config, layers }: OciImage,
-  pathOf: (descriptor: OciDescriptor) => string,
+  openBlob: (descriptor: OciDescriptor) => Promise<FileHandle>,
 ): ContainerArchive {
   const blob = (descriptor: OciDescriptor, content: Entry["content"]): Entry => ({
     name: `blobs/sha256/${sha256OfDigest(descriptor.digest)}`,
@@ -39,7 +38,7 @@ export function createContainerArchive(
     text("oci-layout", { imageLayoutVersion: "1.0.0" }),
     text("index.json", { schemaVersion: 2, manifests: [reference] }),
     blob(reference, manifest),
-    ...[...stored.values()].map((descriptor) => blob(descriptor, { path: pathOf(descriptor) })),
+    ...[...stored.values()].map((descriptor) => blob(descriptor, () => openBlob(descriptor))),
   ];
   const end = Buffer.alloc(2 * TAR_BLOCK_BYTES);
   return {
@@ -51,7 +50,7 @@ export function createContainerArchive(
       for (const { name, sizeBytes, content } of entries) {
         yield formatTarHeader({ name, sizeBytes });
         if (Buffer.isBuffer(content)) yield content;
-        else yield* readUnchangingFile(content.path, sizeBytes);
+        else yield* readUnchangingFile(name, content, sizeBytes);
         yield Buffer.alloc(tarPaddingBytes(sizeBytes));
       }
       yield end;
@@ -69,19 +68,29 @@ const PIECE_BYTES = 2 ** 20;
 /**
  * A whole file. It must not change meanwhile, because its parts would be from different moments. This is known before the
  * last part is sent, so the node never has all of them.
+ * @param path for messages
  * @param sizeBytes as it was announced
  * @throws BlixardError IMAGE_INVALID
  */
-export async function* readUnchangingFile(path: string, sizeBytes: number): AsyncGenerator<Uint8Array, void> {
+export async function* readUnchangingFile(
+  path: string,
+  open: () => Promise<FileHandle>,
+  sizeBytes: number,
+): AsyncGenerator<Uint8Array, void> {
   if (sizeBytes === 0) return;
-  const { size, mtimeMs } = await stat(path);
-  const pieces = createReadStream(path, { highWaterMark: PIECE_BYTES, end: sizeBytes - 1 }) as AsyncIterable<Buffer>;
+  await using file = await open();
+  const { size, mtimeMs } = await file.stat();
+  const pieces = file.createReadStream({
+    highWaterMark: PIECE_BYTES,
+    end: sizeBytes - 1,
+    autoClose: false,
+  }) as AsyncIterable<Buffer>;
   let last: Buffer | undefined;
   for await (const piece of pieces) {
     if (last !== undefined) yield last;
     last = piece;
   }
-  if (size !== sizeBytes || (await stat(path)).mtimeMs !== mtimeMs) {
+  if (size !== sizeBytes || (await file.stat()).mtimeMs !== mtimeMs) {
     throw new BlixardError("IMAGE_INVALID", `${path} has changed while it was read`, {
       hint: "Import it again when no program writes to it. If it is the disk of a machine, stop the machine first.",
     });

@@ -1,7 +1,7 @@
 /** Downloads a container image from its registry. What has arrived is kept until the import has succeeded. */
 import { createHash, type Hash } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { readFile } from "node:fs/promises";
+import { open, readFile } from "node:fs/promises";
 import { pipeline } from "node:stream/promises";
 import { BlixardError } from "#base/errors.ts";
 import {
@@ -70,7 +70,7 @@ export async function pullContainerImage(source: string, options: PullOptions): 
     }
   }
   return {
-    ...createContainerArchive(image, ({ digest }) => files.get(digest)?.path ?? ""),
+    ...createContainerArchive(image, ({ digest }) => open(files.get(digest)?.path ?? "")),
     digest: top.digest,
     async remove() {
       for (const file of files.values()) await file.remove();

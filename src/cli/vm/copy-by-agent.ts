@@ -1,14 +1,14 @@
 /** `vm cp` through the guest's agent. As with cp, a source goes into the target if that is a folder, or else becomes it. */
-import { statSync } from "node:fs";
-import { join, posix } from "node:path";
+import { posix } from "node:path";
 import { BlixardError } from "#base/errors.ts";
 import { FileKind, GuestService } from "#gen/api/blixard/v1/guest_pb.ts";
 import { fromRpcError } from "#wire/rpc-error.ts";
 import type { CommandContext } from "../context.ts";
 import { exitCodes } from "../failure.ts";
+import type { CliIo } from "../io.ts";
 import { printable } from "../output/text.ts";
 import { nameOfCopy } from "./copy-folder.ts";
-import { downloadFiles } from "./download-files.ts";
+import { type Download, downloadFiles, isLocalFolder } from "./download-files.ts";
 import { uploadFiles } from "./upload-files.ts";
 
 export interface Copy {
@@ -17,6 +17,7 @@ export interface Copy {
   readonly direction: "in" | "out";
   readonly sources: readonly string[];
   readonly target: string;
+  readonly keepsAllLinks: boolean;
 }
 
 /** Resolves with the exit code. A file that is missing or may not be read does not keep the others from being copied. */
@@ -40,17 +41,10 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     return first?.event.case === "entry" ? first.event.value.kind : undefined;
   }
 
-  function requireFolderIfNeeded(isFolder: boolean): void {
-    if (isFolder || sources.length === 1) return;
-    throw new BlixardError("FILE_UNUSABLE", `${target} is not a folder`, {
-      hint: "Copy several files into a folder that exists.",
-    });
-  }
-
   if (copy.direction === "in") {
     const kind = await kindInGuest(pathInGuest(target));
     const isFolder = kind === FileKind.DIRECTORY;
-    requireFolderIfNeeded(isFolder);
+    requireFolderIfNeeded(isFolder, copy);
     for (const source of sources) {
       const path = isFolder ? `${pathInGuest(target).replace(/\/$/, "")}/${nameOfCopy(source)}` : pathInGuest(target);
       const keepsMode = (isFolder ? await kindInGuest(path) : kind) === FileKind.FILE;
@@ -58,20 +52,36 @@ export async function copyByAgent({ node, io, signal }: CommandContext, copy: Co
     }
     return exitCode;
   }
-  const isFolder = statSync(target, { throwIfNoEntry: false })?.isDirectory() === true;
-  requireFolderIfNeeded(isFolder);
+  requireFolderIfNeeded(isLocalFolder(target), copy);
   for (const source of sources) {
     const responses = guests.readFiles({ vm, user, path: pathInGuest(source) }, { signal, timeoutMs: 0 });
-    const local = isFolder ? join(target, nameOfCopy(source)) : target;
-    await downloadFiles(responses, local, (path, message) => onFailure(posix.join(source, path), message)).catch(
-      async (error: unknown) => {
-        const { code, message } = fromRpcError(error);
-        if (sources.length === 1 || (code !== "GUEST_FILE_NOT_FOUND" && code !== "GUEST_REQUEST_FAILED")) throw error;
-        await onFailure(source, message);
-      },
-    );
+    await downloadFiles(responses, downloadOf(copy, source, io, onFailure)).catch(async (error: unknown) => {
+      const { code, message } = fromRpcError(error);
+      if (sources.length === 1 || (code !== "GUEST_FILE_NOT_FOUND" && code !== "GUEST_REQUEST_FAILED")) throw error;
+      await onFailure(source, message);
+    });
   }
   return exitCode;
+}
+
+export function requireFolderIfNeeded(isFolder: boolean, { sources, target }: Copy): void {
+  if (isFolder || sources.length === 1) return;
+  throw new BlixardError("FILE_UNUSABLE", `${target} is not a folder`, {
+    hint: "Copy several files into a folder that exists.",
+  });
+}
+
+export function downloadOf(copy: Copy, source: string, io: CliIo, onFailure: Download["onFailure"]): Download {
+  const warn = (path: string): Promise<void> => {
+    const text = `warning: the link ${posix.join(source, path)} was left out, because it leads out of the copy. If you trust the guest, add --all-links.`;
+    return io.stderr.write(`${printable(text)}\n`);
+  };
+  return {
+    target: copy.target,
+    name: nameOfCopy(source),
+    onFailure: (path, message) => onFailure(posix.join(source, path), message),
+    onOutsideLink: copy.keepsAllLinks ? undefined : warn,
+  };
 }
 
 function pathInGuest(path: string): string {

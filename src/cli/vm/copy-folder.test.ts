@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import {
   chmod,
+  link,
   mkdir,
   mkdtempDisposable,
   readdir,
@@ -15,7 +16,9 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { hasRoot } from "#test/support/capability.ts";
-import { receiveFolder, sendFolder } from "./copy-folder.ts";
+import { FakeCliIo } from "#test/support/fake-cli-io.ts";
+import { sendFolder } from "./copy-folder.ts";
+import { copyOutBySsh } from "./copy-out-by-ssh.ts";
 import type { Successor } from "../io.ts";
 
 // Runs the guest's part in another folder of this machine. Records each connection, and what the guest says.
@@ -40,8 +43,12 @@ async function createScene() {
   return {
     at,
     send: (source: string, path: string) => run(sendFolder({ vm: "web", path, source, target: `web:${path}` }, ["-4"])),
-    receive: (path: string, target: string) =>
-      run(receiveFolder({ vm: "web", path, source: `web:${path}`, target }, ["-4"])),
+    async receive(path: string, target: string) {
+      const io = new FakeCliIo({ environment: env });
+      const copy = { vm: "web", user: "", sources: [path], target: `${at("here")}/${target}`, keepsAllLinks: false };
+      const status = await copyOutBySsh({ io, signal: io.interrupted }, { ...copy, direction: "out" }, ["-4"]);
+      return { status, stderr: io.errors };
+    },
     [Symbol.asyncDispose]: () => folder.remove(),
   };
 }
@@ -77,31 +84,33 @@ test("a folder with many files is copied into a guest without waiting for respon
 test("a folder with many files is copied from a guest over one connection", async () => {
   await using scene = await createScene();
   await writeSite(scene.at("guest/it's a site"));
-  assert.equal(scene.receive("it's a site", "./copy").status, 0);
+  assert.equal((await scene.receive("it's a site", "./copy")).status, 0);
   await checkSite(scene.at("here/copy"));
   assert.equal(await readFile(scene.at("connections"), "utf8"), "connected\n");
-  assert.equal(scene.receive("it's a site", "./copy").status, 0);
+  assert.equal((await scene.receive("it's a site", "./copy")).status, 0);
   await checkSite(scene.at("here/copy/it's a site"));
-  assert.notEqual(scene.receive("it's a site", "./missing/.").status, 0);
+  await assert.rejects(scene.receive("it's a site", "./missing/deeper"), { code: "FILE_UNUSABLE" });
+  assert.match((await scene.receive("missing", ".")).stderr, /missing: no such file or folder/);
 });
 
 for (const failing of ["-cf", "-xof"]) {
-  test(`a copy fails in both directions if only the tar with ${failing} fails`, async () => {
+  test(`a copy fails if only the tar with ${failing} fails`, async () => {
     await using scene = await createScene();
     for (const side of ["here", "guest"]) await writeSite(scene.at(`${side}/site`));
     const tar = `#!/bin/sh\nPATH=\${PATH#*:} tar "$@" && [ "$3" != ${failing} ]\n`;
     await writeFile(scene.at("bin/tar"), tar, { mode: 0o755 });
-    assert.deepEqual([scene.send("./site", "www").status, scene.receive("site", "./copy").status], [1, 1]);
+    assert.equal(scene.send("./site", "www").status, 1);
+    // This machine unpacks without tar.
+    if (failing === "-cf") assert.equal((await scene.receive("site", "./copy")).status, 1);
   });
 }
 
-test("scp copies single files, and its connection errors are shown", async () => {
+test("scp copies into a guest without tar, and connection errors are shown", async () => {
   await using scene = await createScene();
   await writeFile(scene.at("code"), "99");
-  assert.equal(scene.receive("notes", "./notes").stdout, "scp -r -4 -- web:notes ./notes\n");
   assert.equal(scene.send(".", "notes").stdout, "scp -r -4 -- . web:notes\n");
   await writeFile(scene.at("code"), "255");
-  assert.equal(scene.receive("notes", "./notes").status, 255);
+  assert.equal((await scene.receive("notes", "./notes")).status, 255);
   assert.equal(scene.send(".", "notes").status, 255);
   assert.deepEqual(await readdir(scene.at("here")), []);
 });
@@ -112,8 +121,42 @@ test("a guest cannot create devices here", async (context: TestContext) => {
   await mkdir(scene.at("guest/data"));
   spawnSync("mknod", [scene.at("guest/data/disk"), "b", "8", "0"]);
   assert.ok((await stat(scene.at("guest/data/disk"))).isBlockDevice());
-  const { status, stderr } = scene.receive("data", "./data");
+  const { status, stderr } = await scene.receive("data", "./data");
   assert.notEqual(status, 0);
-  assert.match(stderr, /disk.*not permitted/);
+  assert.match(stderr, /disk was not copied: devices/);
   assert.deepEqual(await readdir(scene.at("here/data")), []);
+});
+
+test("over SSH, a copy follows no link that is already here", async () => {
+  await using scene = await createScene();
+  for (const name of ["outside", "here/site", "guest/site/sub"]) await mkdir(scene.at(name), { recursive: true });
+  for (const name of ["guest/site/sub/page", "guest/notes"]) await writeFile(scene.at(name), "from the guest");
+  await writeFile(scene.at("outside/kept"), "mine");
+  await symlink(scene.at("outside"), scene.at("here/site/sub"));
+  await symlink(scene.at("outside"), scene.at("here/sub"));
+  await symlink(scene.at("outside/kept"), scene.at("here/notes"));
+  assert.match((await scene.receive("site", ".")).stderr, /site\/sub is a symbolic link/);
+  await assert.rejects(scene.receive("site/sub", "."), { code: "FILE_UNUSABLE" });
+  assert.equal((await scene.receive("notes", ".")).status, 0);
+  assert.equal(await readFile(scene.at("here/notes"), "utf8"), "from the guest");
+  assert.deepEqual(
+    [await readdir(scene.at("outside")), await readFile(scene.at("outside/kept"), "utf8")],
+    [["kept"], "mine"],
+  );
+});
+
+test("over SSH, empty files and hard links arrive, and a link that leads outside is named", async () => {
+  await using scene = await createScene();
+  await mkdir(scene.at("guest/site"));
+  await writeFile(scene.at("guest/site/one"), "twice");
+  await writeFile(scene.at("guest/empty"), "");
+  await link(scene.at("guest/site/one"), scene.at("guest/site/two"));
+  await symlink("/etc", scene.at("guest/site/settings"));
+  assert.equal((await scene.receive("empty", ".")).status, 0);
+  const { status, stderr } = await scene.receive("site", ".");
+  assert.match(stderr, /^warning: the link site\/settings was left out.*--all-links/);
+  const texts = await Promise.all(
+    ["site/one", "site/two", "empty"].map((name) => readFile(scene.at(`here/${name}`), "utf8")),
+  );
+  assert.deepEqual([status, ...texts], [0, "twice", "twice", ""]);
 });

@@ -16,14 +16,25 @@ const file = (path: string, mode = 0o644): Event[] => [
   { case: "data", value: Buffer.from("from the guest") },
 ];
 
+interface Options {
+  readonly failure?: Error;
+  readonly name?: string;
+  readonly keepsAllLinks?: boolean;
+}
+
 /** Resolves with the paths that were left out. */
-async function download(target: string, events: readonly Event[], failure?: Error): Promise<string[]> {
+async function download(
+  target: string,
+  events: readonly Event[],
+  { failure, name = ".", keepsAllLinks = true }: Options = {},
+): Promise<string[]> {
   async function* responses(): AsyncGenerator<ReadFilesResponse> {
     for (const event of events) yield create(ReadFilesResponseSchema, { event });
     if (failure !== undefined) throw failure;
   }
   const leftOut: string[] = [];
-  await downloadFiles(responses(), target, async (path) => void leftOut.push(path));
+  const onFailure = async (path: string) => void leftOut.push(path);
+  await downloadFiles(responses(), { target, name, onFailure, onOutsideLink: keepsAllLinks ? undefined : onFailure });
   return leftOut;
 }
 
@@ -54,11 +65,41 @@ test("a guest writes nothing outside the copy, by names or by links, and sets no
   assert.equal((await stat(join(copy, "replaced"))).mode & 0o7000, 0);
 });
 
+test("a later copy does not follow a link that has its name", async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const [copy, outside] = [join(directory.path, "copy"), join(directory.path, "outside")];
+  await mkdir(outside);
+  await writeFile(join(outside, "kept"), "mine");
+  await download(copy, [
+    folder(""),
+    link("notes", join(outside, "kept")),
+    link("site", outside),
+    link("log", "/dev/null"),
+  ]);
+  for (const name of ["notes", "log"]) {
+    await download(copy, file(""), { name });
+    assert.equal(await readFile(join(copy, name), "utf8"), "from the guest");
+  }
+  await assert.rejects(download(copy, [folder(""), ...file("page")], { name: "site" }), { code: "FILE_UNUSABLE" });
+  assert.deepEqual([await readdir(outside), await readFile(join(outside, "kept"), "utf8")], [["kept"], "mine"]);
+});
+
+test("a copy brings no link that leads out of it", async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
+  const inside = [link("a/up", ".."), link("a/near", "./../b/c"), link("here", ".")];
+  const outside = [link("etc", "/etc"), link("up", ".."), link("a/far", "../../x"), link("a/detour", "up/..")];
+  const leftOut = await download(directory.path, [folder(""), folder("a"), ...inside, ...outside], {
+    keepsAllLinks: false,
+  });
+  assert.deepEqual(leftOut, ["etc", "up", "a/far", "a/detour"]);
+  assert.deepEqual((await readdir(join(directory.path, "a"))).toSorted(), ["near", "up"]);
+});
+
 test("a file that does not arrive completely leaves the old one, and a complete one keeps its permissions", async () => {
   await using directory = await mkdtempDisposable(join(tmpdir(), "blixard-copy-"));
   const target = join(directory.path, "notes");
   await writeFile(target, "old", { mode: 0o600 });
-  await assert.rejects(download(target, file(""), new Error("cut off")), /cut off/);
+  await assert.rejects(download(target, file(""), { failure: new Error("cut off") }), /cut off/);
   const failure: Event = { case: "failure", value: { path: "notes", message: "input/output error" } };
   assert.deepEqual(await download(directory.path, [folder(""), ...file("notes"), failure]), ["notes"]);
   assert.deepEqual([await readdir(directory.path), await readFile(target, "utf8")], [["notes"], "old"]);

@@ -1,10 +1,11 @@
 /** Copies a file or a folder of this machine into a guest, in one call. */
 import type { Stats } from "node:fs";
-import { lstat, open, readdir, readlink, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { lstat, open, readlink, stat } from "node:fs/promises";
+import { basename, join } from "node:path";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import type { Client } from "@connectrpc/connect";
+import { ForeignFolder } from "#process/foreign-folder.ts";
 import { FileKind, type GuestService, type WriteFilesRequestSchema } from "#gen/api/blixard/v1/guest_pb.ts";
 
 export interface Upload {
@@ -38,21 +39,33 @@ export async function uploadFiles(guests: Client<typeof GuestService>, upload: U
     });
   }
 
-  async function* send(path: string, facts: Stats | undefined): AsyncGenerator<Request> {
+  /** @param parent undefined for the source itself. Others may replace what is below it with links at any time */
+  async function* send(path: string, facts: Stats | undefined, parent?: ForeignFolder): AsyncGenerator<Request> {
     if (facts === undefined) return;
     const local = path === "" ? source : `${source}/${path}`;
+    const name = basename(path);
     const mode = facts.mode & PERMISSIONS;
     if (facts.isDirectory()) {
       // Its owner must be able to fill it.
       yield { message: { case: "entry", value: { path, kind: FileKind.DIRECTORY, mode: mode | 0o700 } } };
-      for (const name of (await attempt(path, readdir(local))) ?? []) {
-        const child = join(path, name);
-        yield* send(child, await attempt(child, lstat(`${local}/${name}`)));
+      await using folder = await attempt(path, parent?.openFolder(name) ?? ForeignFolder.open(source));
+      if (folder === undefined) return;
+      for (const entry of (await attempt(path, folder.list())) ?? []) {
+        const child = join(path, entry);
+        yield* send(
+          child,
+          await attempt(
+            child,
+            folder.at(entry, (each) => lstat(each)),
+          ),
+          folder,
+        );
       }
-    } else if (facts.isSymbolicLink()) {
-      yield { message: { case: "entry", value: { path, kind: FileKind.LINK, target: await readlink(local) } } };
+    } else if (facts.isSymbolicLink() && parent !== undefined) {
+      const linkTarget = await parent.at(name, (each) => readlink(each));
+      yield { message: { case: "entry", value: { path, kind: FileKind.LINK, target: linkTarget } } };
     } else if (facts.isFile() || path === "") {
-      await using file = await attempt(path, open(local));
+      await using file = await attempt(path, parent?.openFile(name) ?? open(source));
       if (file === undefined) return;
       const time = facts.isFile() && { modifyTime: timestampFromMs(Math.floor(facts.mtimeMs)) };
       yield {

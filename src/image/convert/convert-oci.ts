@@ -3,7 +3,7 @@
  * image's program. umoci applies the layers with their deletions, and does not follow paths and links to the outside.
  */
 import { createHash } from "node:crypto";
-import { mkdir, mkdtemp, open, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { constants } from "node:os";
 import { join } from "node:path";
 import * as z from "zod/mini";
@@ -20,6 +20,7 @@ import {
 } from "#model/image/oci-image.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { type DiskUsage, measureDiskUsage } from "#process/disk-usage.ts";
+import { ForeignFolder } from "#process/foreign-folder.ts";
 import { messageOf } from "#process/tool-failure.ts";
 import type { ByteReader } from "../formats/byte-reader.ts";
 import { confineAsRoot, MAXIMUM_WRITTEN_BYTES } from "./confine.ts";
@@ -56,7 +57,8 @@ export async function* convertOciArchive(
   try {
     const disk = join(directory, "disk.raw");
     await makeDisk(source, directory, disk, options, signal);
-    await using file = await open(disk, "r+");
+    await using folder = await ForeignFolder.open(directory);
+    await using file = await folder.openFile("disk.raw");
     yield* toQcow2("raw", file, options, signal);
   } finally {
     await rm(directory, { recursive: true, force: true });
@@ -92,7 +94,7 @@ async function makeDisk(
   await run("umoci", ["unpack", "--image", `layout:${NAME}`, "bundle"], AGAIN, join(directory, "bundle"));
   await rm(join(directory, "layout"), { recursive: true });
   const root = join(directory, "bundle", "rootfs");
-  await writeStart(join(directory, "bundle", "config.json"), root, config);
+  await writeStart(directory, config);
   const { mebibytes, inodes } = planRootDisk(await measureDiskUsage(root));
   const layOut = ["-q", "-m", "0", "-N", String(inodes), "-d", root, disk, `${mebibytes}M`];
   await run("mkfs.ext4", layOut, "Check the disk space of the node.", disk);
@@ -142,18 +144,20 @@ const processSchema = z.object({
 const bundleSchema = z.object({ process: omittable(processSchema) });
 
 /** The guest's first process runs this script: see images/demo/container. */
-async function writeStart(configPath: string, root: string, image: OciConfig): Promise<void> {
-  const { process = {} } = parseOciJson(bundleSchema, await readFile(configPath, "utf8"), "config.json of umoci");
+async function writeStart(directory: string, image: OciConfig): Promise<void> {
+  await using bundle = await ForeignFolder.below(directory, "bundle");
+  await using config = await bundle.openFile("config.json");
+  const { process = {} } = parseOciJson(bundleSchema, await config.readFile("utf8"), "config.json of umoci");
   const program = planProgram(process, image);
-  // An existing file with this name is not followed, because a link could lead out of the image.
-  const folder = join(root, ".blixard");
-  await mkdir(folder).catch((cause: unknown) => {
+  await using root = await bundle.openFolder("rootfs");
+  await root.at(".blixard", mkdir).catch((cause: unknown) => {
     throw new BlixardError("IMAGE_INVALID", "the container image has a file /.blixard", {
       cause,
       hint: "Remove it: Blixard needs the name.",
     });
   });
-  await writeFile(join(folder, "program"), program);
+  await using folder = await root.openFolder(".blixard");
+  await folder.at("program", (path) => writeFile(path, program, { flag: "wx" }));
 }
 
 /** The functions that images/demo/enter-container describes. Pure. @throws BlixardError IMAGE_INVALID */

@@ -11,6 +11,9 @@ export interface TarEntry {
   readonly linkName: string;
   /** The type flag: `0` is a file, `1` a hard link, `2` a symbolic link, `5` a directory. */
   readonly type: string;
+  readonly mode: number;
+  /** Unix time. */
+  readonly modifiedSeconds: number;
   /** Size of the unpacked file. Larger than its content in the archive if the file is sparse. */
   readonly unpackedBytes: number;
   /** Where the content belongs in a sparse file. Undefined: the content is the whole file. */
@@ -58,6 +61,8 @@ export async function* readTar(reader: ByteReader): AsyncGenerator<TarEntry, voi
       name: extensions.get("GNU.sparse.name") ?? extensions.get("path") ?? readName(header),
       linkName: extensions.get("linkpath") ?? readText(header, 157, 100),
       type,
+      mode: readNumber(header, 100, 8),
+      modifiedSeconds: readNumber(header, 136, 12),
       unpackedBytes: WITHOUT_CONTENT.includes(type) ? 0 : sparse.bytes,
       regions: sparse.regions,
       content,

@@ -1,11 +1,12 @@
 /** Questions to a program: one line of JSON in each direction, on a Unix socket in its directory. */
 import { once } from "node:events";
-import { closeSync, openSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson, parseJson } from "#base/json.ts";
 import { unlessAborted } from "#base/waiting.ts";
+import { ForeignFolder } from "#process/foreign-folder.ts";
 import { createLineSplitter } from "#process/line-splitter.ts";
 
 const questionSchema = z.union([
@@ -66,9 +67,10 @@ export async function askProgram<Schema extends z.ZodMiniType>(
   signal: AbortSignal,
 ): Promise<z.output<Schema>> {
   const refuse = (problem: string) => new BlixardError("TOOL_FAILED", `the program's answer is not usable: ${problem}`);
-  const directory = openSync(dir, "r");
+  await using folder = await ForeignFolder.open(dir);
+  await using found = await folder.findSocket(SOCKET_NAME);
   // A short path: that of a socket may have at most 107 bytes.
-  const socket = connect(`/proc/self/fd/${directory}/${SOCKET_NAME}`);
+  const socket = connect(`/proc/self/fd/${found.fd}`);
   try {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
     const splitter = createLineSplitter({ maximumBytes: MAXIMUM_LINE_BYTES, onLine: resolve });
@@ -78,6 +80,5 @@ export async function askProgram<Schema extends z.ZodMiniType>(
     return parseJson(schema, await unlessAborted(promise, signal), refuse);
   } finally {
     socket.destroy();
-    closeSync(directory);
   }
 }

@@ -1,6 +1,6 @@
 /** Finds the files of an import on this machine, or downloads them to it. */
 import { createHash } from "node:crypto";
-import { stat } from "node:fs/promises";
+import { open, stat } from "node:fs/promises";
 import { basename, join, posix } from "node:path";
 import { DiskFirmware as DiskFirmwareEnum, ImageFileRole } from "#gen/api/blixard/v1/image_pb.ts";
 import { BlixardError } from "#base/errors.ts";
@@ -186,7 +186,7 @@ async function isLayout(directory: string): Promise<boolean> {
 async function describeFile(path: string, sizeBytes: number): Promise<FoundFile> {
   return {
     sizeBytes,
-    read: () => readUnchangingFile(path, sizeBytes),
+    read: () => readUnchangingFile(path, () => open(path), sizeBytes),
     isContainerImage: await startsLikeContainerImage(path),
   };
 }

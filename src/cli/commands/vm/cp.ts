@@ -3,16 +3,17 @@ import { existsSync, statSync } from "node:fs";
 import { BlixardError } from "#base/errors.ts";
 import { quoteWordsForShell } from "#base/shell-words.ts";
 import { defineCommand, flag } from "../../command.ts";
-import { copyByAgent } from "../../vm/copy-by-agent.ts";
+import { type Copy, copyByAgent } from "../../vm/copy-by-agent.ts";
 import { lacksAgent } from "../../vm/vm-exec.ts";
-import { receiveFolder, sendFolder } from "../../vm/copy-folder.ts";
+import { copyOutBySsh } from "../../vm/copy-out-by-ssh.ts";
+import { sendFolder } from "../../vm/copy-folder.ts";
 import type { Successor } from "../../io.ts";
 import { usageError } from "../../usage-error.ts";
 import { agentOrSshOptions, connectSshTo, type CopyPath, parseCopyPath } from "../../vm/vm-ssh.ts";
 
 export const vmCp = defineCommand({
   description:
-    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts where `blixard vm exec` does. Folders are copied with all they contain; links in them stay links. A file is replaced only when all its content has arrived, and keeps the modification time of its source. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
+    "Paths in a VM are written as VM:PATH. Write ./ before a path of this machine that has a colon. A relative path in a VM starts where `blixard vm exec` does. Folders are copied with all they contain; links in them stay links. Links that lead out of a copy from a guest are left out. A file is replaced only when all its content has arrived, and keeps the modification time of its source. Without Blixard's guest agent, it uses SSH, and needs what `blixard vm ssh` needs.",
   arguments: {
     paths: {
       description: "What to copy, and last where to. Several files or folders are copied into an existing folder.",
@@ -20,7 +21,11 @@ export const vmCp = defineCommand({
       complete: "file",
     },
   },
-  options: { recursive: flag("Has no effect: folders are always copied whole.", { short: "r" }), ...agentOrSshOptions },
+  options: {
+    recursive: flag("Has no effect: folders are always copied whole.", { short: "r" }),
+    allLinks: flag("Also copy links that lead out of a folder from the guest. Use it only for guests that you trust."),
+    ...agentOrSshOptions,
+  },
   examples: [
     { command: "blixard vm cp ./site web:/srv/www", explanation: "Copy a folder into the guest" },
     { command: "blixard vm cp web:/var/log/syslog .", explanation: "Copy a file out of the guest" },
@@ -33,24 +38,26 @@ export const vmCp = defineCommand({
       return usageError("there is nothing to copy, or no place for it", "Write what to copy, and then where to.");
     const vm = chooseVm(sources, target);
     const folders = target.vm === undefined ? [] : sources.filter(isFolder);
+    const copy: Copy = {
+      vm,
+      user: options.user ?? "",
+      direction: target.vm === undefined ? "out" : "in",
+      sources: sources.map(({ path }) => path),
+      target: target.path,
+      keepsAllLinks: options.allLinks,
+    };
     if (!options.ssh) {
-      const direction = target.vm === undefined ? "out" : "in";
-      const ends = { sources: sources.map(({ path }) => path), target: target.path };
       try {
-        return await copyByAgent(context, { vm, user: options.user ?? "", direction, ...ends });
+        return await copyByAgent(context, copy);
       } catch (error) {
         if (!lacksAgent(error)) throw error;
       }
     }
     const ssh = await connectSshTo(vm, options, context);
+    if (copy.direction === "out") return copyOutBySsh(context, copy, ssh);
     // Below a folder that does not exist, nothing can be created.
     const into = sources.length === 1 ? target : { ...target, path: `${target.path || "."}/.` };
     const end = scpPath(into);
-    if (target.vm === undefined) {
-      const receive = (each: CopyPath) =>
-        receiveFolder({ vm, path: each.path, source: scpPath(each), target: end }, ssh);
-      return inTurn(sources.map(receive));
-    }
     const files = sources.filter((each) => !folders.includes(each)).map(scpPath);
     return inTurn([
       ...(files.length === 0 ? [] : [{ program: "scp", args: [...ssh, "--", ...files, end] }]),

@@ -1,9 +1,9 @@
 /** The NBD server of a guest's QEMU. There is only one, so all who export disks share it, and nobody stops it. */
-import { chown, type FileHandle, mkdir, open } from "node:fs/promises";
-import { constants } from "node:fs";
+import { chown, mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
-import { O_PATH, pathOfDescriptor } from "#process/child-listener.ts";
+import { pathOfDescriptor } from "#process/child-listener.ts";
+import { ForeignFolder } from "#process/foreign-folder.ts";
 import type { QemuDirectory } from "./qemu-socket.ts";
 import type { Execute } from "./qmp-client.ts";
 import { query } from "./qmp-query.ts";
@@ -41,14 +41,8 @@ export async function ensureNbdServer(execute: Execute, { directory, user }: Qem
   await execute("nbd-server-start", { addr: { type: "unix", data: { path: SOCKET } } }).catch((error: unknown) => {
     if (!(error instanceof BlixardError && error.message.includes("already running"))) throw error;
   });
-  const socket = await openSocket(join(directory, SOCKET));
+  // A guest may have taken over its QEMU, and made the name a link to another socket of this host.
+  await using folder = await ForeignFolder.open(directory);
+  const socket = await folder.findSocket(SOCKET);
   return { socketPath: pathOfDescriptor(socket.fd), [Symbol.asyncDispose]: () => socket.close() };
-}
-
-/** A guest may have taken over its QEMU, and made the name a link to another socket of this host. */
-async function openSocket(path: string): Promise<FileHandle> {
-  const handle = await open(path, O_PATH | constants.O_NOFOLLOW);
-  if ((await handle.stat()).isSocket()) return handle;
-  await handle.close();
-  throw new BlixardError("HYPERVISOR_FAILED", `${path} is not a socket`);
 }

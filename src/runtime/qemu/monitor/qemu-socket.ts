@@ -5,6 +5,7 @@
 import { chmod, chown, open, rm } from "node:fs/promises";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
+import { ForeignFolder } from "#process/foreign-folder.ts";
 import type { GuestUser } from "../host/confinement.ts";
 
 export interface QemuDirectory {
@@ -53,11 +54,12 @@ async function listen(server: Server, { directory, user }: QemuDirectory, name: 
   if (user !== undefined) await chown(socketPath, user.uid, user.gid);
 }
 
-/** Connects to a socket of QEMU. */
+/** Connects to a socket that QEMU or its relay has made, and never through a link to another one. */
 export async function connectToQemu(directory: string, name: string): Promise<Socket> {
-  await using handle = await open(directory, "r");
+  await using folder = await ForeignFolder.open(directory);
+  await using handle = await folder.findSocket(name);
   return await new Promise<Socket>((resolve, reject) => {
-    const socket = connect({ path: `/proc/self/fd/${handle.fd}/${name}`, allowHalfOpen: true });
+    const socket = connect({ path: `/proc/self/fd/${handle.fd}`, allowHalfOpen: true });
     socket.once("connect", () => resolve(socket)).once("error", reject);
   });
 }

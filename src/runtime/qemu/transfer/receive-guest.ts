@@ -1,7 +1,8 @@
 /** The other half of send-guest.ts: a QEMU that waits for the memory and the disks of a guest. */
-import { chown, mkdir, rm } from "node:fs/promises";
+import { chown, mkdir } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { join } from "node:path";
+import { ForeignFolder } from "#process/foreign-folder.ts";
 import type { GuestUser } from "../host/confinement.ts";
 import { connectToQemu } from "../monitor/qemu-socket.ts";
 import type { Execute } from "../monitor/qmp-client.ts";
@@ -16,7 +17,7 @@ const DISKS = "disks.sock";
 export async function makeArrivalDirectory(guestDirectory: string, user: GuestUser | undefined): Promise<void> {
   await withStorageErrors(async () => {
     const path = join(guestDirectory, DIRECTORY);
-    await rm(path, { recursive: true, force: true });
+    await removeArrivalDirectory(guestDirectory);
     await mkdir(path, { mode: 0o700 });
     if (user !== undefined) await chown(path, user.uid, user.gid);
   });
@@ -44,7 +45,12 @@ export async function awaitGuest(execute: Execute, diskNodes: readonly string[],
 /** The guest is complete, and its disks belong to this QEMU alone. */
 export async function finishArrival(execute: Execute, guestDirectory: string, diskCount: number): Promise<void> {
   if (diskCount > 0) await execute("nbd-server-stop");
-  await rm(join(guestDirectory, DIRECTORY), { recursive: true, force: true });
+  await removeArrivalDirectory(guestDirectory);
+}
+
+async function removeArrivalDirectory(guestDirectory: string): Promise<void> {
+  await using folder = await ForeignFolder.open(guestDirectory);
+  await folder.remove(DIRECTORY);
 }
 
 export async function openArrival(guestDirectory: string, channel: number): Promise<Socket> {
