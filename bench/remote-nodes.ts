@@ -55,7 +55,7 @@ export async function startRemoteNodes(store: KeyValueStore, address: string, co
   const clusterId = (await createClusterRepository(store).get())?.id ?? "";
   const repository = createAccessRepository(store);
   const issuer = createCertificateIssuer({ repository, clusterId, clock });
-  const view = () => ({ serverParts: new Map(), nodes: () => [] });
+  const view = () => ({ serverParts: new Map(), nodes: () => [], node: () => undefined, policy: () => undefined });
   const membership = createMembership({ repository, issuer, clock, view });
   const tracing = { active: () => undefined };
   const nodes: RemoteNode[] = [];

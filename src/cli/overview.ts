@@ -25,7 +25,7 @@ export const nounExamples: Readonly<Record<string, readonly Example[]>> = {
   node: [{ command: "blixard node run --config blixard.toml", explanation: "Run a node" }],
   cluster: [
     { command: "blixard cluster status", explanation: "See which node is the leader" },
-    { command: "blixard cluster token create", explanation: "Invite a user and a machine" },
+    { command: "blixard cluster token create", explanation: "Invite a machine" },
   ],
   access: [{ command: "blixard access create ada --role admin", explanation: "Let Ada manage the cluster" }],
   context: [{ command: "blixard context use staging", explanation: "Switch to another cluster" }],

@@ -22,7 +22,7 @@ const value: AccessToken = {
   name: undefined,
   createTimeMs: 0,
   expireTimeMs: 3_600_000,
-  uses: { node: undefined, user: undefined },
+  use: undefined,
 };
 const stored = { value };
 const claim = { secret: token.secret, wants: "user", keyFingerprint: "laptop", nowMs: 1_000 } as const;
@@ -52,7 +52,7 @@ describe("a token", () => {
   it("can be used once; the same key can repeat the request, because a response can be lost", () => {
     assert.equal(checkToken(stored, claim), stored);
     const used = {
-      value: { ...value, uses: { node: undefined, user: { timeMs: 0, name: "alice", keyFingerprint: "laptop" } } },
+      value: { ...value, use: { timeMs: 0, name: "alice", keyFingerprint: "laptop" } },
     };
     assert.equal(checkToken(used, claim), used);
     const other = { ...claim, keyFingerprint: "thief" };
@@ -60,7 +60,7 @@ describe("a token", () => {
   });
 
   it("is refused if it is wrong, unknown or expired", () => {
-    const refused = (message: RegExp) => ({ code: "TOKEN_INVALID", message, hint: /cluster token create/ });
+    const refused = (message: RegExp) => ({ code: "TOKEN_INVALID", message, hint: /access create/ });
     const wrong = { ...claim, secret: new Secret("A".repeat(22)) };
     assert.throws(() => checkToken(stored, wrong), refused(/is wrong, has expired or was revoked/));
     assert.throws(() => checkToken(undefined, claim), refused(/is wrong, has expired or was revoked/));

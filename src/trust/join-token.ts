@@ -52,7 +52,7 @@ export function parseJoinToken(text: string): JoinToken {
   const [, authorityFingerprint, id, secret] = TOKEN.exec(text) ?? [];
   if (authorityFingerprint === undefined || id === undefined || secret === undefined) {
     throw new BlixardError("TOKEN_INVALID", "the token is incomplete", {
-      hint: "Copy all of the text that `blixard cluster token create` printed; it begins with blx1.",
+      hint: "Copy all of the text that was printed; it begins with blx1.",
     });
   }
   return { authorityFingerprint, id, secret: new Secret(secret) };
@@ -82,27 +82,28 @@ export function checkToken<T extends { readonly value: AccessToken }>(stored: T 
   const expected = Buffer.from(stored?.value.secretHash ?? hashTokenSecret(new Secret("")));
   const isEqual = given.length === expected.length && timingSafeEqual(given, expected);
   if (!isEqual || stored === undefined) {
-    throw refuseToken("the token is not valid: it is wrong, has expired or was revoked");
+    throw refuseToken("the token is not valid: it is wrong, has expired or was revoked", claim.wants);
   }
-  const { expireTimeMs, uses } = stored.value;
+  const { expireTimeMs, role, use } = stored.value;
+  if ((role === "node") !== (claim.wants === "node")) throw refuseHolder(claim.wants);
   if (claim.nowMs >= expireTimeMs) {
-    throw refuseToken(describeExpiry("the token", expireTimeMs, claim.nowMs));
+    throw refuseToken(describeExpiry("the token", expireTimeMs, claim.nowMs), claim.wants);
   }
-  const use = uses[claim.wants];
   if (use !== undefined && use.keyFingerprint !== claim.keyFingerprint) {
-    throw refuseToken(`the token was used by ${use.name} at ${new Date(use.timeMs).toISOString()}`);
+    throw refuseToken(`the token was used by ${use.name} at ${new Date(use.timeMs).toISOString()}`, claim.wants);
   }
   return stored;
 }
 
 /** For a token of the other kind. */
-export function refuseHolder(wants: TokenHolder): BlixardError {
-  const other = wants === "node" ? "user" : "node";
-  return refuseToken(`the token is for a ${other}, not for a ${wants}`);
+function refuseHolder(wants: TokenHolder): BlixardError {
+  const [right, wrong] = wants === "node" ? ["person", "machine"] : ["machine", "person"];
+  return refuseToken(`the token is for a ${right}, not for a ${wrong}`, wants);
 }
 
-function refuseToken(message: string): BlixardError {
+function refuseToken(message: string, wants: TokenHolder): BlixardError {
+  const command = wants === "node" ? "cluster token create" : "access create NAME --role ROLE";
   return new BlixardError("TOKEN_INVALID", message, {
-    hint: "Create a new one on a node of the cluster: `blixard cluster token create`.",
+    hint: `An admin can create a token for you: \`blixard ${command}\`.`,
   });
 }

@@ -21,6 +21,7 @@ export function healthOf(node: Node): "good" | "limited" | "lost" {
 export function whyInState(node: Node): string {
   if (isUp(node)) return [node.acceleratorReason, node.missingLimits].filter((text) => text !== "").join("; ");
   if (node.state === NodeState.STOPPED) return "its daemon was stopped, and is expected back within a minute";
+  if (node.state === NodeState.JOINING) return "it has used its token, but its daemon has never registered";
   return node.removed ? "" : `it does not respond; see \`blixard explain node ${node.id}\``;
 }
 
@@ -32,7 +33,7 @@ export function nodeState(node: Node): string {
   const state = enumText(NodeState, node.state) || "unknown";
   if (node.removed) return `${state}, removed`;
   if (node.draining) return `${state}, draining`;
-  return node.schedulable ? state : `${state}, cordoned`;
+  return node.schedulable || node.state === NodeState.JOINING ? state : `${state}, cordoned`;
 }
 
 export function roundTripText({ roundTripTime }: Node): string {

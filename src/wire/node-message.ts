@@ -39,6 +39,11 @@ export function nodeToMessage(
   });
 }
 
+/** Only its name is known. */
+export function joiningNodeToMessage(id: string): NodeMessage {
+  return create(NodeSchema, { id, state: NodeState.JOINING });
+}
+
 export function taskToMessage(failure: TaskFailure): FailingTask {
   const { name, vmId = "", subject = "", failures, code: errorCode, message: error, timeMs, retryTimeMs } = failure;
   const times = {

@@ -23,7 +23,7 @@ test("vm create --wait goes on with another server when the first one falls sile
       for (const stream of [child.stdout, child.stderr]) stream.on("data", (data: Buffer) => (said.text += data));
       return { child, said, closed: once(child, "close") };
     };
-    const { stdout: token } = await first.node.cli(["cluster", "token", "create"]);
+    const { stdout: token } = await first.node.cli(["cluster", "token", "create", "--role", "operator"]);
     const login = onLaptop("login", token.trim());
     await login.closed;
     assert.equal(login.child.exitCode, 0, login.said.text);

@@ -41,7 +41,7 @@ test("ssh, exec, cp and console reach a VM from another node and from a laptop",
     const home = join(first.node.directory, "laptop");
     const onLaptop = (words: readonly string[], input?: Buffer) =>
       callFrom(cluster, other, words, { HOME: home, XDG_CONFIG_HOME: join(home, ".config") }, input);
-    const { stdout: token } = await first.node.cli(["cluster", "token", "create"]);
+    const { stdout: token } = await first.node.cli(["cluster", "token", "create", "--role", "operator"]);
     const login = await onLaptop(["login", token.trim()]);
     assert.equal(login.exitCode, 0, login.stderr);
 

@@ -60,7 +60,7 @@ async function newToken(...options: string[]): Promise<string> {
 }
 
 async function logIn(): Promise<string> {
-  const { exitCode, output, errors } = await onLaptop("login", await newToken());
+  const { exitCode, output, errors } = await onLaptop("login", await newToken("--role", "operator"));
   assert.equal(exitCode, 0, errors);
   return /as (\S+) /.exec(output)?.[1] ?? "";
 }
@@ -141,7 +141,7 @@ describe("a person", () => {
 
   test("can pass the token without showing it in the list of processes", async () => {
     const file = join(home, "token");
-    await writeFile(file, `${await newToken()}\n`);
+    await writeFile(file, `${await newToken("--role", "operator")}\n`);
     const { exitCode, errors } = await onLaptop("login", `@${file}`);
     assert.equal(exitCode, 0, errors);
     const missing = await onLaptop("login", `@${file}.old`);
@@ -221,7 +221,10 @@ describe("a person", () => {
 
   test("can switch between clusters and the local node", async () => {
     await logIn();
-    assert.match((await onLaptop("login", await newToken(), "--context", "staging")).output, /context staging/);
+    assert.match(
+      (await onLaptop("login", await newToken("--role", "operator"), "--context", "staging")).output,
+      /context staging/,
+    );
     assert.equal((await onLaptop("context", "use", "test")).exitCode, 0);
     assert.match((await onLaptop("context", "list")).output, /^\* test/m);
     assert.equal((await onLaptop("vm", "list", "--context", "staging")).exitCode, 0);
@@ -236,12 +239,12 @@ describe("a person", () => {
 
 describe("a token", () => {
   test("that was used is refused, counted and recorded, and the first user is not affected", async () => {
-    const token = await newToken();
+    const token = await newToken("--role", "operator");
     await onLaptop("login", token);
     const again = await onLaptop("login", token);
     assert.equal(again.exitCode, 1);
     assert.match(again.errors, /the token was used by .*TOKEN_INVALID/);
-    assert.match(again.errors, /next: .*blixard cluster token create/);
+    assert.match(again.errors, /next: .*blixard access create NAME/);
     assert.match(String((await denials(1))[0]?.attributes["blixard.audit.detail"]), /the token was used by/);
     const rejected = api.telemetry.value(grpcServerRejected, { "blixard.grpc.rejection_reason": "auth" });
     assert.equal(rejected, 1);
@@ -249,7 +252,7 @@ describe("a token", () => {
   });
 
   test("can still be used after a login that could not be stored", async () => {
-    const token = await newToken();
+    const token = await newToken("--role", "operator");
     // Nobody can create files there.
     const failed = await run({ HOME: "/sys" }, ["login", token]);
     assert.equal(failed.exitCode, 2);
@@ -259,7 +262,7 @@ describe("a token", () => {
   });
 
   test("that is wrong, revoked, or has no address is refused", async () => {
-    const token = await newToken();
+    const token = await newToken("--role", "operator");
     const wrong = token.replace(/.{4}@/, "AAAA@");
     assert.match((await onLaptop("login", wrong)).errors, /wrong, has expired or was revoked .*TOKEN_INVALID/);
     assert.match(
@@ -274,7 +277,7 @@ describe("a token", () => {
 
   test("is not sent to another cluster", async (context) => {
     const other = await startApi(context, { trust: true });
-    const token = (await newToken()).replace(api.addresses.tcp, other.addresses.tcp);
+    const token = (await newToken("--role", "operator")).replace(api.addresses.tcp, other.addresses.tcp);
     assert.match((await onLaptop("login", token)).errors, /does not belong to the cluster that the token is for/);
     assert.equal(other.telemetry.logs.filter(({ eventName }) => eventName === "blixard.audit").length, 0);
   });
@@ -436,7 +439,7 @@ describe("a node", () => {
   test("is refused with a token for users, and with the ID of another node", async () => {
     await assert.rejects(
       joinCluster({ ...own, invitation: await newToken("--role", "operator") }),
-      /the token is for a user, not for a node/,
+      /the token is for a person, not for a machine/,
     );
     const invitation = await newToken("--role", "node");
     await assert.rejects(

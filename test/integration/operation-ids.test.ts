@@ -278,7 +278,7 @@ const changes: Readonly<Record<string, Change>> = {
       const { tokens } = await client(AccessService).listTokens({});
       for (const { tokenId } of tokens) await client(AccessService).revokeToken({ tokenId });
     },
-    other: ({ client }, operationId) => client(AccessService).createToken({ operationId }),
+    other: ({ client }, operationId) => client(AccessService).createToken({ role, name: "other", operationId }),
   },
   RevokeToken: {
     call: async ({ client }, operationId) => {

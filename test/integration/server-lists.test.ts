@@ -28,7 +28,7 @@ test("a laptop learns of later servers, forgets former ones, and its watch goes 
   await run(
     laptop,
     "login",
-    await run({ BLIXARD_ENDPOINT: `unix:${first.addresses.unix}` }, "cluster", "token", "create"),
+    await run({ BLIXARD_ENDPOINT: `unix:${first.addresses.unix}` }, "cluster", "token", "create", "--role", "operator"),
   );
   await first.cache.waitForRevision((await first.manifests.create(anImage())).revision);
 

@@ -15,7 +15,7 @@ export interface SlowLogin extends Disposable {
 const LATENCY_MS = 100;
 
 export async function logInSlowly(node: TestNode): Promise<SlowLogin> {
-  const { stdout } = await node.cli(["cluster", "token", "create"]);
+  const { stdout } = await node.cli(["cluster", "token", "create", "--role", "operator"]);
   const [, token, host = "", port] = /(\S+)@(\S+):(\d+)/.exec(stdout) ?? [];
   let previous: Socket | undefined;
   const proxy = createServer((client) => {

@@ -10,7 +10,7 @@ import {
   type User as UserMessage,
   UserSchema,
 } from "#gen/api/blixard/v1/access_pb.ts";
-import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
+import type { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import type { Access } from "#control/access/access.ts";
 import { type AccessToken, type TokenRole, tokenRoles, type User } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
@@ -46,9 +46,16 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
 
   const hasAdmin = (): boolean => access.listUsers().some(({ role }) => role === "admin");
   return {
-    async createToken({ role, projects, rights, name, lifetime, operationId }, { signal }) {
+    async createToken({ role, projects, rights, neverServer, name, lifetime, operationId }, { signal }) {
       const lifetimeMs = lifetime === undefined ? undefined : durationMs(lifetime);
-      const input = { role: parseTokenRole(role), projects, rights, name: name === "" ? undefined : name, lifetimeMs };
+      const input = {
+        role: parseTokenRole(role),
+        projects,
+        rights,
+        neverServer,
+        name: name === "" ? undefined : name,
+        lifetimeMs,
+      };
       const { text, token } = await access.createToken(input, { operationId, signal });
       return { token: toTokenMessage(token), secret: secretOf(text) };
     },
@@ -110,8 +117,7 @@ export function createAccessHandler(options: AccessHandlerOptions): ServiceImpl<
   };
 }
 
-function parseTokenRole(wire: CallerRole): TokenRole | undefined {
-  if (wire === CallerRole.UNSPECIFIED) return undefined;
+function parseTokenRole(wire: CallerRole): TokenRole {
   return tokenRoleCodec.fromWire(wire) ?? refuseRole(tokenRoles);
 }
 
@@ -121,20 +127,20 @@ function parseUserRole(wire: CallerRole): UserRole {
 }
 
 function refuseRole(roles: readonly string[]): never {
-  throw invalid("role", "this role cannot be assigned", `Use one of ${roles.join(", ")}.`);
+  throw invalid("role", "the role is missing, or cannot be assigned", `Use one of ${roles.join(", ")}.`);
 }
 
 function toTokenMessage(token: AccessToken): Token {
-  const { uses } = token;
   return create(TokenSchema, {
     tokenId: token.id,
-    role: token.role === undefined ? CallerRole.UNSPECIFIED : tokenRoleCodec.toWire(token.role),
+    role: tokenRoleCodec.toWire(token.role),
+    neverServer: token.neverServer === true,
     projects: [...(token.projects ?? [])],
     rights: [...(token.rights ?? [])],
     name: token.name ?? "",
     createTime: timeToMessage(token.createTimeMs),
     expireTime: timeToMessage(token.expireTimeMs),
-    usedBy: [uses.node, uses.user].flatMap((use) => (use === undefined ? [] : [use.name])),
+    usedBy: token.use?.name ?? "",
   });
 }
 

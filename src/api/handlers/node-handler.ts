@@ -3,12 +3,12 @@ import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import type { Node as NodeMessage, NodeService } from "#gen/api/blixard/v1/node_pb.ts";
 import type { NodeAdmission } from "#control/cluster/node-admission.ts";
 import type { Clock } from "#base/clock.ts";
-import type { Node } from "#model/cluster/node.ts";
+import { joiningNode, type Node } from "#model/cluster/node.ts";
 import { compareClocks, type NodeLink } from "#model/cluster/node-link.ts";
 import { createTurns, flatMapInTurns } from "#base/turns.ts";
 import type { NodeDiagnosis } from "#peer/node-doctor.ts";
 import { processorToMessage } from "#wire/node-codec.ts";
-import { nodeToMessage } from "#wire/node-message.ts";
+import { joiningNodeToMessage, nodeToMessage } from "#wire/node-message.ts";
 import { callerOf, principalOf } from "../call/call.ts";
 import { findNode } from "#store/cache/find.ts";
 import { type DrainSource, hideOtherProjects, readDrain } from "./read-drain.ts";
@@ -30,11 +30,20 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
     const links = options.nodeLinks();
     const roundTripsMs = new Map(links.map(({ nodeId, roundTripMs }) => [nodeId, roundTripMs]));
     const clocks = links.length === 0 ? undefined : compareClocks(options.nodeId, links);
-    return (node) =>
-      nodeToMessage(node, cache.snapshot().allocation(node.id), {
-        roundTripMs: roundTripsMs.get(node.id),
-        clockOffsetMs: clocks?.get(node.id),
-      });
+    return (node) => {
+      const view = cache.snapshot();
+      const measured = { roundTripMs: roundTripsMs.get(node.id), clockOffsetMs: clocks?.get(node.id) };
+      const message = isJoining(node.id)
+        ? joiningNodeToMessage(node.id)
+        : nodeToMessage(node, view.allocation(node.id), measured);
+      return { ...message, neverServer: view.policy(node.id)?.barredFromConsensus === true };
+    };
+  }
+
+  /** Every machine with a key of the cluster must be listed, also one that has never registered. */
+  function isJoining(nodeId: string): boolean {
+    const { nodeKeys, registrations } = cache.snapshot();
+    return nodeKeys.has(nodeId) && !registrations.has(nodeId);
   }
 
   const toMessage = (node: Node): NodeMessage => createConverter()(node);
@@ -48,7 +57,7 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
 
   return {
     async getNode(request, { signal, values }) {
-      const node = findNode(cache.snapshot(), request.node);
+      const node = isJoining(request.node) ? joiningNode(request.node) : findNode(cache.snapshot(), request.node);
       const tasks = await readFailingTasks(options, node, principalOf(values), signal);
       return {
         // The processor is too large for lists.
@@ -58,10 +67,9 @@ export function createNodeHandler(options: NodeHandlerOptions): ServiceImpl<type
       };
     },
     async listNodes(_request, { signal }) {
-      const nodes = cache
-        .snapshot()
-        .nodes()
-        .toSorted((left, right) => (left.id < right.id ? -1 : 1));
+      const view = cache.snapshot();
+      const joining = view.nodeKeys.keys().filter(isJoining).map(joiningNode);
+      const nodes = [...view.nodes(), ...joining].toSorted((left, right) => (left.id < right.id ? -1 : 1));
       return { nodes: await flatMapInTurns(nodes, createTurns(clock, signal), createConverter()) };
     },
     cordonNode: setCordoned(true),

@@ -16,7 +16,7 @@ export async function readInvitation(argument: string, workingDirectory: string)
   } catch (error) {
     return usageError(
       `the token file ${path} cannot be read: ${error instanceof Error ? error.message : String(error)}`,
-      "Give a file that contains TOKEN@HOST:PORT, as `blixard cluster token create` prints it.",
+      "Give a file that contains TOKEN@HOST:PORT, as it was printed.",
     );
   }
 }

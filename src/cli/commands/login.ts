@@ -19,7 +19,7 @@ export const login = defineCommand({
   arguments: {
     token: {
       description:
-        "Token in the form TOKEN@HOST:PORT; `blixard cluster token create` prints it. `@FILE` reads it from a file.",
+        "Token in the form TOKEN@HOST:PORT; `blixard access create` prints it. `@FILE` reads it from a file.",
     },
   },
   options: {

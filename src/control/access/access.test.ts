@@ -19,6 +19,9 @@ import { createKeyPair } from "#trust/key-pair.ts";
 import { createCertificateRequest } from "#trust/x509.ts";
 import { type Access, createAccess } from "./access.ts";
 import { createCertificateIssuer, issuerFingerprintOf } from "./certificate-issuer.ts";
+import { planVoters } from "../cluster/plan-voters.ts";
+import { voterNodesOf } from "../cluster/voters-reconciler.ts";
+import { assignNodes } from "#store/cache/node-members.ts";
 import { createMembership, type Membership } from "../cluster/membership.ts";
 
 const clusterId = "2f0f4c3a-7f0a-4d5e-9a53-0b1f6f1c9e11";
@@ -46,7 +49,7 @@ async function openStore(): Promise<void> {
 
 const newRequest = (): Promise<string> => createCertificateRequest(createKeyPair().privateKeyPem);
 
-async function newToken(role?: TokenRole, name?: string): Promise<string> {
+async function newToken(role: TokenRole, name?: string): Promise<string> {
   return (await access.createToken({ role, name })).text.reveal();
 }
 
@@ -123,7 +126,7 @@ describe("a person with a token", () => {
     }
     await assert.rejects(logIn(await newToken("node")), {
       code: "TOKEN_INVALID",
-      message: /for a node, not for a user/,
+      message: /for a machine, not for a person/,
     });
     assert.equal(await repository.user("ada-laptop"), undefined);
     await assert.rejects(access.revokeToken(revoked.token.id), { code: "TOKEN_NOT_FOUND" });
@@ -219,7 +222,7 @@ describe("a node with a token", () => {
   it("is refused if the token is for people, or if the certificate request is invalid", async () => {
     await assert.rejects(join(await newToken("admin"), "node-2"), {
       code: "TOKEN_INVALID",
-      message: /for a user, not for a node/,
+      message: /for a person, not for a machine/,
       hint: /cluster token create/,
     });
     await assert.rejects(join(await newToken("node"), "node-2", "nonsense"), { code: "INVALID_ARGUMENT" });
@@ -227,26 +230,63 @@ describe("a node with a token", () => {
   });
 });
 
-describe("a token without a role", () => {
+describe("a machine that a token for its name has replaced", () => {
   beforeEach(openStore);
 
-  const used = (by: string) => ({ code: "TOKEN_INVALID", message: new RegExp(`the token was used by ${by} at`) });
+  it("loses its keys, and cannot return with the token that it has used", async () => {
+    const [token, key] = [await newToken("node"), await newRequest()];
+    await join(token, "node-2", key);
+    await join(await newToken("node", "node-2"), "node-2");
+    assert.equal((await repository.nodeKeys("node-2"))?.value.keys.length, 1);
+    await assert.rejects(join(token, "node-2", key), { code: "NODE_NOT_FOUND" });
+  });
+});
 
-  it("admits one node and one person, in any order, and nobody else", async () => {
-    for (const order of ["node first", "person first"] as const) {
-      const token = await newToken();
-      const nodeId = `node-of-${order.slice(0, 4)}`;
-      if (order === "node first") await join(token, nodeId);
-      const { user } = await logIn(token);
-      assert.equal(user.role, "operator");
-      if (order === "person first") await join(token, nodeId);
-      await assert.rejects(join(token, "node-9"), used(nodeId));
-      await assert.rejects(logIn(token), used(user.name));
+describe("which machine becomes a server", () => {
+  beforeEach(openStore);
+
+  const neverServer = async (name?: string) =>
+    (await access.createToken({ role: "node", name, neverServer: true })).text.reveal();
+
+  async function register(id: string, server = false): Promise<void> {
+    const registration = aRegistration({ id, server, peerUrl: `https://${id}:7002` });
+    const lease = await createNodeRepository(store).register({ registration, instanceId: "a", leaseTtlMs: 15_000 });
+    await cache.waitForRevision(lease.revision);
+  }
+
+  function nextServer(): string | undefined {
+    const own = { id: "1", nodeId: "node-1", learner: false, started: true, unreachableForMs: undefined };
+    const snapshot = { nodes: voterNodesOf(cache.snapshot()), members: [{ ...own, ageMs: 0, own: true }] };
+    return planVoters(snapshot, { graceMs: 1, learnerTimeoutMs: 1 }).change?.nodeId;
+  }
+
+  it("does not depend on the name that a machine chooses", async () => {
+    await register("node-1", true);
+    for (const nodeId of ["node-2", "node-3", "aaa"]) {
+      await clock.advance(1);
+      await join(await newToken("node"), nodeId);
+      await register(nodeId);
     }
+    assert.equal(nextServer(), "node-2");
   });
 
-  it("cannot have a name, because it would be unclear whether it is for a node or a person", async () => {
-    await assert.rejects(access.createToken({ name: "ada" }), { code: "INVALID_ARGUMENT", hint: /viewer/ });
+  it("is never one whose token forbids it, whatever it reports", async () => {
+    await register("node-1", true);
+    for (const nodeId of ["node-2", "node-3"]) {
+      await join(await neverServer(), nodeId);
+      await register(nodeId);
+    }
+    assert.equal(nextServer(), undefined);
+    const member = { id: "2", name: "", peerUrl: "https://node-2:7002", learner: true, leader: false };
+    const [assigned] = assignNodes(cache.snapshot(), [{ ...member, connected: false, own: false }], "node-1");
+    assert.equal(assigned?.nodeId, undefined, "it gets no member by naming its address");
+  });
+
+  it("is not decided by taking the name of a server, or of a node that may become one", async () => {
+    await register("gone", true);
+    await assert.rejects(join(await neverServer(), "gone"), { code: "NODE_ID_TAKEN" });
+    await join(await newToken("node"), "node-2");
+    await assert.rejects(join(await neverServer("node-2"), "node-2"), { code: "NODE_ID_TAKEN" });
   });
 });
 

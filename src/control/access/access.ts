@@ -11,7 +11,6 @@ import {
   DEFAULT_TOKEN_LIFETIME_MS,
   grantRole,
   type TokenRole,
-  tokenRoles,
   type User,
 } from "#model/access/access.ts";
 import type { Authority } from "#model/access/authority.ts";
@@ -44,12 +43,14 @@ import { checkUserCount, createLogins, type Logins } from "./logins.ts";
 import { beginOperation, type OperationSource, type RequestOptions } from "../request.ts";
 
 export interface CreateTokenInput {
-  /** Default: valid for one node and one user. */
-  readonly role?: TokenRole | undefined;
+  /** `node` for a machine, otherwise the role of a person. */
+  readonly role: TokenRole;
+  /** Bars the node from the consensus. */
+  readonly neverServer?: boolean | undefined;
   /** The role applies only to these projects. Default: to the whole cluster. */
   readonly projects?: readonly string[] | undefined;
   readonly rights?: readonly string[] | undefined;
-  /** A node, or a user with this role. Needs a role. Default: a new user or node. */
+  /** A node, or a user with this role. Default: a new user or node. */
   readonly name?: string | undefined;
   /** Default: one hour. */
   readonly lifetimeMs?: number | undefined;
@@ -129,7 +130,7 @@ export function createAccess(accessOptions: AccessOptions): Access {
       name: name === undefined ? undefined : role === "node" ? parseNodeId(name, "name") : parseUserName(name),
       createTimeMs,
       expireTimeMs: createTimeMs + lifetimeMs,
-      uses: { node: undefined, user: undefined },
+      use: undefined,
     };
     const plan = async (): Promise<RecordChange<User> | undefined> => {
       await checkTokenCount(request);
@@ -166,11 +167,8 @@ export function createAccess(accessOptions: AccessOptions): Access {
     ...createLogins({ repository, issuer, cache, clock }),
     async createToken(input, request) {
       const { role, name } = input;
-      if (role === undefined && name !== undefined) {
-        throw invalid("role", "a token with a name needs a role", `Use one of ${tokenRoles.join(", ")}.`);
-      }
       const checkUser = async (): Promise<undefined> => {
-        if (role !== undefined && role !== "node" && name !== undefined) await requireUser(name, role, input, request);
+        if (role !== "node" && name !== undefined) await requireUser(name, role, input, request);
       };
       return writeToken("create a token", input, checkUser, request);
     },
@@ -214,9 +212,13 @@ export function createAccess(accessOptions: AccessOptions): Access {
 }
 
 /** Leaves out what is empty. @throws BlixardError INVALID_ARGUMENT */
-function parseScope({ role, projects = [], rights = [] }: CreateTokenInput): Pick<AccessToken, "projects" | "rights"> {
-  if (projects.length + rights.length > 0 && (role === undefined || role === "node")) {
+function parseScope(input: CreateTokenInput): Pick<AccessToken, "projects" | "rights" | "neverServer"> {
+  const { role, projects = [], rights = [], neverServer = false } = input;
+  if (projects.length + rights.length > 0 && role === "node") {
     throw invalid("role", "projects and rights need the role of a user", `Use one of ${userRoles.join(", ")}.`);
+  }
+  if (neverServer && role !== "node") {
+    throw invalid("neverServer", "only a machine can be kept from becoming a server", "Use the role node.");
   }
   checkProjectCount(projects.length);
   const unknown = rights.find((right) => !allRights.some((each) => each === right));
@@ -224,6 +226,7 @@ function parseScope({ role, projects = [], rights = [] }: CreateTokenInput): Pic
     throw invalid("rights", `${describe(unknown)} is not a right`, `Use ${allRights.join(", ")}.`);
   const names = new Set(projects.map((project) => parseProjectName(project, "projects")));
   return {
+    ...(neverServer ? { neverServer } : {}),
     ...(names.size === 0 ? {} : { projects: [...names].toSorted() }),
     ...(rights.length === 0 ? {} : { rights: allRights.filter((right) => rights.includes(right)) }),
   };

@@ -1,6 +1,6 @@
 /** Exchanges tokens for personal certificates, and renews these. access.ts creates the tokens. */
 import type { KeyObject } from "node:crypto";
-import { accessLimits, addKey, DEFAULT_USER_ROLE, grantRole, type User } from "#model/access/access.ts";
+import { accessLimits, addKey, grantRole, type User } from "#model/access/access.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { parseUserName } from "#model/names.ts";
@@ -9,7 +9,7 @@ import { settle } from "#store/kv/compare-and-swap.ts";
 import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
-import { checkToken, parseJoinToken, refuseHolder } from "#trust/join-token.ts";
+import { checkToken, parseJoinToken } from "#trust/join-token.ts";
 import type { CertificateIssuer } from "./certificate-issuer.ts";
 
 export interface LoginInput {
@@ -57,9 +57,9 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
         const claim = { secret, wants: "user", keyFingerprint: key.fingerprint, nowMs } as const;
         const stored = checkToken(await repository.token(id, options), claim);
         const token = stored.value;
-        const { role = DEFAULT_USER_ROLE } = token;
-        if (role === "node") throw refuseHolder("user");
-        const ownName = token.uses.user?.name ?? token.name;
+        const { role } = token;
+        if (role === "node") throw new Error("a token for a machine was accepted for a login");
+        const ownName = token.use?.name ?? token.name;
         const name = ownName ?? (await findFreeName(proposedName, options));
         const previous = await repository.user(name, options);
         if (ownName !== undefined && previous === undefined) throw wasRevoked(name);
@@ -72,9 +72,9 @@ export function createLogins({ repository, issuer, cache, clock }: LoginsOptions
           name,
           keys: addKey(previous?.value.keys ?? [], key, nowMs),
         };
-        const use = token.uses.user ?? { timeMs: nowMs, name, keyFingerprint: key.fingerprint };
+        const use = token.use ?? { timeMs: nowMs, name, keyFingerprint: key.fingerprint };
         const change = {
-          token: { previous: stored, next: { ...token, uses: { ...token.uses, user: use } } },
+          token: { previous: stored, next: { ...token, use } },
           user: { previous, next: user },
         };
         const revision = await repository.apply(change, options);

@@ -11,7 +11,7 @@ import type { CallOptions } from "#store/kv/key-value-store.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import type { IssuedCertificate } from "#trust/certificate-keeper.ts";
 import { MAXIMUM_CERTIFIED_ADDRESSES } from "#trust/certificates.ts";
-import { checkToken, parseJoinToken, refuseHolder } from "#trust/join-token.ts";
+import { checkToken, parseJoinToken } from "#trust/join-token.ts";
 import type { CertificateIssuer, CertificateRequest, NodeSubject } from "../access/certificate-issuer.ts";
 import { liveNodes } from "./node-gateway.ts";
 
@@ -44,7 +44,7 @@ export interface MembershipOptions {
   readonly repository: AccessRepository;
   readonly issuer: CertificateIssuer;
   readonly clock: Clock;
-  readonly view: () => Pick<StoreView, "serverParts" | "nodes">;
+  readonly view: () => Pick<StoreView, "serverParts" | "nodes" | "node" | "policy">;
 }
 
 export function createMembership({ repository, issuer, clock, view }: MembershipOptions): Membership {
@@ -58,8 +58,10 @@ export function createMembership({ repository, issuer, clock, view }: Membership
     return settle(`certify node ${nodeId}`, async () => {
       const previous = await repository.nodeKeys(nodeId, options);
       const others = await permit(previous?.value);
-      const keys = addKey(previous?.value.keys ?? [], key, clock.now());
-      const next: NodeKeys = { ...previous?.value, nodeId, keys };
+      // A new token replaces the machine. Otherwise, the earlier one would keep its access, and no list would show it.
+      const isReplaced = others.token !== undefined && others.token.previous.value.use === undefined;
+      const keys = addKey(isReplaced ? [] : (previous?.value.keys ?? []), key, clock.now());
+      const next: NodeKeys = { joinTimeMs: clock.now(), ...previous?.value, nodeId, keys };
       const revision = await repository.apply({ ...others, nodeKeys: { previous, next } }, options);
       return revision === undefined ? undefined : { value: revision };
     });
@@ -76,14 +78,15 @@ export function createMembership({ repository, issuer, clock, view }: Membership
         const claim = { secret, wants: "node", keyFingerprint, nowMs } as const;
         const stored = checkToken(await repository.token(id, options), claim);
         const token = stored.value;
-        if (token.role !== undefined && token.role !== "node") throw refuseHolder("node");
-        checkNodeId(node.nodeId, token.uses.node?.name ?? token.name, previous);
-        // Otherwise, a removed machine could return with the token that it has used.
-        if (token.uses.node !== undefined && previous === undefined) throw nodeWasRemoved(node.nodeId);
+        checkNodeId(node.nodeId, token.use?.name ?? token.name, previous);
+        // Otherwise, a removed or replaced machine could return with the token that it has used.
+        const isKnown = previous?.keys.some(({ fingerprint }) => fingerprint === keyFingerprint) === true;
+        if (token.use !== undefined && !isKnown) throw nodeWasRemoved(node.nodeId);
+        if (token.neverServer === true && !isKnown) checkNeverServer(view(), node.nodeId, previous);
         // The token can still be used by another version of the program.
         if (version !== "") checkRelease({ id: node.nodeId, version }, liveNodes(view()));
-        const use = token.uses.node ?? { timeMs: nowMs, name: node.nodeId, keyFingerprint };
-        return { token: { previous: stored, next: { ...token, uses: { ...token.uses, node: use } } } };
+        const use = token.use ?? { timeMs: nowMs, name: node.nodeId, keyFingerprint };
+        return { token: { previous: stored, next: { ...token, use } } };
       });
       return { revision, ...(await issuer.forNode(request, node, options)) };
     },
@@ -120,6 +123,16 @@ function checkNode({ nodeId, addresses }: NodeSubject): NodeSubject {
     );
   }
   return { nodeId: parseNodeId(nodeId, "nodeId"), addresses };
+}
+
+/** Such a machine must not inherit the place of a server, or of a node that may become one. */
+function checkNeverServer(view: ReturnType<MembershipOptions["view"]>, nodeId: string, previous?: NodeKeys): void {
+  const isServer = view.serverParts.get(nodeId)?.value.invitation !== undefined || view.node(nodeId)?.server === true;
+  if (!isServer && (previous === undefined || view.policy(nodeId)?.barredFromConsensus === true)) return;
+  throw new BlixardError("NODE_ID_TAKEN", `node ${nodeId} is a server or may become one, but the token forbids that`, {
+    field: "nodeId",
+    hint: `Choose another node.id, or run \`blixard cluster remove ${nodeId}\` first.`,
+  });
 }
 
 /** @param ownId the node that the token is for, or that has used it */

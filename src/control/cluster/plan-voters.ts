@@ -21,6 +21,8 @@ export interface VoterNode {
   readonly peerUrl: string | undefined;
   /** When its member was last given up. Other nodes are tried first. */
   readonly givenUpTimeMs: number | undefined;
+  /** Earlier nodes come first. A machine chooses its own ID, and must not get ahead of others with it. Default: 0. */
+  readonly joinTimeMs?: number | undefined;
 }
 
 export interface VoterMember {
@@ -132,7 +134,10 @@ function understand({ nodes, members }: VotersSnapshot, limits: VoterLimits): Si
     candidates: willing
       .filter((node) => isEligible(node) && !withMember.has(node.id))
       .toSorted(
-        (left, right) => (left.givenUpTimeMs ?? 0) - (right.givenUpTimeMs ?? 0) || (left.id < right.id ? -1 : 1),
+        (left, right) =>
+          (left.givenUpTimeMs ?? 0) - (right.givenUpTimeMs ?? 0) ||
+          (left.joinTimeMs ?? 0) - (right.joinTimeMs ?? 0) ||
+          (left.id < right.id ? -1 : 1),
       ),
   };
 }

@@ -151,7 +151,9 @@ interface Ages {
 }
 
 /** All registered nodes. */
-export function voterNodesOf(view: Pick<StoreView, "nodes" | "serverParts" | "policy">): readonly VoterNode[] {
+export function voterNodesOf(
+  view: Pick<StoreView, "nodes" | "serverParts" | "policy" | "nodeKeys">,
+): readonly VoterNode[] {
   return view.nodes().map(({ id, alive, cordoned, server, peerUrl }) => {
     const part = view.serverParts.get(id)?.value;
     const barred = view.policy(id)?.barredFromConsensus === true;
@@ -161,6 +163,7 @@ export function voterNodesOf(view: Pick<StoreView, "nodes" | "serverParts" | "po
       cordoned,
       server,
       peerUrl: barred ? undefined : peerUrl,
+      joinTimeMs: view.nodeKeys.get(id)?.joinTimeMs,
       givenUpTimeMs: part?.invitation === undefined ? part?.changeTimeMs : undefined,
     };
   });

@@ -8,8 +8,10 @@ export interface AccessToken {
   readonly id: string;
   /** SHA-256, base64url. Only the holder knows the secret itself. */
   readonly secretHash: string;
-  /** Undefined: for one node and one user, who gets the role `DEFAULT_USER_ROLE`. */
-  readonly role: TokenRole | undefined;
+  /** A token is for a machine or for a person, never for both. */
+  readonly role: TokenRole;
+  /** Its node is barred from the consensus. Absent: it is not. */
+  readonly neverServer?: boolean | undefined;
   /** The role applies only to these projects. Absent: to the whole cluster. */
   readonly projects?: readonly string[] | undefined;
   /** Absent: none. */
@@ -19,7 +21,7 @@ export interface AccessToken {
   readonly createTimeMs: number;
   readonly expireTimeMs: number;
   /** Kept until the token expires, so that a request whose response was lost can be repeated. */
-  readonly uses: Readonly<Record<TokenHolder, TokenUse | undefined>>;
+  readonly use: TokenUse | undefined;
 }
 
 export type TokenHolder = "node" | "user";
@@ -48,11 +50,11 @@ export interface User extends Grants {
 
 export interface NodeKeys {
   readonly nodeId: string;
+  /** When it exchanged its token, by the clock of a server. */
+  readonly joinTimeMs: number;
   /** Newest last. The previous one stays until its certificate expires. */
   readonly keys: readonly CertifiedKey[];
 }
-
-export const DEFAULT_USER_ROLE: UserRole = "operator";
 
 export const accessLimits = {
   tokens: 1_000,

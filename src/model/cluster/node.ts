@@ -87,6 +87,33 @@ export interface Node extends NodeRegistration {
   readonly removed: boolean;
 }
 
+/** A machine that has a key of the cluster, but has never registered. Nothing else is known about it. */
+export function joiningNode(id: string): Node {
+  return {
+    id,
+    capacity: { vcpus: 0, memoryBytes: 0, diskBytes: 0 },
+    version: "",
+    driver: "qemu",
+    accelerator: "tcg",
+    acceleratorReason: "",
+    hypervisorVersion: "",
+    startTimeMs: 0,
+    server: false,
+    apiAddress: undefined,
+    metrics: undefined,
+    fenced: false,
+    peerUrl: undefined,
+    hostAddresses: [],
+    labels: {},
+    location: undefined,
+    alive: false,
+    seenAlive: false,
+    cordoned: false,
+    draining: false,
+    removed: false,
+  };
+}
+
 /** Its daemon was stopped, and is expected back. Until its lease expires, the node counts as alive. */
 export function hasStopped({ location }: Pick<NodeRegistration, "location">): boolean {
   return location === undefined;

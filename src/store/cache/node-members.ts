@@ -10,13 +10,17 @@ export interface NodeMember extends ConsensusMember {
 }
 
 export function assignNodes(
-  view: Pick<StoreView, "nodes" | "memberReports" | "serverParts">,
+  view: Pick<StoreView, "nodes" | "memberReports" | "serverParts" | "policy">,
   members: readonly ConsensusMember[],
   ownNodeId: string,
 ): readonly NodeMember[] {
   const nodeIds = new Map<string, string>();
-  const nodeIdsByUrl = new Map<string, string>();
-  for (const { id, peerUrl } of view.nodes()) if (peerUrl !== undefined) nodeIdsByUrl.set(peerUrl, id);
+  const nodeIdsByUrl = new Map<string, string | undefined>();
+  // A node names its address itself. It must not get the member of another one by naming the same address.
+  for (const { id, peerUrl } of view.nodes()) {
+    const mayVote = view.policy(id)?.barredFromConsensus !== true;
+    if (peerUrl !== undefined && mayVote) nodeIdsByUrl.set(peerUrl, nodeIdsByUrl.has(peerUrl) ? undefined : id);
+  }
   for (const { nodeId, memberId } of view.memberReports.values()) nodeIds.set(memberId, nodeId);
   for (const { value } of view.serverParts.values()) {
     if (value.invitation !== undefined) nodeIds.set(value.invitation.memberId, value.nodeId);

@@ -1,6 +1,5 @@
 /** Converts `authorities`, tokens/<id>, users/<name> and node-keys/<node> between model and messages. */
 import { create } from "@bufbuild/protobuf";
-import { CallerRole } from "#gen/api/blixard/v1/method_rules_pb.ts";
 import {
   type AccessTokenRecord,
   AccessTokenRecordSchema,
@@ -67,8 +66,13 @@ export const tokenAnswerCodec = createRecordCodec(
 
 export const nodeKeysCodec = createRecordCodec(
   NodeKeysRecordSchema,
-  ({ nodeId, keys }): NodeKeys => ({ nodeId, keys: keys.map(keyFromMessage) }),
-  ({ nodeId, keys }) => create(NodeKeysRecordSchema, { nodeId, keys: keys.map(keyToMessage) }),
+  ({ nodeId, joinTime, keys }): NodeKeys => ({
+    nodeId,
+    joinTimeMs: timeFromMessage(joinTime),
+    keys: keys.map(keyFromMessage),
+  }),
+  ({ nodeId, joinTimeMs, keys }) =>
+    create(NodeKeysRecordSchema, { nodeId, joinTime: timeToMessage(joinTimeMs), keys: keys.map(keyToMessage) }),
 );
 
 function authorityFromMessage(message: AuthorityRecord): Authority {
@@ -113,28 +117,29 @@ function tokenFromMessage(message: AccessTokenRecord): AccessToken {
     id: message.id,
     secretHash: message.secretHash,
     // A user with a role of a newer version may only read.
-    role: message.role === CallerRole.UNSPECIFIED ? undefined : (tokenRoleCodec.fromWire(message.role) ?? "viewer"),
+    role: tokenRoleCodec.fromWire(message.role) ?? "viewer",
+    ...(message.neverServer ? { neverServer: true } : {}),
     ...(message.projects.length === 0 ? {} : { projects: message.projects }),
     ...(message.rights.length === 0 ? {} : { rights: allRights.filter((right) => message.rights.includes(right)) }),
     name: message.name === "" ? undefined : message.name,
     createTimeMs: timeFromMessage(message.createTime),
     expireTimeMs: timeFromMessage(message.expireTime),
-    uses: { node: useFromMessage(message.nodeUse), user: useFromMessage(message.userUse) },
+    use: useFromMessage(message.use),
   };
 }
 
-function tokenToMessage({ uses, ...token }: AccessToken): AccessTokenRecord {
+function tokenToMessage(token: AccessToken): AccessTokenRecord {
   return create(AccessTokenRecordSchema, {
     id: token.id,
     secretHash: token.secretHash,
-    role: token.role === undefined ? CallerRole.UNSPECIFIED : tokenRoleCodec.toWire(token.role),
+    role: tokenRoleCodec.toWire(token.role),
+    neverServer: token.neverServer === true,
     projects: [...(token.projects ?? [])],
     rights: [...(token.rights ?? [])],
     name: token.name ?? "",
     createTime: timeToMessage(token.createTimeMs),
     expireTime: timeToMessage(token.expireTimeMs),
-    nodeUse: useToMessage(uses.node),
-    userUse: useToMessage(uses.user),
+    use: useToMessage(token.use),
   });
 }
 

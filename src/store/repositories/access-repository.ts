@@ -21,6 +21,7 @@ import {
 } from "../records/access-codec.ts";
 import type { RecordCodec, Versioned } from "../records/record-codec.ts";
 import { type GrantLease, withLease } from "../kv/with-lease.ts";
+import { nodePolicyCodec, noNodePolicy } from "../records/node-codec.ts";
 import { holderCodec } from "../records/object-codec.ts";
 import { linkKeys } from "../writes/link-writes.ts";
 import { deleteKey, putRecord, readRecord, unchanged } from "../writes/transaction-parts.ts";
@@ -126,10 +127,9 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
   ): Promise<readonly StoreOperation[]> {
     if (user === undefined || user.previous !== undefined) return [];
     return (await listTokens(options))
-      .filter(({ id, role, name, uses }) => {
-        const owner = uses.user?.name ?? (role === "node" ? undefined : name);
-        return id !== ownTokenId && owner === user.next.name;
-      })
+      .filter(
+        ({ id, role, name, use }) => id !== ownTokenId && role !== "node" && (use?.name ?? name) === user.next.name,
+      )
       .map(({ id }) => deleteKey(tokenKey(id)));
   }
 
@@ -195,7 +195,7 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
       // A node that was removed begins again, also if its record is still there.
       const isNewNode = nodeKeys !== undefined && nodeKeys.previous === undefined;
       return write(changes, options, [
-        ...(isNewNode ? [deleteKey(nodePolicyKey(nodeKeys.next.nodeId))] : []),
+        ...(isNewNode ? [firstPolicy(nodeKeys.next.nodeId, token?.next)] : []),
         ...changeUses(user),
         ...(await revokedTokens(user, token?.next.id, options)),
       ]);
@@ -219,6 +219,13 @@ export function createAccessRepository(store: KeyValueStore): AccessRepository {
       return changeOnce(store, { what: `revoke user ${name}`, operation, attempt }, options);
     },
   };
+}
+
+/** It is written with the node's first key, so the leader never sees the node without it. */
+function firstPolicy(nodeId: string, token: AccessToken | undefined): StoreOperation {
+  const key = nodePolicyKey(nodeId);
+  if (token?.neverServer !== true) return deleteKey(key);
+  return putRecord(key, nodePolicyCodec, { ...noNodePolicy, barredFromConsensus: true });
 }
 
 /**

@@ -3,7 +3,7 @@
  * with one lease per node).
  */
 import { BlixardError } from "#base/errors.ts";
-import type { NodeRegistration } from "#model/cluster/node.ts";
+import { joiningNode, type NodeRegistration } from "#model/cluster/node.ts";
 import { addPolicyEvent, type NodePolicyChange } from "#model/cluster/node-history.ts";
 import { nodeNotFound, nodeWasRemoved } from "#model/not-found.ts";
 import type { TraceContext } from "#base/trace-context.ts";
@@ -20,7 +20,7 @@ import {
 import type { CallOptions, KeyValueStore } from "../kv/key-value-store.ts";
 import { CONTROL_ROLE } from "../writes/leadership.ts";
 import { type LeaderTerm, transactInTerm } from "../kv/leader-term.ts";
-import { digestRequest, settleOnce } from "../writes/operations.ts";
+import { digestRequest, type OncePart, settleOnce } from "../writes/operations.ts";
 import {
   leaseHolderCodec,
   type NodeAnswer,
@@ -143,6 +143,21 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
     });
   }
 
+  /** A machine that has never registered has only its keys, and perhaps a policy. */
+  async function removeJoining(nodeId: string, once: OncePart<NodeAnswer>, options?: CallOptions) {
+    const keys = await store.get(nodeKeysKey(nodeId), options);
+    if (keys === undefined) throw nodeNotFound(nodeId);
+    const answer = { registration: joiningNode(nodeId), policy: { ...noNodePolicy, ...policiesAfter.remove } };
+    const { succeeded, revision } = await store.transact(
+      {
+        compare: [once.compare, absent(nodeKey(nodeId)), unchanged(keys.key, keys)],
+        success: [deleteKey(keys.key), deleteKey(nodePolicyKey(nodeId)), once.record(answer)],
+      },
+      options,
+    );
+    return succeeded ? { value: { ...answer, revision } } : undefined;
+  }
+
   return {
     register,
     renew: (leaseId) => heartbeatStore.renewLease(leaseId),
@@ -189,6 +204,7 @@ export function createNodeRepository(store: KeyValueStore, heartbeatStore: KeyVa
               readRecord(store, nodeKey(nodeId), nodeCodec, options),
               readRecord(store, key, nodePolicyCodec, options),
             ]);
+            if (node === undefined && change === "remove") return removeJoining(nodeId, once, options);
             if (node === undefined) throw nodeNotFound(nodeId);
             if (previous?.value.removed === true && change !== "remove") throw nodeWasRemoved(nodeId);
             check?.();

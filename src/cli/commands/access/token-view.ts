@@ -37,9 +37,8 @@ export function rolesText(user: Pick<User, "role" | "projects" | "rights">): str
   return `${describeGrants(grantsFromMessage(user))}${rights}`;
 }
 
-/** Empty for a token without a role. */
-export function tokenRolesText({ role, projects, rights }: Token): string {
-  if (role === CallerRole.NODE) return roleText(role);
+export function tokenRolesText({ role, projects, rights, neverServer }: Token): string {
+  if (role === CallerRole.NODE) return `${roleText(role)}${neverServer ? ", never a server" : ""}`;
   const roles = Object.fromEntries(projects.map((project) => [project, role]));
   return rolesText({ role: projects.length === 0 ? role : CallerRole.UNSPECIFIED, projects: roles, rights });
 }
@@ -65,18 +64,11 @@ export async function explainToken(
   const role = token === undefined ? "" : tokenRolesText(token);
   const lifetime = remainingText(token?.expireTime, io.now());
   const join = "blixard node run --join TOKEN (with the package: stop the node, blixard node join TOKEN, start it)";
-  const logIn = "blixard login TOKEN";
+  const isForNode = token?.role === CallerRole.NODE;
   const lines = [
-    ...(role === ""
-      ? [
-          `This token admits one node and one user. It expires in ${lifetime}.`,
-          `On another machine: ${join}`,
-          `On a laptop: ${logIn}`,
-        ]
-      : [
-          `This token works once and expires in ${lifetime}. Role: ${role}.`,
-          `Use it on the other machine: ${role === "node" ? join : logIn}`,
-        ]),
+    `This token admits one ${isForNode ? "machine" : "person"}, and expires in ${lifetime}. Role: ${role}.`,
+    `Use it on the other machine: ${isForNode ? join : "blixard login TOKEN"}`,
+    ...(isForNode ? ["To invite a person instead: blixard access create NAME --role ROLE"] : []),
     ...(isOwnAddress(secret.slice(secret.lastIndexOf("@") + 1))
       ? ["This node can only be reached from its own machine: set [node] bind to an address that others can reach."]
       : []),
@@ -84,9 +76,9 @@ export async function explainToken(
   await io.stderr.write(`${lines.map(printable).join("\n")}\n`);
 }
 
-/** It is allowed, because commands on a node's own machine need no user. */
+/** It is allowed, because commands on a server's own machine need no user. */
 export async function warnOfLastAdmin(name: string, io: CliIo): Promise<void> {
-  const advice = `To get one back, run this on the machine of a node: \`blixard access create ${name} --role admin\`.`;
+  const advice = `To get one back, run this on a server: \`blixard access create ${name} --role admin\`.`;
   await io.stderr.write(
     `${printable(`warning: ${name} was the only admin, so no user can manage the cluster now. ${advice}`)}\n`,
   );

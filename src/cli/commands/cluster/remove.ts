@@ -7,7 +7,7 @@ import { nodeArgument } from "../node/node-argument.ts";
 
 export const clusterRemove = defineCommand({
   description:
-    "The node stops voting on the cluster's state, and another node that can be a server replaces it. Without such a node, the cluster tolerates fewer losses. Its VMs keep running. The command is refused when the cluster would lose its quorum or its only server. `blixard cluster readmit` undoes it.",
+    "The node stops voting on the cluster's state, and another node that can be a server replaces it. Without such a node, the cluster tolerates fewer losses. Its VMs keep running. A node that is not a server never becomes one after this command. The command is refused when the cluster would lose its quorum or its only server. `blixard cluster readmit` undoes it.",
   arguments: { node: nodeArgument },
   options: { operationId: operationIdOption, ...nodeOptions },
   examples: [{ command: "blixard cluster remove node-2", explanation: "Prepare to retire its machine" }],

@@ -26,11 +26,11 @@ function tokenTable(tokens: readonly Token[], nowMs: number, layout: TableLayout
   return renderTable(
     [
       { title: "ID", value: (token) => token.tokenId },
-      { title: "ROLE", value: (token) => tokenRolesText(token) || "node, operator" },
+      { title: "ROLE", value: tokenRolesText },
       { title: "FOR", value: (token) => token.name },
       { title: "AGE", align: "right", value: (token) => ageText(token.createTime, nowMs) },
       { title: "EXPIRES IN", align: "right", value: (token) => remainingText(token.expireTime, nowMs) },
-      { title: "USED BY", value: (token) => token.usedBy.join(" ") },
+      { title: "USED BY", value: (token) => token.usedBy },
     ],
     tokens,
     layout,

@@ -67,7 +67,7 @@ export function nodeDetails(
   const properties: readonly (readonly [string, string])[] = [
     ["Node", node.id],
     ["State", nodeState(node)],
-    ["Role", node.server ? "server" : "agent"],
+    ["Role", node.server ? "server" : node.neverServer ? "agent, never a server" : "agent"],
     ["Runs under", runsUnder(node)],
     ["Why", whyInState(node)],
     ["Hypervisor", node.hypervisorVersion],

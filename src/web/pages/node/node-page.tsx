@@ -1,5 +1,5 @@
 /** One node: its state and why, what it uses, its VMs, and what happened to it. */
-import type { Node } from "#gen/api/blixard/v1/node_pb.ts";
+import { type Node, NodeState } from "#gen/api/blixard/v1/node_pb.ts";
 import {
   clockText,
   heldByStopped,
@@ -150,7 +150,7 @@ function NodeHeader({
     </>
   );
   return (
-    <PageHeader title={id} aside={removed ? undefined : buttons}>
+    <PageHeader title={id} aside={removed || node.state === NodeState.JOINING ? undefined : buttons}>
       <p class="standing">
         <NodeMark node={node} />
         {isUp(node) ? (

@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/access.proto.
  */
 export const file_blixard_v1_access: GenFile = /*@__PURE__*/
-  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSLiAQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAMoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkivQIKBFVzZXISDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEi8KC2NyZWF0ZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgxkZXZpY2VfY291bnQYBCABKA0SLwoLZXhwaXJlX3RpbWUYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjAKCHByb2plY3RzGAYgAygLMh4uYmxpeGFyZC52MS5Vc2VyLlByb2plY3RzRW50cnkSDgoGcmlnaHRzGAcgAygJGkcKDVByb2plY3RzRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlOgI4ASKtAQoSQ3JlYXRlVG9rZW5SZXF1ZXN0EiQKBHJvbGUYASABKA4yFi5ibGl4YXJkLnYxLkNhbGxlclJvbGUSDAoEbmFtZRgCIAEoCRIrCghsaWZldGltZRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIUCgxvcGVyYXRpb25faWQYBCABKAkSEAoIcHJvamVjdHMYBSADKAkSDgoGcmlnaHRzGAYgAygJIkcKE0NyZWF0ZVRva2VuUmVzcG9uc2USIAoFdG9rZW4YASABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgCIAEoCSITChFMaXN0VG9rZW5zUmVxdWVzdCI3ChJMaXN0VG9rZW5zUmVzcG9uc2USIQoGdG9rZW5zGAEgAygLMhEuYmxpeGFyZC52MS5Ub2tlbiI8ChJSZXZva2VUb2tlblJlcXVlc3QSEAoIdG9rZW5faWQYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJIhUKE1Jldm9rZVRva2VuUmVzcG9uc2UisgEKEUNyZWF0ZVVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIxCg50b2tlbl9saWZldGltZRgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIUCgxvcGVyYXRpb25faWQYBCABKAkSEAoIcHJvamVjdHMYBSADKAkSDgoGcmlnaHRzGAYgAygJIn4KEkNyZWF0ZVVzZXJSZXNwb25zZRIeCgR1c2VyGAEgASgLMhAuYmxpeGFyZC52MS5Vc2VyEiAKBXRva2VuGAIgASgLMhEuYmxpeGFyZC52MS5Ub2tlbhIOCgZzZWNyZXQYAyABKAkSFgoOd2FzX2xhc3RfYWRtaW4YBCABKAgiEgoQTGlzdFVzZXJzUmVxdWVzdCI0ChFMaXN0VXNlcnNSZXNwb25zZRIfCgV1c2VycxgBIAMoCzIQLmJsaXhhcmQudjEuVXNlciJJChFSZXZva2VVc2VyUmVxdWVzdBIMCgRuYW1lGAEgASgJEhQKDG9wZXJhdGlvbl9pZBgCIAEoCRIQCghwcm9qZWN0cxgDIAMoCSIsChJSZXZva2VVc2VyUmVzcG9uc2USFgoOd2FzX2xhc3RfYWRtaW4YASABKAgiUQoMTG9naW5SZXF1ZXN0Eg0KBXRva2VuGAEgASgJEhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYAiABKAkSFQoNcHJvcG9zZWRfbmFtZRgDIAEoCSIwChFSZW5ld0xvZ2luUmVxdWVzdBIbChNjZXJ0aWZpY2F0ZV9yZXF1ZXN0GAEgASgJIk8KElJlbmV3TG9naW5SZXNwb25zZRITCgtjZXJ0aWZpY2F0ZRgBIAEoCRITCgthdXRob3JpdGllcxgCIAEoCRIPCgdzZXJ2ZXJzGAMgAygJIpQBCg1Mb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEhIKCmNsdXN0ZXJfaWQYAyABKAkSFAoMY2x1c3Rlcl9uYW1lGAQgASgJEh4KBHVzZXIYBSABKAsyEC5ibGl4YXJkLnYxLlVzZXISDwoHc2VydmVycxgGIAMoCTK5BQoNQWNjZXNzU2VydmljZRJYCgtDcmVhdGVUb2tlbhIeLmJsaXhhcmQudjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlc3BvbnNlIgj6yhgECAQQARJTCgpMaXN0VG9rZW5zEh0uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVxdWVzdBoeLmJsaXhhcmQudjEuTGlzdFRva2Vuc1Jlc3BvbnNlIgb6yhgCCAQSWAoLUmV2b2tlVG9rZW4SHi5ibGl4YXJkLnYxLlJldm9rZVRva2VuUmVxdWVzdBofLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXNwb25zZSII+soYBAgEEAESVQoKQ3JlYXRlVXNlchIdLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLkNyZWF0ZVVzZXJSZXNwb25zZSII+soYBAgEEAESUAoJTGlzdFVzZXJzEhwuYmxpeGFyZC52MS5MaXN0VXNlcnNSZXF1ZXN0Gh0uYmxpeGFyZC52MS5MaXN0VXNlcnNSZXNwb25zZSIG+soYAggEElUKClJldm9rZVVzZXISHS5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZXZva2VVc2VyUmVzcG9uc2UiCPrKGAQIBBABEkYKBUxvZ2luEhguYmxpeGFyZC52MS5Mb2dpblJlcXVlc3QaGS5ibGl4YXJkLnYxLkxvZ2luUmVzcG9uc2UiCPrKGAQIARABElcKClJlbmV3TG9naW4SHS5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXF1ZXN0Gh4uYmxpeGFyZC52MS5SZW5ld0xvZ2luUmVzcG9uc2UiCvrKGAYIAhABKAJiBnByb3RvMw", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChdibGl4YXJkL3YxL2FjY2Vzcy5wcm90bxIKYmxpeGFyZC52MSL4AQoFVG9rZW4SEAoIdG9rZW5faWQYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIMCgRuYW1lGAMgASgJEi8KC2NyZWF0ZV90aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtleHBpcmVfdGltZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHdXNlZF9ieRgGIAEoCRIQCghwcm9qZWN0cxgHIAMoCRIOCgZyaWdodHMYCCADKAkSFAoMbmV2ZXJfc2VydmVyGAkgASgIIr0CCgRVc2VyEgwKBG5hbWUYASABKAkSJAoEcm9sZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZRIvCgtjcmVhdGVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFAoMZGV2aWNlX2NvdW50GAQgASgNEi8KC2V4cGlyZV90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCghwcm9qZWN0cxgGIAMoCzIeLmJsaXhhcmQudjEuVXNlci5Qcm9qZWN0c0VudHJ5Eg4KBnJpZ2h0cxgHIAMoCRpHCg1Qcm9qZWN0c0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoDjIWLmJsaXhhcmQudjEuQ2FsbGVyUm9sZToCOAEiwwEKEkNyZWF0ZVRva2VuUmVxdWVzdBIkCgRyb2xlGAEgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEgwKBG5hbWUYAiABKAkSKwoIbGlmZXRpbWUYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFAoMb3BlcmF0aW9uX2lkGAQgASgJEhAKCHByb2plY3RzGAUgAygJEg4KBnJpZ2h0cxgGIAMoCRIUCgxuZXZlcl9zZXJ2ZXIYByABKAgiRwoTQ3JlYXRlVG9rZW5SZXNwb25zZRIgCgV0b2tlbhgBIAEoCzIRLmJsaXhhcmQudjEuVG9rZW4SDgoGc2VjcmV0GAIgASgJIhMKEUxpc3RUb2tlbnNSZXF1ZXN0IjcKEkxpc3RUb2tlbnNSZXNwb25zZRIhCgZ0b2tlbnMYASADKAsyES5ibGl4YXJkLnYxLlRva2VuIjwKElJldm9rZVRva2VuUmVxdWVzdBIQCgh0b2tlbl9pZBgBIAEoCRIUCgxvcGVyYXRpb25faWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSKyAQoRQ3JlYXRlVXNlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRIkCgRyb2xlGAIgASgOMhYuYmxpeGFyZC52MS5DYWxsZXJSb2xlEjEKDnRva2VuX2xpZmV0aW1lGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhQKDG9wZXJhdGlvbl9pZBgEIAEoCRIQCghwcm9qZWN0cxgFIAMoCRIOCgZyaWdodHMYBiADKAkifgoSQ3JlYXRlVXNlclJlc3BvbnNlEh4KBHVzZXIYASABKAsyEC5ibGl4YXJkLnYxLlVzZXISIAoFdG9rZW4YAiABKAsyES5ibGl4YXJkLnYxLlRva2VuEg4KBnNlY3JldBgDIAEoCRIWCg53YXNfbGFzdF9hZG1pbhgEIAEoCCISChBMaXN0VXNlcnNSZXF1ZXN0IjQKEUxpc3RVc2Vyc1Jlc3BvbnNlEh8KBXVzZXJzGAEgAygLMhAuYmxpeGFyZC52MS5Vc2VyIkkKEVJldm9rZVVzZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAIgASgJEhAKCHByb2plY3RzGAMgAygJIiwKElJldm9rZVVzZXJSZXNwb25zZRIWCg53YXNfbGFzdF9hZG1pbhgBIAEoCCJRCgxMb2dpblJlcXVlc3QSDQoFdG9rZW4YASABKAkSGwoTY2VydGlmaWNhdGVfcmVxdWVzdBgCIAEoCRIVCg1wcm9wb3NlZF9uYW1lGAMgASgJIjAKEVJlbmV3TG9naW5SZXF1ZXN0EhsKE2NlcnRpZmljYXRlX3JlcXVlc3QYASABKAkiTwoSUmVuZXdMb2dpblJlc3BvbnNlEhMKC2NlcnRpZmljYXRlGAEgASgJEhMKC2F1dGhvcml0aWVzGAIgASgJEg8KB3NlcnZlcnMYAyADKAkilAEKDUxvZ2luUmVzcG9uc2USEwoLY2VydGlmaWNhdGUYASABKAkSEwoLYXV0aG9yaXRpZXMYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIUCgxjbHVzdGVyX25hbWUYBCABKAkSHgoEdXNlchgFIAEoCzIQLmJsaXhhcmQudjEuVXNlchIPCgdzZXJ2ZXJzGAYgAygJMrkFCg1BY2Nlc3NTZXJ2aWNlElgKC0NyZWF0ZVRva2VuEh4uYmxpeGFyZC52MS5DcmVhdGVUb2tlblJlcXVlc3QaHy5ibGl4YXJkLnYxLkNyZWF0ZVRva2VuUmVzcG9uc2UiCPrKGAQIBBABElMKCkxpc3RUb2tlbnMSHS5ibGl4YXJkLnYxLkxpc3RUb2tlbnNSZXF1ZXN0Gh4uYmxpeGFyZC52MS5MaXN0VG9rZW5zUmVzcG9uc2UiBvrKGAIIBBJYCgtSZXZva2VUb2tlbhIeLmJsaXhhcmQudjEuUmV2b2tlVG9rZW5SZXF1ZXN0Gh8uYmxpeGFyZC52MS5SZXZva2VUb2tlblJlc3BvbnNlIgj6yhgECAQQARJVCgpDcmVhdGVVc2VyEh0uYmxpeGFyZC52MS5DcmVhdGVVc2VyUmVxdWVzdBoeLmJsaXhhcmQudjEuQ3JlYXRlVXNlclJlc3BvbnNlIgj6yhgECAQQARJQCglMaXN0VXNlcnMSHC5ibGl4YXJkLnYxLkxpc3RVc2Vyc1JlcXVlc3QaHS5ibGl4YXJkLnYxLkxpc3RVc2Vyc1Jlc3BvbnNlIgb6yhgCCAQSVQoKUmV2b2tlVXNlchIdLmJsaXhhcmQudjEuUmV2b2tlVXNlclJlcXVlc3QaHi5ibGl4YXJkLnYxLlJldm9rZVVzZXJSZXNwb25zZSII+soYBAgEEAESRgoFTG9naW4SGC5ibGl4YXJkLnYxLkxvZ2luUmVxdWVzdBoZLmJsaXhhcmQudjEuTG9naW5SZXNwb25zZSII+soYBAgBEAESVwoKUmVuZXdMb2dpbhIdLmJsaXhhcmQudjEuUmVuZXdMb2dpblJlcXVlc3QaHi5ibGl4YXJkLnYxLlJlbmV3TG9naW5SZXNwb25zZSIK+soYBggCEAEoAmIGcHJvdG8z", [file_blixard_v1_method_rules, file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * @generated from message blixard.v1.Token
@@ -26,7 +26,7 @@ export type Token = Message<"blixard.v1.Token"> & {
   tokenId: string;
 
   /**
-   * NODE, VIEWER, OPERATOR or ADMIN. Unspecified: for one node and for one person, who becomes an operator.
+   * NODE for a machine. VIEWER, OPERATOR or ADMIN for a person.
    *
    * @generated from field: blixard.v1.CallerRole role = 2;
    */
@@ -50,11 +50,11 @@ export type Token = Message<"blixard.v1.Token"> & {
   expireTime?: Timestamp | undefined;
 
   /**
-   * The node and the user that used the token.
+   * The node or user that used the token. Empty: it is unused.
    *
-   * @generated from field: repeated string used_by = 6;
+   * @generated from field: string used_by = 6;
    */
-  usedBy: string[];
+  usedBy: string;
 
   /**
    * The role applies only to these projects. Empty: to the whole cluster.
@@ -69,6 +69,13 @@ export type Token = Message<"blixard.v1.Token"> & {
    * @generated from field: repeated string rights = 8;
    */
   rights: string[];
+
+  /**
+   * The cluster never makes its node a server, until ClusterService.ReadmitServer allows it.
+   *
+   * @generated from field: bool never_server = 9;
+   */
+  neverServer: boolean;
 };
 
 /**
@@ -142,14 +149,14 @@ export const UserSchema: GenMessage<User> = /*@__PURE__*/
  */
 export type CreateTokenRequest = Message<"blixard.v1.CreateTokenRequest"> & {
   /**
-   * See Token.role.
+   * See Token.role. Required.
    *
    * @generated from field: blixard.v1.CallerRole role = 1;
    */
   role: CallerRole;
 
   /**
-   * The node, or the existing user, that the token is for. Default: a new one. Needs a role, which the user must have.
+   * The node, or the existing user, that the token is for. Default: a new one. The user must have the role.
    *
    * @generated from field: string name = 2;
    */
@@ -180,6 +187,13 @@ export type CreateTokenRequest = Message<"blixard.v1.CreateTokenRequest"> & {
    * @generated from field: repeated string rights = 6;
    */
   rights: string[];
+
+  /**
+   * See Token. It needs the role NODE.
+   *
+   * @generated from field: bool never_server = 7;
+   */
+  neverServer: boolean;
 };
 
 /**
@@ -581,7 +595,7 @@ export const LoginResponseSchema: GenMessage<LoginResponse> = /*@__PURE__*/
  */
 export const AccessService: GenService<{
   /**
-   * A token admits one node and one person, or one of them if it has a role. Only this response contains its text.
+   * A token admits either one machine or one person. Only this response contains its text.
    *
    * @generated from rpc blixard.v1.AccessService.CreateToken
    */
