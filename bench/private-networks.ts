@@ -5,7 +5,7 @@
  */
 import { once as onceEvent } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
-import { addressFromNumber, readRange } from "#model/network/address-range.ts";
+import { addressFromNumber, readRange } from "#model/address-range.ts";
 import { createEdge } from "#network/edge/edge.ts";
 import { testHost } from "#network/host/test-host.ts";
 import { createPeerConnections } from "#peer/peer-connections.ts";
@@ -138,7 +138,7 @@ async function throughPublishedPort(lab: NetworkLab, parts: AsyncDisposableStack
       peers,
       clock,
       telemetry,
-      reservedPorts: new Set(),
+      reservedPorts: [],
       ownPorts: () => [],
       isSameMachine: () => false,
     },
@@ -181,7 +181,14 @@ async function benchNewVm(): Promise<BenchmarkRow[]> {
 async function networkOf(size: number, parts: AsyncDisposableStack): Promise<() => Promise<number>> {
   const scene = parts.use(
     await createNetworkScene(2, WITHOUT_CHECKS, (_, place) =>
-      createEdge({ ...place, tools: labTools, clock: createSystemClock(), telemetry: createMemoryTelemetry() }),
+      createEdge({
+        ...place,
+        egressGuard: undefined,
+        ownPorts: [],
+        tools: labTools,
+        clock: createSystemClock(),
+        telemetry: createMemoryTelemetry(),
+      }),
     ),
   );
   const [node, other] = scene.nodes;

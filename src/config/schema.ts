@@ -141,10 +141,10 @@ export const configSchema = {
       "How the guardian, the parent process of all guests, is started. `auto`: the node starts it when it is not running. `service`: a service manager runs `blixard guardian run`.",
     ),
     user: optional(userName, "User that guests run as if the node runs as root."),
-    egress_to_host: withDefault(
+    unguarded_egress: withDefault(
       boolean,
       false,
-      "Allow guests with egress to connect to this machine: all its addresses, its loopback interface (as 10.0.2.2) and its cloud's metadata service. When this is false, nftables blocks these connections, and guests with egress only start if the node runs as root.",
+      "Let guests with egress connect wherever this machine can: to itself (its loopback interface is 10.0.2.2), other nodes, private ranges and its cloud's metadata service. Use it only if you trust all guests. When this is false, nftables blocks these connections, and guests with egress need a node that runs as root.",
     ),
     first_copy_port: withDefault(
       integer({ minimum: 1_024, maximum: 65_536 - COPY_PORT_COUNT }),

@@ -3,7 +3,7 @@ import { backupPolicyKind } from "./backup-policy.ts";
 import { backupTargetKind } from "./backup-target.ts";
 import type { DerivedKind, Kind } from "./kind.ts";
 import { networkKind } from "./network.ts";
-import { memberKind, peerKind } from "./network-members.ts";
+import { memberKind, nodeAddressesKind, peerKind } from "./network-members.ts";
 import { projectKind } from "./project.ts";
 import { ruleKind } from "./rule.ts";
 import { serviceKind } from "./service.ts";
@@ -20,7 +20,7 @@ export const allKinds: readonly Kind[] = [
   backupPolicyKind,
 ];
 
-export const derivedKinds: readonly DerivedKind[] = [memberKind, peerKind];
+export const derivedKinds: readonly DerivedKind[] = [memberKind, peerKind, nodeAddressesKind];
 
 export function kindNamed(name: string): Kind | undefined {
   return allKinds.find((kind) => kind.name === name);

@@ -101,9 +101,9 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     return { ...spec, url };
   },
   // Nodes open the folder with their own permissions, and connect from inside their network.
-  rights: ({ url, s3Endpoint }) => [
-    ...(url.startsWith("/") ? [{ right: "backup-targets", field: "spec.url" } as const] : []),
-    ...(s3Endpoint === "" ? [] : [{ right: "backup-targets", field: "spec.s3Endpoint" } as const]),
+  powers: ({ url, s3Endpoint }) => [
+    ...(url.startsWith("/") ? [{ right: "backup-targets", field: "spec.url", value: url } as const] : []),
+    ...(s3Endpoint === "" ? [] : [{ right: "backup-targets", field: "spec.s3Endpoint", value: s3Endpoint } as const]),
   ],
   status({ metadata }, { backups }) {
     const inside = backups.inTargets.get(metadata.id);

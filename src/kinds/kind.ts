@@ -9,7 +9,7 @@
 import type { DescField, DescMessage, DescMethod, DescService, Message, MessageInitShape } from "@bufbuild/protobuf";
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
-import type { Right } from "#model/access/principal.ts";
+import type { Power } from "#model/access/host-access.ts";
 import type { Usage } from "#model/quota.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { Vm } from "#model/vm/vm.ts";
@@ -133,8 +133,8 @@ interface KindRules<T extends KindMessage> {
   normalize?(spec: SpecOf<T>): SpecOf<T>;
   /** The object's project is used without being named here. */
   uses?(spec: SpecOf<T>): readonly Use[];
-  /** Rights that a caller needs to create such a spec, or to change a spec to it. */
-  rights?(spec: SpecOf<T>): readonly { readonly right: Right; readonly field: string }[];
+  /** What it takes from the hosts. A caller needs the rights for those that a creation or a change adds. */
+  powers?(spec: SpecOf<T>): readonly Power[];
   /**
    * Chooses the part `assigned`, for a creation and for each update, in which `object` has the earlier choice. What it
    * uses exists in the view. If another request claims the same value first, it is called again with a newer view.
@@ -233,6 +233,8 @@ export interface DerivedKind<T extends Message = Message> {
   derive?(vm: Vm, view: KindView): { readonly group: ObjectName; readonly message: T } | undefined;
   /** Instead of `derive`. Called when the node changes. Every node that needs any group gets the result. */
   deriveFromNode?(node: Node): T | undefined;
+  /** Every node gets the results of `deriveFromNode`, even if it needs no group. */
+  readonly isEverywhere?: true;
 }
 
 /** How texts and commands write the name or the plural of a kind: `backup target`. */

@@ -5,10 +5,16 @@ import {
   NetworkMemberSchema,
   type NetworkPeer,
   NetworkPeerSchema,
+  type NodeAddresses,
+  NodeAddressesSchema,
 } from "#gen/api/blixard/node/v1/network_pb.ts";
 import { healthOf } from "#model/network/service-members.ts";
 import { currentMigration } from "#model/vm/vm-migration.ts";
-import type { DerivedKind } from "./kind.ts";
+import type { Service } from "#gen/api/blixard/v1/service_pb.ts";
+import { addressToNumber } from "#model/address-range.ts";
+import { type ClusterAddresses, floatingPortOf } from "#model/network/egress.ts";
+import type { DerivedKind, ObjectOf } from "./kind.ts";
+import { serviceOf } from "./service.ts";
 
 export const memberKind: DerivedKind<NetworkMember> = {
   name: "network-member",
@@ -50,3 +56,26 @@ export const peerKind: DerivedKind<NetworkPeer> = {
     });
   },
 };
+
+export const nodeAddressesKind: DerivedKind<NodeAddresses> = {
+  name: "node-addresses",
+  schema: NodeAddressesSchema,
+  // Any node may get a VM with egress.
+  isEverywhere: true,
+  deriveFromNode({ addresses, tunnel, removed }) {
+    const tunnelPorts = [tunnel?.port, tunnel?.wireGuard?.port].filter((port) => port !== undefined);
+    return removed ? undefined : create(NodeAddressesSchema, { addresses: [...addresses], tunnelPorts });
+  },
+};
+
+/** The result becomes part of firewall rules, so it has only valid addresses and ports, whatever a node has registered. */
+export function clusterAddressesOf(
+  nodes: readonly NodeAddresses[],
+  services: readonly ObjectOf<Service>[],
+): ClusterAddresses {
+  return {
+    nodeAddresses: nodes.flatMap(({ addresses }) => addresses).filter((text) => addressToNumber(text) !== undefined),
+    tunnelPorts: [...new Set(nodes.flatMap(({ tunnelPorts }) => tunnelPorts))].filter((port) => port <= 65_535),
+    floatingPorts: services.map(serviceOf).flatMap(floatingPortOf),
+  };
+}

@@ -1,13 +1,15 @@
 /** A private network: a range of addresses in which VMs reach each other, on any node. */
 import { type Network, NetworkSchema, NetworkService, type NetworkSpec } from "#gen/api/blixard/v1/network_pb.ts";
 import { BlixardError } from "#base/errors.ts";
+import { powersOfRanges } from "#model/access/host-access.ts";
+import { parseEgressRanges } from "#model/vm/egress-ranges.ts";
 import type { Node } from "#model/cluster/node.ts";
 import { invalid, parseNetworkName } from "#model/names.ts";
 import type { PrivateNetwork } from "#model/network/network.ts";
 import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
 import { addressCountOf, chooseAddress, chooseRange, isInRange, parseRange } from "#model/network/plan-address.ts";
 import type { Vm } from "#model/vm/vm.ts";
-import { choiceField, flagField, textField } from "#model/vm/vm-field-kinds.ts";
+import { choiceField, flagField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
 import { type Claim, defineKind, type Kind, type KindMessage, type KindView, nameOf, type ObjectOf } from "./kind.ts";
 import { objectNotFound } from "./object-errors.ts";
 
@@ -33,6 +35,17 @@ export const networkKind: Kind<Network> = defineKind({
       expectation: "a range such as 10.9.0.0/16",
     }),
     egress: flagField({ title: "Egress", summary: "Let guests open connections to the outside", default: false }),
+    egressRanges: {
+      ...wordsField({
+        title: "Egress ranges",
+        summary: "Private range of addresses that egress reaches, too. It needs the right private-ranges",
+        option: "egress-range",
+        placeholder: "CIDR",
+        pattern: /^/,
+        expectation: "a range such as 192.168.1.0/24",
+      }),
+      parse: parseEgressRanges,
+    },
     encryption: choiceField({
       title: "Encryption",
       summary: "Whether WireGuard encrypts traffic between nodes. With auto, it does if all nodes have it now",
@@ -40,7 +53,8 @@ export const networkKind: Kind<Network> = defineKind({
       default: "auto",
     }),
   },
-  changeable: ["egress"],
+  changeable: ["egress", "egressRanges"],
+  powers: ({ egressRanges }) => powersOfRanges("spec.egressRanges", egressRanges),
   normalize: (spec) => (spec.range === "" ? spec : { ...spec, range: parseRange(spec.range, "spec.range") }),
   assign({ metadata, spec, assigned }, view) {
     if (assigned !== undefined) return assigned;
@@ -75,19 +89,24 @@ export const networkKind: Kind<Network> = defineKind({
     ["Free addresses", String(status?.freeAddressCount ?? "")],
     ["Tunnel ID", String(assigned?.tunnelId)],
   ],
-  warnings: ({ assigned }) =>
-    assigned?.encrypted === true ? [] : [`Traffic between nodes is not encrypted: ${assigned?.encryptionReason}.`],
+  warnings: ({ spec, assigned }) => [
+    ...(assigned?.encrypted === true ? [] : [`Traffic between nodes is not encrypted: ${assigned?.encryptionReason}.`]),
+    ...(spec.egressRanges.length > 0 && spec.egress !== true
+      ? ["Its egress ranges have no effect without egress."]
+      : []),
+  ],
   delivery: { group: ({ metadata }) => ({ kind: "network", name: metadata.name }) },
 });
 
 export function networkOf({ metadata, spec, assigned }: ObjectOf<Network>): PrivateNetwork {
   const { id, name, project } = metadata;
   const { range = "", tunnelId = 0, encrypted = false } = assigned ?? {};
-  return { id, name, project, range, tunnelId, egress: spec.egress === true, isEncrypted: encrypted };
+  const { egress = false, egressRanges } = spec;
+  return { id, name, project, range, tunnelId, egress, egressRanges, isEncrypted: encrypted };
 }
 
 function planRange({ range }: NetworkSpec, project: string, nodes: readonly Node[], view: KindView): string {
-  const addresses = nodes.flatMap(addressesOf);
+  const addresses = nodes.flatMap((node) => node.addresses);
   if (range === "") {
     // Ranges may overlap. Avoiding those of other projects would tell how many networks they have.
     const used = new Set(view.objects(networkKind, { project }).map((network) => networkOf(network).range));
@@ -95,13 +114,8 @@ function planRange({ range }: NetworkSpec, project: string, nodes: readonly Node
     if (chosen !== undefined) return chosen;
     throw invalid("spec.range", "the nodes have addresses in all ranges that are chosen by default", "Name a range.");
   }
-  const inside = addresses.find((address) => isInRange(range, address));
-  if (inside === undefined) return range;
-  throw invalid("spec.range", `${range} contains ${inside}, which a node has`, "Use another range, or leave it out.");
-}
-
-function addressesOf({ hostAddresses, tunnel }: Node): readonly string[] {
-  return tunnel === undefined ? hostAddresses : [tunnel.address, ...hostAddresses];
+  if (!addresses.some((address) => isInRange(range, address))) return range;
+  throw invalid("spec.range", `${range} contains the address of a node`, "Use another range, or leave it out.");
 }
 
 /** It follows from the ID, so that a new network does not get late packets of a deleted one. */

@@ -1,5 +1,6 @@
 /** A service is one name and address for the ready VMs that it selects. */
 import { type Service, ServiceSchema, ServiceService, type ServiceSpec } from "#gen/api/blixard/v1/service_pb.ts";
+import { type Power, powerOfPort } from "#model/access/host-access.ts";
 import { invalid } from "#model/names.ts";
 import type { NetworkService } from "#model/network/network.ts";
 import { isLanAddress, readCheck, readPublished, readSelector } from "#model/network/network-texts.ts";
@@ -66,16 +67,13 @@ export const serviceKind: Kind<Service> = defineKind({
   changeable: ["select", "port", "targetPort", "protocol", "publish", "address", "check"],
   normalize,
   uses: ({ network }) => [useOfNetwork(network)],
-  rights: (spec) =>
-    (["publish", "address"] as const).flatMap((name) =>
-      spec[name] === "" ? [] : { right: "host-ports", field: `spec.${name}` },
-    ),
+  powers,
   assign(service, view) {
     const { metadata, spec, assigned } = service;
     const network = findNetwork(view, metadata.project, spec.network);
     requireFreePort(service, view);
     requireFreeFloatingPort(service, view);
-    requireFreeAddress(spec, networkOf(network).range, view);
+    requireFreeAddress(spec, networkOf(network).range);
     if (assigned !== undefined) return assigned;
     requireRoomFor("services", objectsIn(view, serviceKind, network.metadata).length, spec.network);
     return { networkId: network.metadata.id, address: planAddress(view, network, metadata.id) };
@@ -158,6 +156,15 @@ function normalize(spec: ServiceSpec): ServiceSpec {
   return { ...spec, publish: published === undefined ? "" : `${published.hostAddress}:${published.hostPort}` };
 }
 
+function powers(spec: ServiceSpec): readonly Power[] {
+  const [published, protocol] = [readPublished(spec.publish), spec.protocol === "udp" ? "udp" : "tcp"] as const;
+  const floating = { hostAddress: spec.address, hostPort: published?.hostPort ?? spec.port, protocol };
+  return [
+    ...(published === undefined ? [] : [powerOfPort("spec.publish", { ...published, protocol })]),
+    ...(spec.address === "" ? [] : [{ ...powerOfPort("spec.address", floating), floatingAddress: spec.address }]),
+  ];
+}
+
 function claimsOfPort({ spec }: ObjectOf<Service>): readonly Claim[] {
   const hostPort = readPublished(spec.publish)?.hostPort;
   const value = `${hostPort}/${spec.protocol}`;
@@ -195,14 +202,10 @@ function requireFreeFloatingPort(object: ObjectOf<Service>, view: KindView): voi
   }
 }
 
-function requireFreeAddress({ address }: ServiceSpec, range: string, view: KindView): void {
-  if (address === "") return;
+function requireFreeAddress({ address }: ServiceSpec, range: string): void {
+  if (address === "" || !isInRange(range, address)) return;
   const hint = "Use an address of the nodes' LAN that no machine has, and that its DHCP server does not give out.";
-  if (isInRange(range, address)) throw invalid("spec.address", `${address} is inside the private network`, hint);
-  // `hostAddresses` includes the floating addresses that a node had when it started. The nodes check the rest themselves.
-  if (view.nodes().some(({ removed, tunnel }) => !removed && tunnel?.address === address)) {
-    throw invalid("spec.address", `a node has the address ${address}`, hint);
-  }
+  throw invalid("spec.address", `${address} is inside the private network`, hint);
 }
 
 function protocolSuffix({ protocol }: ServiceSpec): string {

@@ -2,7 +2,7 @@
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
 import { atMost, unlessAborted } from "#base/waiting.ts";
-import { gatewayOf, netmaskOf } from "#model/network/address-range.ts";
+import { gatewayOf, netmaskOf } from "#model/address-range.ts";
 import { domainOf, type NetworkMember } from "#model/network/network.ts";
 import { type GuestInterfaces, tapNameOf } from "./guest-interface.ts";
 import type { KeptNetwork } from "./keep-network.ts";

@@ -15,7 +15,7 @@ const [text, optionalText] = [z.string(), z.optional(z.string())];
 const networkSchema = z.object({
   network: z.object({
     ...{ id: text, name: text, project: text, range: text },
-    ...{ tunnelId: z.int(), egress: z.boolean(), isEncrypted: z.boolean() },
+    ...{ tunnelId: z.int(), egress: z.boolean(), egressRanges: z.array(text), isEncrypted: z.boolean() },
   }),
   members: z.array(z.object({ id: text, name: text, address: text, nodeId: optionalText, nextNodeId: optionalText })),
 });

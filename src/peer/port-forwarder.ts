@@ -9,6 +9,7 @@ import { createServer, type Server } from "node:net";
 import type { ControlPlane } from "#agent/control-plane.ts";
 import { peerPortCount } from "#gen/telemetry/metrics.ts";
 import type { Clock } from "#base/clock.ts";
+import { type OwnPorts, whyReserved } from "#model/cluster/own-ports.ts";
 import type { PortRoute } from "#model/vm/port-route.ts";
 import { portsCollide, type PublishedPort } from "#model/vm/vm-network.ts";
 import type { Telemetry } from "#telemetry/port.ts";
@@ -22,7 +23,7 @@ export interface PortForwarderOptions {
   /** Ports that VMs on this node publish, running or not. */
   readonly ownPorts: () => readonly PublishedPort[];
   /** Ports that this node itself needs, now or later. */
-  readonly reservedPorts: ReadonlySet<number>;
+  readonly reservedPorts: readonly OwnPorts[];
   /**
    * Whether another node (by the `host:port` of its API) runs on this machine. Its guests' ports are then available
    * here already.
@@ -71,7 +72,7 @@ export function createPortForwarder(options: PortForwarderOptions): PortForwarde
     const elsewhere = routes.filter(
       (route) =>
         route.nodeId !== options.nodeId &&
-        !options.reservedPorts.has(route.hostPort) &&
+        whyReserved(options.reservedPorts, { ...route, protocol: "tcp" }) === undefined &&
         !options.isSameMachine(route.nodeAddress) &&
         !own.some((port) => portsCollide({ ...route, protocol: "tcp" }, port)),
     );

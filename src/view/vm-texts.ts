@@ -244,6 +244,7 @@ function networkText(network: VmNetwork): string {
     case "none":
       return "none";
     case "user":
+      if (network.egressRanges !== undefined) return `user, with egress, also to ${network.egressRanges.join(", ")}`;
       return network.egress ? "user, with egress" : "user, no egress";
     case "bridge":
       return joined(`bridge ${network.bridge}`, network.macAddress ?? "");

@@ -8,6 +8,8 @@ import {
 import {
   type NodeRecord,
   NodeRecordSchema,
+  type OwnPortsRecord,
+  OwnPortsRecordSchema,
   type TunnelRecord,
   TunnelRecordSchema,
 } from "#gen/store/blixard/store/v1/records_pb.ts";
@@ -24,6 +26,7 @@ import {
 } from "./common-codec.ts";
 import { keepUnknown, restoreUnknown } from "./unknown-fields.ts";
 import { acceleratorFrom, driverFrom } from "./vm-status-codec.ts";
+import type { OwnPorts } from "#model/cluster/own-ports.ts";
 
 export function registrationFromMessage(message: NodeRecord): NodeRegistration {
   return {
@@ -42,6 +45,9 @@ export function registrationFromMessage(message: NodeRecord): NodeRegistration {
     server: message.server,
     apiAddress: message.apiAddress === "" ? undefined : message.apiAddress,
     hostAddresses: [...message.hostAddresses],
+    addresses: [...message.addresses],
+    ownPorts: message.ownPorts.map(ownPortsFromMessage),
+    ...(message.isEgressUnguarded && { isEgressUnguarded: true }),
     ...(message.tunnel === undefined ? {} : { tunnel: tunnelFromMessage(message.tunnel) }),
     ...(message.noTunnelReason === "" ? {} : { noTunnelReason: message.noTunnelReason }),
     labels: { ...message.labels },
@@ -58,6 +64,9 @@ export function registrationToMessage(node: NodeRegistration): NodeRecord {
     ...publicFieldsOf(node),
     apiAddress: node.apiAddress ?? "",
     hostAddresses: [...node.hostAddresses],
+    addresses: [...node.addresses],
+    ownPorts: node.ownPorts.map(ownPortsToMessage),
+    isEgressUnguarded: node.isEgressUnguarded ?? false,
     ...(node.tunnel === undefined ? {} : { tunnel: tunnelToMessage(node.tunnel) }),
     noTunnelReason: node.noTunnelReason ?? "",
     processor: node.processor && processorToMessage(node.processor),
@@ -86,6 +95,16 @@ export function publicFieldsOf(node: NodeRegistration) {
     labels: { ...node.labels },
     metrics: metricsEndpointToMessage(node.metrics),
   };
+}
+
+function ownPortsFromMessage(message: OwnPortsRecord): OwnPorts {
+  const { isUdp, first, last, purpose } = message;
+  return keepUnknown({ protocol: isUdp ? "udp" : "tcp", first, last, purpose }, message);
+}
+
+function ownPortsToMessage(ports: OwnPorts): OwnPortsRecord {
+  const { protocol, first, last, purpose } = ports;
+  return restoreUnknown(ports, create(OwnPortsRecordSchema, { isUdp: protocol === "udp", first, last, purpose }));
 }
 
 export function tunnelFromMessage(message: TunnelRecord): TunnelEndpoint {

@@ -22,6 +22,7 @@ export function networkFromMessage(message: NetworkMessage | undefined): VmNetwo
         kind: "user",
         ports: kind.value.ports.map(publishedPortFromMessage),
         egress: kind.value.egress,
+        ...(kind.value.egressRanges.length > 0 && { egressRanges: kind.value.egressRanges }),
       };
       return keepNetworkUnknown(network, message, kind.value);
     }
@@ -58,6 +59,7 @@ function networkKindToMessage(network: VmNetwork): NetworkMessage["kind"] {
       const message = create(UserNetworkSchema, {
         ports: network.ports.map(publishedPortToMessage),
         egress: network.egress,
+        egressRanges: [...(network.egressRanges ?? [])],
       });
       return { case: "user", value: restoreUnknown(network, message) };
     }
@@ -98,7 +100,12 @@ export function networkInputFromMessage(message: NetworkMessage | undefined): Vm
     case "none":
       return { kind: "none" };
     case "user":
-      return { kind: "user", egress: kind.value.egress, ports: kind.value.ports.map(portInput) };
+      return {
+        kind: "user",
+        egress: kind.value.egress,
+        ports: kind.value.ports.map(portInput),
+        ...(kind.value.egressRanges.length > 0 && { egressRanges: kind.value.egressRanges }),
+      };
     case "bridge":
       return { kind: "bridge", bridge: kind.value.bridge, macAddress: textOrAbsent(kind.value.macAddress) };
     case "private":

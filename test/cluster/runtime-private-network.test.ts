@@ -28,7 +28,14 @@ const end = (machine: Machine) => machine.shutdown({ timeoutMs: 0, force: true }
 test("a guest keeps its address and its connections through a move, a restart of its daemon and a suspension, and its clone gets its own", async (context) => {
   if (!hasRoot(context)) return;
   await using scene = await createNetworkScene(2, {}, (_, place) =>
-    createEdge({ ...place, tools: labTools, clock: createSystemClock(), telemetry: createMemoryTelemetry() }),
+    createEdge({
+      ...place,
+      egressGuard: undefined,
+      ownPorts: [],
+      tools: labTools,
+      clock: createSystemClock(),
+      telemetry: createMemoryTelemetry(),
+    }),
   );
   await using ends = new AsyncDisposableStack();
   async function startHost(node: SceneNode) {

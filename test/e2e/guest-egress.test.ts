@@ -25,12 +25,13 @@ async function askFromGuest(): Promise<Answers> {
       kind: "user",
       ports: [{ protocol: "tcp", hostAddress: "127.0.0.1", hostPort: 80, guestPort: 80 }],
       egress: true,
+      egressRanges: ["192.168.77.2/31"],
     } as const;
     const machine = await runtime.launch(launchRequest(await testImage(), { network }), never);
     assert.equal((await nextEvent(machine.events[Symbol.asyncIterator]())).kind, "ready");
     const answers: Record<string, string> = {};
     for (const [name, address] of Object.entries(tried)) {
-      answers[name] = await runInGuest(runtime, machine, `timeout 5 nc -w 3 ${address} ${ANSWER_PORT} </dev/null`);
+      answers[name] = await runInGuest(runtime, machine, `timeout 5 nc -w 3 ${address} ${ANSWER_PORT} </dev/null 2>&1`);
     }
     assert.ok(await host.isReachable(addresses.loopback, 80), "it may publish a port below 1024");
     await machine.shutdown({ timeoutMs: 0, force: true });
@@ -43,10 +44,10 @@ async function askFromGuest(): Promise<Answers> {
 if (isInPrivateHost) {
   process.stdout.write(JSON.stringify(await askFromGuest()));
 } else {
-  test("a guest with egress reaches other machines, but neither this host nor its cloud's metadata", async (context) => {
+  test("a guest with egress reaches public addresses and its ranges, but no node and no metadata", async (context) => {
     if (!hasRoot(context)) return;
-    const { outside, ...closed } = await runInPrivateHost<Answers>(import.meta.filename);
-    assert.match(outside, /from outside/);
-    for (const [name, answer] of Object.entries(closed)) assert.doesNotMatch(answer, /secret|from outside/, name);
+    const { outside, lan, ...closed } = await runInPrivateHost<Answers>(import.meta.filename);
+    for (const answer of [outside, lan]) assert.match(answer, /from outside/);
+    for (const [name, answer] of Object.entries(closed)) assert.match(answer, /refused|unreachable/, name);
   });
 }

@@ -60,6 +60,14 @@ describe("a node whose guests may not use KVM yet", () => {
     );
   });
 
+  it("lets a guest run guests only if its VM asks for it, although the default model has the feature", async () => {
+    for (const cpu of ["", "qemu64,+svm"]) {
+      const machine = await start(launchRequest(await testImage(), { cpu }));
+      assert.equal(/ svm /.test(await runInGuest(runtime, machine, "grep flags /proc/cpuinfo")), cpu !== "", cpu);
+      await end(machine);
+    }
+  });
+
   it("uses KVM as soon as it works, and still continues a guest that was suspended without it", async () => {
     const request = launchRequest(await testImage(), { cpu: "host" });
     const first = await start(request);
@@ -87,7 +95,7 @@ describe("a node whose guests may not use KVM yet", () => {
     }
     await end(machine);
     assert.equal(machine.hardware?.accelerator, "kvm");
-    assert.match(words, /-machine microvm,\S*rtc=on.* -cpu Nehalem-v1 /);
+    assert.match(words, /-machine microvm,\S*rtc=on.* -cpu Nehalem-v1,-vmx,-svm /);
   });
 });
 

@@ -154,6 +154,8 @@ test("the settings in a backup get no more rights and no more quota than their c
   const specs = [
     { network: { bridge: { bridge: "br0" } } },
     { network: { user: { ports: [{ hostPort: 22, guestPort: 22 }] } } },
+    { network: { user: { egress: true, egressRanges: ["10.0.0.0/8"] } } },
+    { cpu: "host,+svm" },
     { memoryBytes: String(2 ** 31) },
     { vcpus: 1000 },
     { network: { private: { network: "back" } } },
@@ -162,7 +164,8 @@ test("the settings in a backup get no more rights and no more quota than their c
   ];
   const { ada } = await withBackups(context, ...specs.map((spec) => ({ spec })));
   const refusals = [
-    ...[/right host-bridges/, /right host-ports/, /QUOTA_EXCEEDED/, /spec.vcpus/],
+    ...[/right host-bridges/, /right host-ports/, /right private-ranges/, /right nested-guests/],
+    ...[/QUOTA_EXCEEDED/, /spec.vcpus/],
     ...[/needs the network back[^]*network create back --project shop/, /BACKUP_TOO_NEW/, /BACKUP_DAMAGED/],
   ];
   for (const [index, refusal] of refusals.entries())

@@ -9,12 +9,13 @@ import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { egressUserOf } from "#network/egress-users.ts";
-import { createEgressGuard } from "#network/egress/egress-guard.ts";
+import { createEgressGuard, type EgressProgram } from "#network/egress/egress-guard.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import {
   addresses,
+  ANSWER_PORT,
   createPrivateHost,
   isInPrivateHost,
   type PrivateHost,
@@ -23,20 +24,9 @@ import {
 import { isRoot, testTools } from "#test/support/qemu-scene.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 
-type Reachable = Readonly<Record<keyof typeof addresses, boolean>>;
-
-interface Findings {
-  readonly before: Reachable;
-  /** Result for guests in another network namespace, where the rules do not apply. */
-  readonly elsewhere: unknown;
-  readonly guest: Reachable;
-  readonly others: Reachable;
-  readonly resolver: boolean;
-  readonly publishedPort: boolean;
-  readonly afterFlush: Reachable;
-  /** A guest is already running, and nftables only works after some time. */
-  readonly afterTrouble: Reachable;
-}
+type Name = keyof typeof addresses;
+/** By the step: the names of the addresses that accept a connection, or another result. */
+type Findings = Record<string, unknown>;
 
 const RESOLVER = "127.0.0.53";
 
@@ -47,19 +37,49 @@ async function findOut(): Promise<Findings> {
   await writeFile(resolverPath, `search example.org\nnameserver ${RESOLVER}\n`);
   await network.listen(53, RESOLVER);
   const { logger, tasks } = createMemoryTelemetry();
-  const options = { tools: testTools, isRoot, clock: createSystemClock(), logger, tasks, resolverPath, intervalMs: 50 };
+  const host = { tools: testTools, isRoot, runDir: directory, resolverPath };
+  const options = { ...host, clock: createSystemClock(), logger, tasks, intervalMs: 50 };
+  const programOf = (owner: string, ranges: readonly string[]) =>
+    ({ owner, groupId: egressUserOf(owner).gid, ranges, networkNamespace: readNetworkNamespace() }) as const;
+  const [plain, trusted] = [programOf("vm-1", []), programOf("vm-2", ["0.0.0.0/0"])];
+  const reachedBy = (groupId: number) => reachableBy(network, (work) => asGroup(groupId, work));
+  const until = (what: string, { groupId }: EgressProgram, name: Name, wanted: boolean) =>
+    waitFor(what, async () => (await reachedBy(groupId)).includes(name) === wanted);
+  const found: Findings = { before: await reachedBy(plain.groupId) };
+
   const guard = createEgressGuard(options);
-  const user = egressUserOf("vm-1");
-  const asGuest = <T>(work: () => Promise<T>): Promise<T> => asGroup(user.gid, work);
-  const before = await reachableBy(network, asGuest);
-  const elsewhere = await guard.close("net:[1]").catch((error: unknown) => toBlixardError(error).code);
-  await guard.close(readNetworkNamespace());
-  await guard.close(readNetworkNamespace());
-  const guest = await reachableBy(network, asGuest);
-  const others = await reachableBy(network, (work) => work());
-  const resolver = await asGuest(() => network.isReachable(RESOLVER, 53));
-  await asGuest(() => network.listen(8080, addresses.loopback));
-  const publishedPort = await network.isReachable(addresses.loopback, 8080);
+  const cluster = { nodeAddresses: [], tunnelPorts: [], floatingPorts: [] };
+  found["elsewhere"] = await guard
+    .close({ ...plain, networkNamespace: "net:[1]" })
+    .catch((error: unknown) => toBlixardError(error).code);
+  // The first guests wait until the node knows the others.
+  const closed = Promise.all([guard.close(plain), guard.close(trusted)]);
+  await guard.follow({ ...cluster, nodeAddresses: [addresses.otherNode] });
+  await closed;
+  found["plain"] = await reachedBy(plain.groupId);
+  found["trusted"] = await reachedBy(trusted.groupId);
+  found["others"] = await reachedBy(0);
+  found["resolver"] = await asGroup(plain.groupId, () => network.isReachable(RESOLVER, 53));
+  await asGroup(plain.groupId, () => network.listen(8080, addresses.loopback));
+  found["publishedPort"] = await network.isReachable(addresses.loopback, 8080);
+
+  await guard.follow({ ...cluster, nodeAddresses: [addresses.outside] });
+  await until("a node that has joined is closed", plain, "outside", false);
+  await until("a node that was removed is a machine like others", trusted, "otherNode", true);
+  const withServices = (port: number) => ({
+    ...cluster,
+    nodeAddresses: [addresses.otherNode],
+    // This host has the second one.
+    floatingPorts: [addresses.floating, addresses.otherOfHost].map(
+      (address) => ({ address, protocol: "tcp", port }) as const,
+    ),
+  });
+  await guard.follow(withServices(ANSWER_PORT));
+  await until("a service answers at a floating address of the guest's own node", plain, "otherOfHost", true);
+  found["services"] = [await reachedBy(plain.groupId), await reachedBy(trusted.groupId)];
+  await guard.follow(withServices(ANSWER_PORT + 1));
+  await until("other ports of a floating address are closed", trusted, "floating", false);
+
   const nft = findTool("nft", testTools);
   const environment = toolEnvironment(nft, testTools);
   const runNft = (...args: readonly string[]): Promise<string> =>
@@ -68,21 +88,30 @@ async function findOut(): Promise<Findings> {
   const areInForce = async (): Promise<boolean> => (await runNft("list", "ruleset")).includes("reject");
   await runNft("flush", "table", "inet", "blixard_egress");
   await waitFor("the rules are in force again", areInForce);
-  const afterFlush = await reachableBy(network, asGuest);
+  found["afterFlush"] = [await reachedBy(plain.groupId), await reachedBy(trusted.groupId)];
   guard.stop();
+
+  // The next daemon has no server, and nftables only works after some time.
   await runNft("flush", "ruleset");
   const isRepaired = join(directory, "repaired");
   const libraries = environment["LD_LIBRARY_PATH"] ?? "";
   const script = `#!/bin/sh\n[ -e ${isRepaired} ] && LD_LIBRARY_PATH=${libraries} exec ${nft} "$@"\n`;
   await writeFile(join(directory, "nft"), script, { mode: 0o755 });
   const later = createEgressGuard({ ...options, tools: { ...testTools, path: `${directory}:${testTools.path}` } });
-  await assert.rejects(later.close(readNetworkNamespace(), true), /nftables refused/);
+  await assert.rejects(later.close({ ...trusted, isRunning: true }), /nftables refused/);
   await writeFile(isRepaired, "");
-  await waitFor("the rules are in force", areInForce);
-  const afterTrouble = await reachableBy(network, asGuest);
+  await until("the rules are in force", trusted, "loopback", false);
+  await until("the guest has its ranges", trusted, "lan", true);
+  found["afterRestart"] = await reachedBy(trusted.groupId);
+  await later.close({ ...plain, groupId: trusted.groupId });
+  found["sharedGroup"] = await reachedBy(trusted.groupId);
+  later.release(plain.owner);
+  await later.close(trusted);
+  later.release(trusted.owner);
+  await until("the group of a guest that has ended loses its ranges", trusted, "lan", false);
   later.stop();
   await rm(directory, { recursive: true });
-  return { before, elsewhere, guest, others, resolver, publishedPort, afterFlush, afterTrouble };
+  return found;
 }
 
 /**
@@ -100,27 +129,33 @@ async function asGroup<T>(gid: number, work: () => Promise<T>): Promise<T> {
 async function reachableBy(
   network: PrivateHost,
   as: (work: () => Promise<boolean>) => Promise<boolean>,
-): Promise<Reachable> {
-  const found: Record<string, boolean> = {};
-  for (const [name, address] of Object.entries(addresses)) found[name] = await as(() => network.isReachable(address));
-  return found as Reachable;
+): Promise<readonly string[]> {
+  const found: string[] = [];
+  for (const [name, address] of Object.entries(addresses))
+    if (await as(() => network.isReachable(address))) found.push(name);
+  return found;
 }
 
 if (isInPrivateHost) {
   process.stdout.write(JSON.stringify(await findOut()));
 } else {
-  test("guests with egress reach other machines, but neither this host nor its cloud's metadata", async (context) => {
+  test("guests with egress reach public addresses and their ranges, but no node and no metadata", async (context) => {
     if (!hasRoot(context)) return;
-    const findings = await runInPrivateHost<Findings>(import.meta.filename);
-    const everything = { loopback: true, host: true, otherOfHost: true, metadata: true, outside: true };
-    const outsideOnly = { loopback: false, host: false, otherOfHost: false, metadata: false, outside: true };
-    assert.deepEqual(findings.before, everything, "without the rules everything answers");
-    assert.equal(findings.elsewhere, "EGRESS_UNPROTECTED", "no guest starts where the rules do not apply");
-    assert.deepEqual(findings.guest, outsideOnly);
-    assert.deepEqual(findings.others, everything, "other programs notice nothing");
-    assert.equal(findings.resolver, true, "guests may ask the host's resolver for names");
-    assert.equal(findings.publishedPort, true, "a published port answers callers on this host");
-    assert.deepEqual(findings.afterFlush, outsideOnly, "rules that somebody removed come back");
-    assert.deepEqual(findings.afterTrouble, outsideOnly, "rules for guests that run are tried until they are in force");
+    assert.deepEqual(await runInPrivateHost<Findings>(import.meta.filename), {
+      before: Object.keys(addresses),
+      elsewhere: "EGRESS_UNPROTECTED",
+      plain: ["outside"],
+      trusted: ["outside", "lan", "floating"],
+      others: Object.keys(addresses),
+      resolver: true,
+      publishedPort: true,
+      services: [
+        ["otherOfHost", "outside"],
+        ["otherOfHost", "outside", "lan", "floating"],
+      ],
+      afterFlush: [["outside"], ["outside", "lan"]],
+      afterRestart: ["outside", "lan"],
+      sharedGroup: ["outside"],
+    });
   });
 }

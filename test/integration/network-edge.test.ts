@@ -7,6 +7,7 @@ import { isAlive } from "#process/identity.ts";
 import { signalProcess } from "#process/kill-ladder.ts";
 import { skipWithoutRoot } from "#test/support/capability.ts";
 import { createEdgeScene, type EdgeScene, programsOf } from "#test/support/edge-scene.ts";
+import { STORE_PORTS } from "#test/support/lab-edge.ts";
 import { ipIn, runIn } from "#test/support/network-lab.ts";
 import { aMember, aNetwork, aService, type SceneGuest, TUNNEL_PORT } from "#test/support/network-scene.ts";
 
@@ -202,3 +203,40 @@ describe("a private network", { skip: skipWithoutRoot() }, () => {
     await scene.waitFor("its end", () => !isAlive(responder));
   });
 });
+
+test("a node never opens one of its own ports for a service", { skip: skipWithoutRoot() }, async () => {
+  await using scene = await createEdgeScene(1);
+  const published = { hostAddress: "0.0.0.0", hostPort: STORE_PORTS.first };
+  const thief = aService("thief", { address: "10.9.0.99", published });
+  await scene.change({ networks: { shop: aNetwork() }, services: { thief } });
+  const problems = async () => (await scene.node(1).plane.inspect("shop"))?.problems.join() ?? "";
+  await scene.waitFor("the problem", async () => (await problems()).includes("7002/tcp is reserved for the store"));
+  await scene.node(1).machine.call("serve", { name: "store", port: STORE_PORTS.first });
+});
+
+test(
+  "a network reaches a private range only while it names it, and never a node",
+  { skip: skipWithoutRoot() },
+  async () => {
+    await using scene = await createEdgeScene(2);
+    const [node, other, outside] = [scene.node(1), scene.node(2), await scene.lab.addMachine(100)];
+    const lan = "192.168.77.2";
+    await ipIn(outside.path, `address add ${lan}/32 dev lo`);
+    await ipIn(node.machine.path, `route add default via ${outside.address}`);
+    for (const machine of [outside, other.machine]) await machine.call("serve", { name: "it", port: 80 });
+    const withRanges = (...egressRanges: string[]) =>
+      scene.change({ networks: { shop: aNetwork({ egress: true, egressRanges }) } });
+    await withRanges();
+    const web = await scene.addGuest("web", node, { address: "10.9.0.2" });
+    const ask = (address: string, timeoutMs = 1_000) => web.call("tcp", { address, port: 80, timeoutMs });
+    const reaches = async (address: string) => (await ask(address)).includes("sees");
+    const REFUSED = /ECONNREFUSED|EHOSTUNREACH|ENETUNREACH/;
+    await scene.waitFor("egress", () => reaches(outside.address));
+    assert.match(await ask(lan, 30_000), REFUSED);
+    await withRanges("0.0.0.0/0");
+    await scene.waitFor("a private range", () => reaches(lan));
+    assert.match(await ask(other.machine.address, 30_000), REFUSED);
+    await withRanges();
+    await scene.waitFor("only public addresses", async () => !(await reaches(lan)) && reaches(outside.address));
+  },
+);

@@ -154,8 +154,8 @@ describe("addresses", () => {
 
 describe("a new network", () => {
   test("is refused if its range contains a node, or if its name means another kind of network", async (context) => {
-    const { fail } = await prepare(context, {}, { hostAddresses: ["10.9.3.4"] });
-    assert.match(await fail("network create shop --range 10.9.0.0/16"), /contains 10\.9\.3\.4, which a node has/);
+    const { fail } = await prepare(context, {}, { addresses: ["10.9.3.4"] });
+    assert.match(await fail("network create shop --range 10.9.0.0/16"), /contains the address of a node/);
     assert.match(await fail("network create user"), /"user" is not a name for a network/);
   });
 
@@ -199,7 +199,7 @@ describe("rules and services", () => {
       ["network allow shop --from outside --from app=web", /clients from outside have no labels/],
       [`${service} --publish 192.0.2.9:80`, /not every node can listen/],
       [`${service} --address 10.150.0.9`, /is inside the private network/],
-      [`${service} --address 192.0.2.1`, /a node has the address/],
+      [`${service} --address 10.0.0.1`, /a node has this address/],
       [`${service} --check http://localhost/`, /is not a check/],
       [`${service} --protocol udp --check tcp`, /checks use TCP/],
     ] as const) {
@@ -259,6 +259,27 @@ test("servers report how many VMs each service has, and how full each network is
 });
 
 describe("explain connection", () => {
+  test("says what egress reaches, for a network and for a VM with its own", async (context) => {
+    const { succeed, fail, run } = await prepareShop(context);
+    const ranges = "--egress-range 10.0.0.0/24";
+    await succeed(`network update shop --egress ${ranges}`);
+    await succeed(`vm create alone --image demo ${ranges}`);
+    await run("alone", "node-1");
+    await succeed("service create web --network shop --select app=web --port 80 --address 10.0.0.50");
+    for (const vm of ["web-1", "alone"]) {
+      for (const open of ["203.0.113.9:443", "10.0.0.9:22", "10.0.0.50:80", "example.org:443"])
+        assert.match(await succeed(`explain connection ${vm} ${open}`), /may reach/);
+      for (const [closed, reason] of [
+        ["10.0.0.1:8080", /never reach a node/],
+        ["10.0.0.50:7001", /never reach a node/],
+        ["192.168.1.1:80", /is private[^]*--egress-range/],
+        ["169.254.169.254:80", /metadata/],
+        ["203.0.113.9:7002/udp", /tunnels/],
+      ] as const)
+        assert.match(await fail(`explain connection ${vm} ${closed}`), reason);
+    }
+  });
+
   test("follows the whole way, and names the rule that allows it and who changed that", async (context) => {
     const { succeed, addressOf } = await prepareShop(context);
     await succeed("network allow shop --from app=web --to app=db --port 5432 --name web-to-db");

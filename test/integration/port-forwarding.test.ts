@@ -58,7 +58,7 @@ async function startNode(
       }
     },
     ownPorts: () => [...guests.values()].flat(),
-    reservedPorts: new Set(),
+    reservedPorts: [],
     isSameMachine: () => false,
     clock,
     telemetry,

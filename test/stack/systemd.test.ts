@@ -185,7 +185,7 @@ describe("under systemd", { skip: skipWithoutRoot() }, () => {
     assert.ok(await guestOf(vm));
     await waitUntilAnswering(18081);
     const rules = await machine.run("nft", "list", "table", "inet", "blixard_egress");
-    assert.match(rules, /fib daddr type .*local.* reject/, "the kernel keeps it away from this host");
+    assert.match(rules, /fib daddr type .*local.* goto refuse/, "the kernel keeps it away from this host");
   });
 
   test("a guest can be attached to a bridge", async () => {

@@ -3,6 +3,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import * as metrics from "#gen/telemetry/metrics.ts";
 import { createEdge, type Edge, type EdgeOptions } from "#network/edge/edge.ts";
+import type { NetworkPeer } from "#model/network/network.ts";
+import { createEgressGuard } from "#network/egress/egress-guard.ts";
+import type { NetworkChange } from "#network/network-plane.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createMemoryTelemetry, type MemorySeries } from "./memory-telemetry.ts";
 import { labTools } from "./network-lab.ts";
@@ -10,6 +13,8 @@ import { labTools } from "./network-lab.ts";
 export interface LabEdge extends Edge {
   series(metric: keyof typeof metrics): Promise<readonly MemorySeries[]>;
 }
+
+export const STORE_PORTS = { protocol: "tcp", first: 7002, last: 7002, purpose: "the store" } as const;
 
 type Settings = Pick<EdgeOptions, "runDir" | "nodeId" | "codeVersion">;
 type Listener = Parameters<Edge["onChecks"]>[0];
@@ -60,15 +65,23 @@ export function startLabEdge(machinePath: string, settings: Settings): LabEdge {
 
 if (import.meta.main) {
   const telemetry = createMemoryTelemetry();
-  const edge = createEdge({
-    ...(JSON.parse(process.argv[2] ?? "") as Settings),
-    tools: labTools,
-    clock: createSystemClock(),
-    telemetry,
-  });
+  const [settings, clock] = [JSON.parse(process.argv[2] ?? "") as Settings, createSystemClock()];
+  const egressGuard = createEgressGuard({ ...settings, ...telemetry, tools: labTools, isRoot: true, clock });
+  const edge = createEdge({ ...settings, egressGuard, ownPorts: [STORE_PORTS], tools: labTools, clock, telemetry });
+  const peers = new Map<string, NetworkPeer | undefined>();
+  let followed = Promise.resolve();
   edge.onChecks((...checks) => process.send?.({ checks }));
   const methods = {
     ...edge,
+    async update(change: NetworkChange) {
+      edge.update(change);
+      if (change.peers.size === 0) return;
+      for (const [id, peer] of change.peers) peers.set(id, peer);
+      const nodes = [...peers.values()].filter((peer) => peer !== undefined);
+      const [nodeAddresses, tunnelPorts] = [nodes.map(({ address }) => address), nodes.map(({ port }) => port)];
+      followed = followed.then(() => egressGuard.follow({ nodeAddresses, tunnelPorts, floatingPorts: [] }));
+      await followed;
+    },
     probePort: (vmId: string, port: number) => edge.probePort(vmId, port, new AbortController().signal),
     async series(metric: keyof typeof metrics) {
       await telemetry.collect();

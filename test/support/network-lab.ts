@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { findCacheDir } from "#config/paths.ts";
 import { GUEST_MTU_BYTES } from "#model/network/network.ts";
-import { gatewayOf } from "#model/network/address-range.ts";
+import { gatewayOf } from "#model/address-range.ts";
 import { guestMacAddress, tapNameOf } from "#network/guest-interface.ts";
 import { findTool, toolEnvironment } from "#process/find-tool.ts";
 import { spawnProcess } from "#process/spawn.ts";

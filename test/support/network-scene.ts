@@ -77,6 +77,7 @@ export function aNetwork(values: Partial<PrivateNetwork> = {}): PrivateNetwork {
     range: "10.9.0.0/16",
     tunnelId: 1,
     egress: false,
+    egressRanges: [],
     isEncrypted: false,
     ...values,
   };

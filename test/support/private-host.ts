@@ -2,7 +2,7 @@
  * A host in its own network namespace, with a neighbour that represents the rest of the
  * world. Needs root. The namespace belongs to a process, in which a test runs its own file again.
  *
- *   loopback, 198.51.100.7 ─ host 203.0.113.1 ═══ 203.0.113.2 outside ─ 169.254.169.254 (metadata)
+ *   loopback, 198.51.100.7 ─ host 203.0.113.1 ═══ 203.0.113.2 outside ─ 169.254.169.254 (metadata), 192.168.77.2 to .4
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -10,7 +10,7 @@ import { connect, createServer, type Server } from "node:net";
 import { findTool } from "#process/find-tool.ts";
 import { runCommandOrThrow } from "#process/tool-failure.ts";
 import { type ChildHandle, spawnProcess } from "#process/spawn.ts";
-import { testTools } from "./qemu-scene.ts";
+import { OTHER_NODE, testTools } from "./qemu-scene.ts";
 
 export const addresses = {
   loopback: "127.0.0.1",
@@ -18,6 +18,9 @@ export const addresses = {
   otherOfHost: "198.51.100.7",
   metadata: "169.254.169.254",
   outside: "203.0.113.2",
+  lan: "192.168.77.2",
+  otherNode: OTHER_NODE,
+  floating: "192.168.77.4",
 } as const;
 export const ANSWER_PORT = 8000;
 
@@ -36,7 +39,10 @@ export async function runInPrivateHost<T>(file: string): Promise<T> {
 }
 
 export interface PrivateHost extends AsyncDisposable {
-  /** Whether a TCP connection is accepted. The host, "outside" and the metadata service all have listeners. */
+  /**
+   * Whether a TCP connection is accepted. The host, "outside" and the metadata service all have listeners.
+   * @throws Error if it is neither accepted nor refused
+   */
   isReachable(address: string, port?: number): Promise<boolean>;
   /** Listens on the host as the current user. */
   listen(port: number, address: string): Promise<void>;
@@ -61,7 +67,9 @@ export async function createPrivateHost(): Promise<PrivateHost> {
   await ip(
     [
       "link set lo up",
-      `address add ${addresses.metadata}/32 dev lo`,
+      ...(["metadata", "lan", "otherNode", "floating"] as const).map(
+        (name) => `address add ${addresses[name]}/32 dev lo`,
+      ),
       `address add ${addresses.outside}/24 dev outside`,
       "link set outside up",
     ],
@@ -81,15 +89,18 @@ export async function createPrivateHost(): Promise<PrivateHost> {
   return {
     listen,
     isReachable: (address, port = ANSWER_PORT) =>
-      new Promise((resolve) => {
-        const socket = connect({ port, host: address, timeout: 5_000 });
+      new Promise((resolve, reject) => {
+        const socket = connect({ port, host: address, timeout: 30_000 });
         const finish = (reachable: boolean): void => {
           socket.destroy();
           resolve(reachable);
         };
         socket.once("connect", () => finish(true));
         socket.once("error", () => finish(false));
-        socket.once("timeout", () => finish(false));
+        socket.once("timeout", () => {
+          socket.destroy();
+          reject(new Error(`nothing answers for ${address}:${port}`));
+        });
       }),
     async [Symbol.asyncDispose]() {
       for (const server of servers) server.close();

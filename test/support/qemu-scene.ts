@@ -21,10 +21,13 @@ import { demoImage } from "./demo-image.ts";
 import { createMemoryTelemetry, type MemoryTelemetry } from "./memory-telemetry.ts";
 import { DEADLINE_MS, waitFor } from "./wait-for.ts";
 import { guardianEntryPath } from "./guardian-entry.ts";
+import { createEgressGuard, type EgressGuard } from "#network/egress/egress-guard.ts";
 
 export const testTools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
 export const testTrace: TraceContext = { traceId: "1".repeat(32), spanId: "2".repeat(16), sampled: true };
 export const isRoot = process.getuid?.() === 0;
+/** The only other node of a scene's cluster. */
+export const OTHER_NODE = "192.168.77.3";
 export const testCopyPorts = { host: "127.0.0.1", first: 17_000, count: 1_000 };
 export const never = new AbortController().signal;
 
@@ -50,15 +53,19 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
   const root = existing ?? (await mkdtemp(join(tmpdir(), "blixard-qemu-")));
   const telemetry = createMemoryTelemetry();
   const runtimes: Runtime[] = [];
+  const guards: EgressGuard[] = [];
   const guardianState = (): Promise<GuardianState | undefined> => readGuardianState(join(root, "data", "guardian"));
   return {
     root,
     vmsDir: join(root, "data", "vms"),
     telemetry,
     async startRuntime(qemuBinary = "qemu-system-x86_64", accelerator = "auto", privateNetworks) {
+      const [clock, runDir] = [createSystemClock(), join(root, "run")];
+      const egressGuard = createEgressGuard({ tools: testTools, isRoot, runDir, clock, ...telemetry });
+      guards.push(egressGuard);
       const runtime = createQemuRuntime({
         dataDir: join(root, "data"),
-        runDir: join(root, "run"),
+        runDir,
         guardianProgram: { entryPath: guardianEntryPath },
         qemuBinary,
         tools: testTools,
@@ -66,17 +73,22 @@ export async function createQemuScene(existing?: string): Promise<QemuScene> {
         machine,
         user: undefined,
         copyPorts: testCopyPorts,
+        ownPorts: [],
+        egressGuard,
         ...(privateNetworks && { privateNetworks }),
         isRoot,
-        clock: createSystemClock(),
+        clock,
         telemetry,
       });
       runtimes.push(runtime);
-      return { runtime, capabilities: await runtime.start() };
+      const capabilities = await runtime.start();
+      await egressGuard.follow({ nodeAddresses: [OTHER_NODE], tunnelPorts: [], floatingPorts: [] });
+      return { runtime, capabilities };
     },
     guardianState,
     async end() {
       for (const runtime of runtimes) await runtime.stop();
+      for (const guard of guards) guard.stop();
       const state = await guardianState();
       if (state !== undefined) await endProcess(state.identity, { graceMs: 10_000 });
       await rm(root, { recursive: true, force: true });

@@ -82,6 +82,8 @@ export function aRegistration(overrides: Partial<NodeRegistration> = {}): NodeRe
     server: true,
     apiAddress: "10.0.0.1:7001",
     hostAddresses: ["10.0.0.1"],
+    addresses: ["10.0.0.1"],
+    ownPorts: [{ protocol: "tcp", first: 7001, last: 7001, purpose: "the API" }],
     labels: {},
     metrics: {
       address: "node-1:9090",

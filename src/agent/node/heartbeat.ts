@@ -179,6 +179,13 @@ export function createHeartbeats(options: HeartbeatOptions): Heartbeats {
 
 /** The rest of what a node offers follows from these. */
 function changingPartOf(registration: AgentRegistration): string {
-  const { server, acceleratorReason, hypervisorVersion, processor, missingLimits } = registration;
-  return JSON.stringify([server, acceleratorReason, hypervisorVersion, processor === undefined, missingLimits]);
+  const { server, acceleratorReason, hypervisorVersion, processor, missingLimits, addresses } = registration;
+  return JSON.stringify([
+    server,
+    acceleratorReason,
+    hypervisorVersion,
+    processor === undefined,
+    missingLimits,
+    addresses,
+  ]);
 }

@@ -11,9 +11,10 @@ import type {
 import type { Clock } from "#base/clock.ts";
 import { pause } from "#base/waiting.ts";
 import { networkKind, networkOf } from "#kinds/network.ts";
-import { memberKind, peerKind } from "#kinds/network-members.ts";
+import { clusterAddressesOf, memberKind, nodeAddressesKind, peerKind } from "#kinds/network-members.ts";
 import { ruleKind, ruleOf } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
+import type { ClusterAddresses } from "#model/network/egress.ts";
 import type { NetworkMember, NetworkPeer, NetworkService } from "#model/network/network.ts";
 import { serves } from "#model/network/service-members.ts";
 import type { VmCheck } from "#model/vm/vm.ts";
@@ -149,4 +150,21 @@ function toPeer({
   wireGuardPort,
 }: PeerMessage): NetworkPeer {
   return { id, address, port, isHealthy, wireGuard: publicKey === "" ? undefined : { publicKey, port: wireGuardPort } };
+}
+
+/** Tells the egress guard the addresses of the cluster, and each change. Ends when the signal is aborted. */
+export async function followClusterAddresses(
+  objects: Pick<NodeObjects, "list" | "subscribe">,
+  guard: { follow(cluster: ClusterAddresses): Promise<void> },
+  signal: AbortSignal,
+): Promise<void> {
+  let known: string | undefined;
+  for await (const changes of objects.subscribe(signal)) {
+    const mayDiffer = changes.some(({ kind }) => kind === nodeAddressesKind.name || kind === serviceKind.name);
+    if (known !== undefined && !mayDiffer) continue;
+    const [nodes, services] = [objects.list(nodeAddressesKind).values(), objects.list(serviceKind).values()];
+    const cluster = clusterAddressesOf([...nodes], [...services]);
+    if (JSON.stringify(cluster) !== known) await guard.follow(cluster);
+    known = JSON.stringify(cluster);
+  }
 }

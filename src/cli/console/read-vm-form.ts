@@ -39,6 +39,7 @@ const titles: Readonly<Record<string, string>> = {
   stopped: "Do not start it",
   publish: "Published ports",
   egress: "Egress",
+  egressRange: "Egress ranges",
   macAddress: "MAC address",
 };
 

@@ -18,6 +18,7 @@ import { formatPublishedPort, parsePublishedPorts } from "../vm/vm-input.ts";
 import { networkOf } from "../vm/vm-options.ts";
 import * as keys from "./file-keys.ts";
 import { anyText, type FileKey, fileKey, flagValue } from "./file-keys.ts";
+import { MAXIMUM_EGRESS_RANGES } from "#model/vm/egress-ranges.ts";
 
 /** By the names of the keys. Absent and undefined: not given. */
 export type TableValues = Readonly<Record<string, unknown>>;
@@ -70,7 +71,13 @@ const networkKeys = [
     'Host ports to forward to the guest, for example `["8080:80"]`.',
     "network",
   ),
-  fileKey("egress", flagValue, "Allow outgoing connections to other machines.", "network"),
+  fileKey("egress", flagValue, "Allow outgoing connections to public addresses.", "network"),
+  fileKey(
+    "egress_ranges",
+    keys.listValue(anyText, MAXIMUM_EGRESS_RANGES),
+    'Allow egress, also to these private ranges, for example `["192.168.1.0/24"]`. They need the right private-ranges.',
+    "network",
+  ),
   fileKey("mac_address", anyText, "MAC address on the bridge (default: derived from the VM's ID).", "network"),
 ];
 
@@ -88,17 +95,19 @@ export function vmDraftOf(values: TableValues): VmDraft {
     network,
     publish,
     egress,
+    egress_ranges: egressRanges,
     mac_address: macAddress,
   } = values as {
     network?: string;
     publish?: readonly string[];
     egress?: boolean;
+    egress_ranges?: readonly string[];
     mac_address?: string;
   };
   const ports = publish?.flatMap((port) => parsePublishedPorts(port) ?? []);
   const plain = keysOfFields.map(({ name, own: [key] }) => [name, values[key?.name ?? ""]] as const);
   const named = network === undefined ? {} : networkOf(network);
-  return { ...Object.fromEntries(plain), network: { ...named, ports, egress, macAddress } };
+  return { ...Object.fromEntries(plain), network: { ...named, ports, egress, egressRanges, macAddress } };
 }
 
 function vmContentOf(values: TableValues) {
@@ -125,7 +134,12 @@ function networkValuesOf(network: VmNetwork): TableValues {
       return { network: network.kind };
     case "user": {
       const publish = network.ports.length === 0 ? undefined : network.ports.map(formatPublishedPort);
-      return { network: network.kind, publish, egress: network.egress || undefined };
+      return {
+        network: network.kind,
+        publish,
+        egress: network.egress || undefined,
+        egress_ranges: network.egressRanges,
+      };
     }
     case "bridge":
       return { network: `bridge=${network.bridge}`, mac_address: network.macAddress };

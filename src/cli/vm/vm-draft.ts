@@ -9,6 +9,7 @@ export interface NetworkDraft {
   readonly kind?: VmNetwork["kind"] | undefined;
   readonly ports?: readonly PublishedPort[] | undefined;
   readonly egress?: boolean | undefined;
+  readonly egressRanges?: readonly string[] | undefined;
   readonly bridge?: string | undefined;
   readonly macAddress?: string | undefined;
   /** Name of a private network. */
@@ -47,8 +48,9 @@ export function mergeVmDrafts(options: VmDraft, file: VmDraft, template?: string
 export function mergeNetworks(options: NetworkDraft, before: NetworkDraft): VmNetwork | undefined {
   const isOther = options.kind !== undefined && options.kind !== kindOf(before);
   const merged = { ...(isOther || before.kind === "none" ? {} : before), ...withoutAbsent(options) };
-  const { ports = [], egress = false, bridge, macAddress, network = "" } = merged;
-  const kind = kindOf(merged) ?? before.kind;
+  const { ports = [], egressRanges = [], bridge, macAddress, network = "" } = merged;
+  const egress = merged.egress === true || egressRanges.length > 0;
+  const kind = kindOf({ ...merged, egress }) ?? before.kind;
   if (macAddress !== undefined && kind !== "bridge")
     usageError("a MAC address needs the network bridge", "Write --network bridge=br0.");
   if (kind === undefined) return undefined;
@@ -64,7 +66,7 @@ export function mergeNetworks(options: NetworkDraft, before: NetworkDraft): VmNe
       return usageError("the network bridge needs the name of a bridge", "Write --network bridge=br0.");
     return { kind, bridge, macAddress };
   }
-  return kind === "none" ? { kind } : { kind, ports, egress };
+  return kind === "none" ? { kind } : { kind, ports, egress, ...(egressRanges.length > 0 && { egressRanges }) };
 }
 
 export function withoutAbsent<T extends object>(values: T): Partial<T> {

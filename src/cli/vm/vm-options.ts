@@ -11,6 +11,7 @@ import { type KeyValue, keyValue } from "../values.ts";
 import type { NetworkDraft, VmDraft } from "./vm-draft.ts";
 import { parseDisk, parsePublishedPorts, readSshKeys, readUserData } from "./vm-input.ts";
 import { fieldOption, requireWithin, withoutDefault } from "../field-options.ts";
+import { parseEgressRanges } from "#model/vm/egress-ranges.ts";
 
 /** The options for one field, and how to convert them. */
 interface FieldOptions {
@@ -33,13 +34,20 @@ const networkOptions: FieldOptions = {
       portsOf,
       { short: "p" },
     ),
-    egress: flag("Allow outgoing connections to other machines. The host itself stays unreachable."),
+    egress: flag("Allow outgoing connections to public addresses. The nodes stay unreachable."),
+    egressRange: repeated(
+      "CIDR",
+      "Allow egress, also to this private range, or with none to no private range. A range needs the right private-ranges.",
+      (text) => (text === "none" ? [] : parseEgressRanges([text], "egressRange")),
+    ),
     macAddress: option("MAC", "MAC address on the bridge (default: derived from the VM's ID).", anyText),
   },
-  read: ({ network, publish, egress, macAddress }): NetworkDraft => ({
+  read: ({ network, publish, egress, egressRange, macAddress }): NetworkDraft => ({
     ...(network as NetworkDraft | undefined),
     ports: nonEmpty((publish as readonly unknown[] | undefined)?.flat()) as NetworkDraft["ports"],
     egress: egress === true || undefined,
+    // "none" gives an empty list, which replaces the earlier one.
+    egressRanges: (nonEmpty(egressRange) as readonly string[][] | undefined)?.flat(),
     macAddress: macAddress as string | undefined,
   }),
 };

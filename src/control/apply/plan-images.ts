@@ -53,7 +53,7 @@ export function planTemplate(planning: Planning, target: Target): Step | undefin
     const image = findUsedImage(planning, target, values.image, "spec.image");
     if (image !== undefined) fitToImage(values, image);
     checkUserData(values.userData);
-    requireHostAccess(planning.principal, values.network);
+    requireHostAccess(planning, values);
     // A VM with these settings boots for it.
     const { uses } = linksOfVm({ project: target.project, spec: values });
     for (const used of uses) planning.use(target, used);

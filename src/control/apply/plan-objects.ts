@@ -19,7 +19,7 @@ import { planCreate, planUpdate } from "#kinds/plan-object.ts";
 import { buildSpec, changedFields, type FieldValue, parseSpec, readField } from "#kinds/spec.ts";
 import { invalid } from "#model/names.ts";
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
-import { checkRights } from "../objects/object-admission.ts";
+import { checkPowers } from "../objects/object-admission.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
 import type { QuotaCheck } from "./plan-quotas.ts";
 
@@ -93,14 +93,14 @@ export function createObjectPlanner(stored: KindView) {
       // Any UUID will do, because the object gets another one when it is written.
       add(
         kind,
-        checkRights(kind, planning, planCreate(view, kind, created, { id: vmIdOf(pathOf(target)), change })).after,
+        checkPowers(kind, planning, planCreate(view, kind, created, { id: vmIdOf(pathOf(target)), change })).after,
       );
       return stepFor("create", target, ({ objects }, request, signal) =>
         objects.create(kind, { ...request, ...created }, signal),
       );
     }
     const changes = { ...input, replace: true, generation: before.metadata.generation };
-    const { after = before } = checkRights(kind, planning, planUpdate(view, kind, changes, change));
+    const { after = before } = checkPowers(kind, planning, planUpdate(view, kind, changes, change));
     if (after === before) return undefined;
     planning.authorize(kind, "update", target.project);
     add(kind, after);

@@ -53,7 +53,7 @@ interface Wanted {
 
 /** Call it when the objects of declared kinds are planned. */
 export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (target: Target) => Step | undefined {
-  const { view, principal } = planning;
+  const { view } = planning;
   const parsed = new Map<string, Wanted>();
   const ports = createPortClaims(
     planning.planned
@@ -101,7 +101,7 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
   function planCreation(target: Target, { declared, input, values, image, settings }: Wanted): Step {
     if (image !== undefined) checkFitsTemplate(values, image);
     checkUserData(values.userData);
-    requireHostAccess(principal, values.network);
+    requireHostAccess(planning, values);
     requireQuota(target, undefined, usageOfVm(settings));
     claimAddress(target, undefined, settings);
     claimVolumes(target, undefined, settings);
@@ -127,7 +127,7 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
     if (changed.length === 0 && wasStopped === declared.stopped) return undefined;
     const { replaceRootDisk, timeMs } = planning;
     if (changed.length > 0) {
-      requireHostAccess(principal, values.network, before.spec.network);
+      requireHostAccess(planning, values, before.spec);
       claimAddress(target, intent, settings);
       claimVolumes(target, intent, settings);
       if (image === undefined) planSettings(withoutVolumeDisks(intent), settings, { replaceRootDisk, timeMs });

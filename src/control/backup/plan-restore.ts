@@ -28,6 +28,7 @@ import { lookUpImage } from "#store/cache/find.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { networkInputFromMessage } from "#wire/vm-network-codec.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
+import { withoutNesting } from "#model/cluster/processor.ts";
 
 export type RestoreJob = BackupJob & { readonly restore: BackupRestore };
 export type Settings = BackupSettings & { readonly image: BackupImage };
@@ -170,10 +171,11 @@ function withoutAddresses({ network }: VmSpecValues): VmNetworkInput {
  * The guest gets an address from the hypervisor, and reaches nothing. Without labels, no service, rule, policy or other
  * VM selects it. Only a ready port is forwarded, from a free port of the node's loopback: the node probes it there.
  */
-function seal({ network, readyPort, hostname }: VmSpecValues, originalName: string): VmSpecInput {
+function seal({ network, readyPort, hostname, cpu }: VmSpecValues, originalName: string): VmSpecInput {
   const ports = readyPort === 0 ? [] : [{ hostAddress: "127.0.0.1", guestPort: readyPort }];
   return {
     network: network.kind === "none" ? network : { kind: "user", egress: false, ports },
+    cpu: withoutNesting(cpu),
     hostname: hostname || originalName,
     labels: {},
     affinity: [],
@@ -209,8 +211,7 @@ export function checkRestore(view: StoreView, job: RestoreJob, settings: Setting
     });
   }
   const spec = planSpec(job, settings, planImage(view, job, settings).name);
-  const principal = principalOf(job);
-  if (principal !== undefined) requireHostAccess(principal, spec.network);
+  requireHostAccess({ principal: principalOf(job), view }, spec);
   if (spec.network.kind === "private") checkNetwork(view, job, spec.network.network, spec.labels);
   const imageDiskBytes = Math.max(Number(settings.image.diskBytes), spec.diskSizeBytes);
   const usage = usageOfVm({ spec: decideVmSpec(spec, { imageHasDisk: imageDiskBytes > 0 }), imageDiskBytes });

@@ -115,7 +115,7 @@ function planRestore(
   const given = request.newName || found.item.name;
   const answer = { ...found.item, name: given };
   if ("vm" in found) {
-    if (request.principal !== undefined) requireHostAccess(request.principal, found.vm.assignment.value.spec.network);
+    requireHostAccess({ principal: request.principal, view }, found.vm.assignment.value.spec);
     const { formerVolumes = [] } = found.vm.assignment.value;
     const { free = [], missing = [] } = Object.groupBy(formerVolumes, (text) =>
       isFree(view, project, splitVolume(text).name) ? "free" : "missing",

@@ -5,7 +5,7 @@ import { causeChain } from "#base/errors.ts";
 import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { addressScope, networkOf, objectsIn, vmsIn } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
-import { gatewayOf } from "#model/network/address-range.ts";
+import { gatewayOf } from "#model/address-range.ts";
 import { GATEWAY, OUTSIDE } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
 import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";

@@ -10,7 +10,7 @@ import type { KindView, ObjectOf } from "#kinds/kind.ts";
 import { addressScope, networkKind, networkOf, objectsIn, vmsIn } from "#kinds/network.ts";
 import { ruleKind, ruleOf, ruleText } from "#kinds/rule.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
-import { addressToNumber } from "#model/network/address-range.ts";
+import { addressToNumber } from "#model/address-range.ts";
 import { domainOf, type PortRange } from "#model/network/network.ts";
 import { OUTSIDE, portRangeText } from "#model/network/network-texts.ts";
 import { isInRange } from "#model/network/plan-address.ts";
@@ -19,6 +19,8 @@ import { whyNotServing } from "#model/network/service-members.ts";
 import { projectOption } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { egressRangesOf } from "#model/vm/vm-network.ts";
+import { planWayOut } from "./way-out.ts";
 
 export interface WantedConnection {
   readonly project: string;
@@ -70,6 +72,13 @@ export function planWay(view: View, wanted: WantedConnection): Way {
   const { name, networkAddress } = source.intent;
   const network = view.objectById(networkKind, networkAddress?.networkId ?? "");
   if (network === undefined) {
+    const own = source.intent.spec.network;
+    if (own.kind === "user" && own.egress && !isInternal(host)) {
+      if (!isUp(source)) return end(notUp("source", source));
+      const commandWith = (option: string): string => command(project, `vm update ${name} ${option}`);
+      const way = { nodeId: source.placement?.nodeId, ranges: egressRangesOf(own), commandWith };
+      return end(passed("source", `${name} has egress`), { stage: "name", ...planWayOut(view, way, wanted) });
+    }
     const hint = `Add it to one with ${command(project, `vm update ${name} --network NETWORK`)}, and restart it.`;
     return end(blocked("source", `${name} is not in a private network`, hint));
   }
@@ -79,7 +88,7 @@ export function planWay(view: View, wanted: WantedConnection): Way {
     `${name} has the address ${networkAddress?.address} in network ${network.metadata.name}`,
   );
   const named = resolve(view, network, host);
-  if (named === undefined) return end(first, wayToUnknown(view, network, wanted));
+  if (named === undefined) return end(first, wayToUnknown(view, network, wanted, source));
   const rest =
     "vm" in named ? wayToVm(view, network, wanted, named.vm) : wayToService(view, network, wanted, named.service);
   return { ...rest, steps: [first, ...rest.steps] };
@@ -102,13 +111,13 @@ function resolve(view: View, network: ObjectOf<Network>, host: string): Named | 
   return vm?.intent.name === short && vm.intent.networkAddress?.networkId === id ? { vm } : undefined;
 }
 
-function wayToUnknown(view: View, network: ObjectOf<Network>, { host, project }: WantedConnection): Step {
-  const { name, range, egress } = networkOf(network);
+function wayToUnknown(view: View, network: ObjectOf<Network>, wanted: WantedConnection, source: Vm): Step {
+  const { host, project } = wanted;
+  const { name, range, egress, egressRanges: ranges } = networkOf(network);
   const listing = `${command(project, "vm list")} and ${command(project, "service list")} show names and addresses.`;
   if (isInRange(range, host)) return blocked("name", `nothing has the address ${host} in network ${name}`, listing);
   const [short = ""] = host.split(".");
-  const isInternal = addressToNumber(host) === undefined && (short === host || /\.internal\.?$/.test(host));
-  if (isInternal) {
+  if (isInternal(host)) {
     const isElsewhere =
       view.findVm(short, project) !== undefined || view.object(serviceKind, project, short) !== undefined;
     return isElsewhere
@@ -123,8 +132,12 @@ function wayToUnknown(view: View, network: ObjectOf<Network>, { host, project }:
     const hint = `Allow it with ${command(project, `network update ${name} --egress`)}.`;
     return blocked("name", `${host} is outside of network ${name}, which has no egress`, hint);
   }
-  const message = `${host} is outside of network ${name}, which has egress. Guests never reach the nodes this way`;
-  return { stage: "name", result: "unknown", message };
+  const commandWith = (option: string): string => command(project, `network update ${name} ${option}`);
+  return { stage: "name", ...planWayOut(view, { nodeId: source.placement?.nodeId, ranges, commandWith }, wanted) };
+}
+
+function isInternal(host: string): boolean {
+  return addressToNumber(host) === undefined && (!host.includes(".") || /\.internal\.?$/.test(host));
 }
 
 function wayFromOutside(view: View, wanted: WantedConnection): Way {

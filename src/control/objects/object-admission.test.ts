@@ -136,13 +136,16 @@ describe("objects of any kind", () => {
     await assert.rejects(objects.update(kind, { name: "shop", spec: specOf({ maxVms: 2 }) }), { field: "spec.maxVms" });
   });
 
-  test("a spec that needs a right is refused without it, but labels may change", async (context) => {
+  test("a spec that needs a right is refused without it, but a change that adds no power is accepted", async (context) => {
     const { objects } = await createObjectScene(context).startServer();
-    const kind: Kind<Project> = { ...projectKind, rights: () => [{ right: "host-ports", field: "spec" }] };
+    const kind: Kind<Project> = {
+      ...projectKind,
+      powers: ({ maxVms }) => [{ right: "host-ports", field: "spec", value: `${maxVms}` }],
+    };
     const principal = { kind: "user", name: "ada", role: undefined } as const;
     await assert.rejects(objects.create(kind, { name: "shop", principal }), { code: "PERMISSION_DENIED" });
     await objects.create(kind, { name: "shop" });
-    await objects.update(kind, { name: "shop", labels: { a: "" }, principal });
+    await objects.update(kind, { name: "shop", labels: { a: "" }, spec: specOf({ maxVcpus: 1 }), principal });
     const change = { name: "shop", spec: specOf({ maxVms: 1 }), principal };
     await assert.rejects(objects.update(kind, change), { code: "PERMISSION_DENIED" });
   });

@@ -3,7 +3,7 @@ import { create, type Message } from "@bufbuild/protobuf";
 import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";
-import { requireRight } from "#model/access/principal.ts";
+import { type Requester, requirePowers } from "#model/access/host-access.ts";
 import { isObjectId, parseObjectName } from "#model/names.ts";
 import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
@@ -113,7 +113,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
           {
             what,
             operation: kind.isProject ? { ...operation, project: undefined } : operation,
-            plan: (view) => checkRights(kind, input, plan(view, changeOf(operation))),
+            plan: (view) => checkPowers(kind, { principal: input.principal, view }, plan(view, changeOf(operation))),
             async check({ before, after }) {
               if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;
               await options.checks?.[kind.name]?.(after.spec, { isNew: before === undefined, signal });
@@ -143,16 +143,14 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
   };
 }
 
-/** Labels may change without them. @throws BlixardError PERMISSION_DENIED */
-export function checkRights<T extends KindMessage>(
+/** @throws as `requirePowers` */
+export function checkPowers<T extends KindMessage>(
   kind: Kind<T>,
-  { principal }: Request,
+  requester: Requester,
   plan: ObjectPlan<T>,
 ): ObjectPlan<T> {
-  const { before, after } = plan;
-  if (principal === undefined || after === undefined) return plan;
-  if (before !== undefined && changedFields(kind, before.spec, after.spec).length === 0) return plan;
-  for (const { right, field } of kind.rights?.(after.spec) ?? []) requireRight(principal, right, field);
+  const powersOf = (object: ObjectOf<T> | undefined) => (object && kind.powers?.(object.spec)) ?? [];
+  requirePowers(requester, powersOf(plan.after), powersOf(plan.before));
   return plan;
 }
 

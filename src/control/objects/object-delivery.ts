@@ -52,8 +52,9 @@ interface Watcher {
   readonly wake: WakeSignal;
 }
 
-/** The group of what is derived from nodes. */
+/** The groups of what is derived from nodes. Every node needs the second one. */
 const NODES = "nodes";
+const NODES_EVERYWHERE = "nodes-everywhere";
 
 export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDelivery {
   const { store, cache, clock, kinds = { stored: allKinds, derived: derivedKinds } } = options;
@@ -103,10 +104,11 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
 
   function refreshNode(nodeId: string): void {
     const node = cache.snapshot().node(nodeId);
-    for (const { name, schema, deriveFromNode } of kinds.derived) {
+    for (const { name, schema, deriveFromNode, isEverywhere } of kinds.derived) {
       if (deriveFromNode === undefined) continue;
       const message = node && deriveFromNode(node);
-      setItem(name, nodeId, message && { group: NODES, isEverywhere: false, value: toBinary(schema, message) });
+      const group = isEverywhere === true ? NODES_EVERYWHERE : NODES;
+      setItem(name, nodeId, message && { group, isEverywhere: false, value: toBinary(schema, message) });
     }
   }
 
@@ -140,7 +142,8 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
   function neededGroups(nodeId: string): ReadonlySet<string> {
     const vmIds = cache.snapshot().assignmentsOf(nodeId).keys();
     const groups = new Set([...groupsEverywhere(), ...vmIds.filter((id) => needs.has(id)).flatMap(groupsOfVm)]);
-    return groups.values().some(isUsable) ? groups.add(NODES) : groups;
+    if (groups.values().some(isUsable)) groups.add(NODES);
+    return groups.add(NODES_EVERYWHERE);
   }
 
   function setGroups(watcher: Watcher, groups: ReadonlySet<string>): void {
@@ -180,7 +183,10 @@ export function createObjectDelivery(options: ObjectDeliveryOptions): ObjectDeli
       return [...new Set(ids)].map((id) => ({ kind, id }));
     });
     if (everything) {
-      const nodes = [...known(({ group }) => group === NODES), ...view.registrations.keys()];
+      const nodes = [
+        ...known(({ group }) => group === NODES || group === NODES_EVERYWHERE),
+        ...view.registrations.keys(),
+      ];
       const derived = known(({ kind }) => kinds.derived.some(({ name }) => name === kind));
       return {
         objects,

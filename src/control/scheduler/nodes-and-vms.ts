@@ -19,6 +19,8 @@ export interface SchedulableNode extends Pick<Node, "tunnel" | "noTunnelReason">
   readonly labels: Readonly<Record<string, string>>;
   /** Empty: any. */
   readonly hostAddresses: readonly string[];
+  /** Absent: none. */
+  readonly ownPorts?: Node["ownPorts"];
   /** Absent: unknown. */
   readonly processor?: Processor | undefined;
 }

@@ -38,7 +38,7 @@ function neighbourOf(view: StoreView, { id, project, spec }: VmIntent): readonly
 function nodesOf(view: StoreView): readonly SchedulableNode[] {
   const volumeBytes = detachedVolumeBytes(view);
   return view.nodes().map((node) => {
-    const { id, capacity, cordoned, labels, hostAddresses, processor, tunnel, noTunnelReason } = node;
+    const { id, capacity, cordoned, labels, hostAddresses, ownPorts, processor, tunnel, noTunnelReason } = node;
     const { vmCount, stopped, vcpus, memoryBytes, diskBytes } = view.allocation(id);
     return {
       id,
@@ -47,6 +47,7 @@ function nodesOf(view: StoreView): readonly SchedulableNode[] {
       cordoned,
       labels,
       hostAddresses,
+      ownPorts,
       processor,
       tunnel,
       noTunnelReason,

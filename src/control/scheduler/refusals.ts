@@ -59,6 +59,8 @@ function describeRefusal({ reason, term = "" }: Refusal, room: Room, vm: Pending
       return `${room.id} does not meet the constraint ${term}`;
     case "missing_address":
       return `${room.id} does not have the address ${term}, at which the VM publishes a port`;
+    case "port_taken":
+      return `on ${room.id}, ${term}`;
     case "processor":
       return `${room.id} ${term}`;
     case "no_network":

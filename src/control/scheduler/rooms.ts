@@ -2,6 +2,7 @@
  * Which nodes suit a VM, and how well. The results for all nodes are kept for the next VM with the same requirements:
  * placing a VM changes only one node, and a server may place thousands of VMs on a thousand nodes at once.
  */
+import { type OwnPorts, whyReserved } from "#model/cluster/own-ports.ts";
 import type { NodeResources } from "#model/cluster/node.ts";
 import { findLack, type Processor } from "#model/cluster/processor.ts";
 import { whyNodeCannotJoin } from "#model/cluster/network-support.ts";
@@ -19,6 +20,7 @@ export interface Room extends Pick<SchedulableNode, "tunnel" | "noTunnelReason">
   readonly stopped: StoppedVms;
   readonly labels: Readonly<Record<string, string>>;
   readonly hostAddresses: readonly string[];
+  readonly ownPorts: readonly OwnPorts[];
   readonly processor: Processor | undefined;
   readonly maximumVms: number;
   vcpus: number;
@@ -36,6 +38,7 @@ function toRoom(node: SchedulableNode, maximumVms: number): Room {
     stopped: node.stopped,
     labels: node.labels,
     hostAddresses: node.hostAddresses,
+    ownPorts: node.ownPorts ?? [],
     processor: node.processor,
     tunnel: node.tunnel,
     noTunnelReason: node.noTunnelReason,
@@ -176,7 +179,7 @@ function shareOf(part: number, whole: number): number {
 
 /** Why the node is not suitable. `term` is the violated rule. */
 export interface Refusal {
-  readonly reason: Exclude<PlacementRefusalReason, "no_nodes" | "port_taken">;
+  readonly reason: Exclude<PlacementRefusalReason, "no_nodes">;
   readonly term?: string;
 }
 
@@ -188,6 +191,10 @@ function findRefusal(room: Room, vm: PendingVm, neighbours: Neighbours): Refusal
   for (const term of constraints) if (!matches(term, room.labels)) return { reason: "constraint", term };
   const address = vm.addresses.find((wanted) => room.hostAddresses.length > 0 && !room.hostAddresses.includes(wanted));
   if (address !== undefined) return { reason: "missing_address", term: address };
+  for (const port of vm.ports) {
+    const reserved = whyReserved(room.ownPorts, port);
+    if (reserved !== undefined) return { reason: "port_taken", term: reserved };
+  }
   const lack = vm.cpu && room.processor && findLack(room.processor, { cpu: vm.cpu });
   if (lack) return { reason: "processor", term: lack };
   const obstacle = vm.network && whyNodeCannotJoin(room, vm.network);

@@ -19,6 +19,7 @@ import { DEFAULT_PROJECT, projectOrDefault, SHARED } from "#model/project.ts";
 import { planAssignment } from "../scheduler/plan-assignment.ts";
 import { type AdmissionOptions, admit, type AdmittedOperation } from "../admission.ts";
 import type { Request } from "../request.ts";
+import { requireHostAccess } from "#model/access/host-access.ts";
 
 /** The node's report about an orphan. */
 export type Orphan = VmStatus & { readonly nodeId: string; readonly orphan: KeptVm };
@@ -60,7 +61,8 @@ export function createOrphans(options: OrphansOptions): Orphans {
     return { ...newIntent(vmId, request, image), operations: [{ operationId, kind, trace, timeMs, caller }] };
   }
 
-  function planAdoption(operation: AdmittedOperation, found: Orphan, newName: string | undefined) {
+  function planAdoption(operation: AdmittedOperation, request: AdoptOrphan, newName: string | undefined) {
+    const found = findOrphan(cache.snapshot(), request);
     const { vmId, nodeId, state, orphan } = found;
     const { description } = orphan;
     const known = cache.snapshot().vm(vmId);
@@ -84,6 +86,7 @@ export function createOrphans(options: OrphansOptions): Orphans {
         },
       );
     }
+    requireHostAccess({ principal: request.principal, view: cache.snapshot() }, description.spec);
     const image = findImage(cache.snapshot(), description);
     const [name, spec] = [newName ?? description.vmName, { ...description.spec, image: image.name }];
     const intent = intentOf(vmId, operation, "adopt", { name, spec, image });
@@ -113,7 +116,7 @@ export function createOrphans(options: OrphansOptions): Orphans {
         span: vmAdmit,
         attributes: attributesOf(request, "adopt"),
         write: (operation) =>
-          repository.adopt(operation, () => planAdoption(operation, findOrphan(cache.snapshot(), request), name), {
+          repository.adopt(operation, () => planAdoption(operation, request, name), {
             signal,
           }),
       });

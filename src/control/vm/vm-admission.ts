@@ -92,7 +92,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
     const image = await findImage({ project, name: imageNameOf(input) }, signal);
     const spec = parseNewVmSpec(input, image?.value);
     checkUserData(spec.userData);
-    if (input.principal !== undefined) requireHostAccess(input.principal, spec.network);
+    requireHostAccess({ principal: input.principal, view: cache.snapshot() }, spec);
     const desiredState = input.stopped === true ? "stopped" : "running";
     const { appliedFrom, secretReferences, restoreJobId } = input;
     const { answer } = await admit(options, input, signal, {
@@ -163,8 +163,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
       const image = (used === undefined ? found : (imageOf(imageOfVm({ ...current, ...used })) ?? found))?.value;
       if (image === undefined) throw imageNotFound(name, "spec.image");
       const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
-      if (input.principal !== undefined)
-        requireHostAccess(input.principal, values.network, wantedSettings(current).spec.network);
+      requireHostAccess({ principal: input.principal, view: cache.snapshot() }, values, wantedSettings(current).spec);
       const wanted = { values, image, replaceRootDisk, timeMs: clock.now() };
       const { secretReferences = current.secretReferences } = input;
       return { ...planVmUpdate(cache.snapshot(), viewOf(current), wanted), secretReferences };

@@ -88,6 +88,19 @@ export async function readHostAddresses(): Promise<readonly string[]> {
   return bindsAny.trim() === "1" || own.length > MAXIMUM_HOST_ADDRESSES ? [] : own;
 }
 
+/** See `NodeRegistration.addresses`. @param first they are kept if the machine has too many */
+export function planNodeAddresses(
+  first: readonly string[],
+  interfaces: Partial<MachineAddresses["addresses"]>,
+  floating: ReadonlySet<string>,
+): readonly string[] {
+  const own = Object.values(interfaces)
+    .flatMap((addresses = []) => addresses)
+    .filter(({ family, address, netmask }) => family === "IPv4" && !(netmask === NO_SUBNET && floating.has(address)));
+  const all = new Set([...first, ...own.map(({ address }) => address)]);
+  return [...all].filter((address) => !address.startsWith("127.")).slice(0, MAXIMUM_HOST_ADDRESSES);
+}
+
 /** @param routes `/proc/net/route`: interface, destination, gateway, flags, …, metric, mask; the lowest metric wins */
 export function parseDefaultInterface(routes: string): string | undefined {
   const defaults = routes

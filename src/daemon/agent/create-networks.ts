@@ -5,14 +5,17 @@ import { currentUserId } from "#config/paths.ts";
 import { tunnelPortsOf } from "#config/schema.ts";
 import { createNetworkPlane } from "#network/create-network-plane.ts";
 import { createEdge } from "#network/edge/edge.ts";
+import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { NetworkPlane } from "#network/network-plane.ts";
 import { createSimulatedPlane } from "#network/simulated-plane.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import { advertisedHostOf, readMachineAddresses } from "../addresses/advertised-address.ts";
+import { planOwnPorts } from "../addresses/own-ports.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 
 export async function createNetworks(
   environment: NodeEnvironment & { readonly telemetry: Telemetry },
+  egressGuard: EgressGuard | undefined,
 ): Promise<NetworkPlane> {
   const { config, identity, tools, clock, random, telemetry } = environment;
   const { nodeId } = identity;
@@ -27,8 +30,17 @@ export async function createNetworks(
     });
   }
   const directories = { dataDir: resolve(config.node.dataDir), runDir: resolve(environment.runDirectory) };
-  const { qemuBinary, egressToHost } = config.runtime;
-  const edge = createEdge({ runDir: directories.runDir, nodeId, tools, qemuBinary, egressToHost, clock, telemetry });
+  const [{ qemuBinary }, ownPorts] = [config.runtime, planOwnPorts(config)];
+  const edge = createEdge({
+    runDir: directories.runDir,
+    nodeId,
+    tools,
+    qemuBinary,
+    egressGuard,
+    ownPorts,
+    clock,
+    telemetry,
+  });
   const isRoot = currentUserId() === 0;
   return createNetworkPlane({
     ...directories,

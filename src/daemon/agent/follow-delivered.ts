@@ -1,25 +1,24 @@
-/** Gives private networks and volumes what the servers deliver to this node. */
-import { createNodeNetworks, type NodeServices } from "#agent/node/node-networks.ts";
+/** Gives private networks, the egress guard and volumes what the servers deliver to this node. */
+import { createNodeNetworks, followClusterAddresses, type NodeServices } from "#agent/node/node-networks.ts";
 import { followObjects, type NodeObjects } from "#agent/node/node-objects.ts";
-import type { NetworkPlane } from "#network/network-plane.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { followVolumeFiles } from "#agent/node/node-volumes.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
-import type { VolumeFiles } from "#runtime/volumes.ts";
+import type { NodeRuntime } from "./start-runtime.ts";
 
 /** Call this before the agent starts, because a guest that starts waits for its network. */
 export function followDelivered(
   { identity, clock, random, telemetry }: StartEnvironment,
   { controlPlane, peers }: Pick<ClusterLink, "controlPlane" | "peers">,
-  { plane, files }: { readonly plane: NetworkPlane; readonly files: VolumeFiles },
+  { networks: plane, runtime, egressGuard }: Pick<NodeRuntime, "networks" | "runtime" | "egressGuard">,
   lifecycle: Lifecycle,
 ): { readonly services: NodeServices; readonly objects: NodeObjects } {
   const { tasks } = telemetry;
   const objects = followObjects({ controlPlane, clock, random, tasks });
   const networks = createNodeNetworks({ nodeId: identity.nodeId, plane, objects, clock });
-  const volumes = { nodeId: identity.nodeId, objects, files, controlPlane, clock, tasks };
+  const volumes = { nodeId: identity.nodeId, objects, files: runtime.volumes, controlPlane, clock, tasks };
   const lasting = { clock, stableAfterMs: 5_000 };
   const following = [
     objects,
@@ -28,6 +27,13 @@ export function followDelivered(
       followVolumeFiles({ ...volumes, peerNodes: createPeerNodes(peers) }, signal).then(() => "done"),
     ),
   ];
+  if (egressGuard !== undefined) {
+    following.push(
+      tasks.repeat({ name: "egress_rules", subject: "addresses of nodes", ...lasting }, (signal) =>
+        followClusterAddresses(objects, egressGuard, signal).then(() => "done"),
+      ),
+    );
+  }
   for (const each of following) each.start();
   async function stop(): Promise<void> {
     await Promise.all(following.map((each) => each.stop()));

@@ -1,6 +1,7 @@
 /** The part of a node that runs guests: the agent and its metrics. It is the same in every role. */
 import { randomUUID } from "node:crypto";
 import { mkdir } from "node:fs/promises";
+import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { createAgent, type Agent } from "#agent/agent.ts";
 import type { AgentRegistration } from "#agent/control-plane.ts";
@@ -8,6 +9,8 @@ import { observeNode } from "#agent/node/node-metrics.ts";
 import { measureNodeResources, type MeasuredResources } from "#agent/node/node-resources.ts";
 import { observeVmUsage } from "#agent/usage/vm-usage-metrics.ts";
 import type { ImageStore } from "#image/image-store.ts";
+import type { NodeObjects } from "#agent/node/node-objects.ts";
+import { serviceKind } from "#kinds/service.ts";
 import type { LeaseGrant } from "#model/cluster/lease-grant.ts";
 import { recentUsage } from "#model/usage.ts";
 import { createPeerNodes } from "#peer/guest-tunnel.ts";
@@ -16,7 +19,8 @@ import { readDirectoryIdentity } from "#process/directory-identity.ts";
 import { readBootId, readUptimeSeconds } from "#process/identity.ts";
 import type { RuntimeCapabilities } from "#runtime/runtime.ts";
 import { peerUrlOf } from "#store/etcd/member/peer-listener.ts";
-import { planApiAddress, readHostAddresses } from "../addresses/advertised-address.ts";
+import { planApiAddress, planNodeAddresses, readHostAddresses } from "../addresses/advertised-address.ts";
+import { planOwnPorts } from "../addresses/own-ports.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment, StartEnvironment } from "../node-environment.ts";
@@ -38,21 +42,16 @@ const AGENT_STOP_TIMEOUT_MS = 5_000;
 
 export async function startAgent(
   environment: StartEnvironment,
-  { runtime, capabilities, networks, networkSupport, link, images, onGrant }: AgentParts,
+  { runtime, capabilities, networks, networkSupport, egressGuard, link, images, onGrant }: AgentParts,
   lifecycle: Lifecycle,
   signal: AbortSignal,
 ): Promise<Agent> {
   const { clock, telemetry } = environment;
   const resources = await measureResources(environment);
   const ports = await preparePortForwarding(environment, link, () => agent.vms);
-  const { services, objects } = followDelivered(
-    environment,
-    link,
-    { plane: networks, files: runtime.volumes },
-    lifecycle,
-  );
+  const { services, objects } = followDelivered(environment, link, { networks, runtime, egressGuard }, lifecycle);
   const agent = createAgent({
-    registration: await registrationOf(environment, { capabilities, networkSupport }, resources, link),
+    registration: await registrationOf(environment, { capabilities, networkSupport }, resources, link, objects),
     instanceId: environment.instanceId,
     capabilities,
     runtime,
@@ -108,8 +107,11 @@ async function registrationOf(
   { capabilities, networkSupport }: Pick<NodeRuntime, "capabilities" | "networkSupport">,
   resources: MeasuredResources,
   link: ClusterLink,
+  objects: NodeObjects,
 ): Promise<AgentRegistration> {
   const { config, peers } = environment;
+  // It may be an address that a router translates.
+  const tunnelAddresses = networkSupport.kind === "supported" ? [networkSupport.endpoint.address] : [];
   return {
     id: environment.identity.nodeId,
     capacity: resources.capacity,
@@ -145,6 +147,15 @@ async function registrationOf(
       ? { tunnel: networkSupport.endpoint }
       : { noTunnelReason: networkSupport.reason }),
     hostAddresses: await readHostAddresses(),
+    get addresses() {
+      const floating = objects
+        .list(serviceKind)
+        .values()
+        .map(({ spec }) => spec.address);
+      return planNodeAddresses(tunnelAddresses, networkInterfaces(), new Set(floating));
+    },
+    ownPorts: planOwnPorts(config),
+    isEgressUnguarded: config.runtime.unguardedEgress,
     // A port that changes with every start is useless for other nodes.
     apiAddress: config.node.bind.port === 0 ? undefined : await planApiAddress(config, undefined),
     metrics: environment.metricsEndpoint,

@@ -9,6 +9,7 @@ import { fixedPortsOf, opensPortsAtLaunch, type PublishedPort } from "#model/vm/
 import { createPortForwarder, type PortForwarder } from "#peer/port-forwarder.ts";
 import { createPortTarget } from "#peer/port-target.ts";
 import { isSameMachine, planApiAddress } from "../addresses/advertised-address.ts";
+import { planOwnPorts } from "../addresses/own-ports.ts";
 import type { ClusterLink } from "../cluster/cluster-link.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
@@ -17,7 +18,7 @@ const STOP_TIMEOUT_MS = 2_000;
 
 /** @param vms VMs of this node. Undefined: the node forwards nothing */
 export async function preparePortForwarding(
-  { config, identity, peers, metricsEndpoint, clock, telemetry }: StartEnvironment,
+  { config, identity, clock, telemetry }: StartEnvironment,
   link: Pick<ClusterLink, "peers" | "controlPlane">,
   vms: () => Agent["vms"],
 ): Promise<PortForwarder | undefined> {
@@ -25,13 +26,12 @@ export async function preparePortForwarding(
   // If the API's port changes with every start, other nodes cannot reach this one.
   if (!forwardPorts || bind.port === 0) return undefined;
   const ownAddress = await planApiAddress(config, undefined);
-  const metricsPort = Number(metricsEndpoint?.address.split(":").at(-1));
   return createPortForwarder({
     nodeId: identity.nodeId,
     peers: link.peers,
     watchRoutes: (signal) => link.controlPlane.watchPortRoutes(signal),
     ownPorts: () => vms().flatMap(portsOf),
-    reservedPorts: new Set([bind.port, peers?.port ?? 0, metricsPort]),
+    reservedPorts: planOwnPorts(config),
     isSameMachine: (address) => isSameMachine(address, ownAddress),
     clock,
     telemetry,

@@ -1,7 +1,8 @@
 /** Starts the configured runtime: connects to the guardian or starts it, and tests the host. */
-import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
+import { copyPortsOf } from "#config/schema.ts";
 import { join, resolve } from "node:path";
 import { currentUserId } from "#config/paths.ts";
+import { createEgressGuard, type EgressGuard } from "#network/egress/egress-guard.ts";
 import type { NetworkPlane, NetworkSupport } from "#network/network-plane.ts";
 import { readUptimeSeconds } from "#process/identity.ts";
 import { withPreparedGuests } from "#runtime/qemu/prepared-guests.ts";
@@ -9,6 +10,7 @@ import { createQemuRuntime } from "#runtime/qemu/qemu-runtime.ts";
 import type { Runtime, RuntimeCapabilities } from "#runtime/runtime.ts";
 import { createSimulatedRuntime } from "#runtime/simulated/simulated-runtime.ts";
 import type { Telemetry } from "#telemetry/port.ts";
+import { planOwnPorts } from "../addresses/own-ports.ts";
 import { guardianEntry } from "../guardian-program.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -20,6 +22,8 @@ export interface NodeRuntime {
   /** It has been started. */
   readonly networks: NetworkPlane;
   readonly networkSupport: NetworkSupport;
+  /** Undefined: nothing checks where guests connect. */
+  readonly egressGuard: EgressGuard | undefined;
 }
 
 type RuntimeEnvironment = NodeEnvironment & { readonly telemetry: Telemetry };
@@ -28,8 +32,10 @@ const STOP_TIMEOUT_MS = 5_000;
 
 /** @throws BlixardError TOOL_MISSING, GUARDIAN_UNAVAILABLE, HYPERVISOR_FAILED, CONFIG_INVALID */
 export async function startRuntime(environment: RuntimeEnvironment, lifecycle: Lifecycle): Promise<NodeRuntime> {
-  const networks = await createNetworks(environment);
-  const runtime = createRuntime(environment, networks);
+  const egressGuard = createGuard(environment);
+  lifecycle.started({ name: "egress guard", stop: () => egressGuard?.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
+  const networks = await createNetworks(environment, egressGuard);
+  const runtime = createRuntime(environment, networks, egressGuard);
   lifecycle.started({ name: "private networks", stop: () => networks.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
   // Registered before the start, because a failed start may have created a guardian.
   lifecycle.started({ name: "runtime", stop: () => runtime.stop(), stopTimeoutMs: STOP_TIMEOUT_MS });
@@ -37,14 +43,22 @@ export async function startRuntime(environment: RuntimeEnvironment, lifecycle: L
   const starts = [runtime.start(), networks.start()] as const;
   await Promise.allSettled(starts);
   const [capabilities, networkSupport] = await Promise.all(starts);
-  return { runtime, capabilities, networks, networkSupport };
+  return { runtime, capabilities, networks, networkSupport, egressGuard };
+}
+
+function createGuard({ config, tools, clock, runDirectory, telemetry }: RuntimeEnvironment): EgressGuard | undefined {
+  if (config.runtime.unguardedEgress) return undefined;
+  const { logger, tasks } = telemetry;
+  const isRoot = currentUserId() === 0;
+  return createEgressGuard({ tools, isRoot, runDir: resolve(runDirectory), clock, logger, tasks });
 }
 
 function createRuntime(
   { config, clock, telemetry, tools, runDirectory }: RuntimeEnvironment,
   networks: NetworkPlane,
+  egressGuard: EgressGuard | undefined,
 ): Runtime {
-  const { driver, qemuBinary, accelerator, machine, user, guardian, egressToHost, warmStart } = config.runtime;
+  const { driver, qemuBinary, accelerator, machine, user, guardian, warmStart } = config.runtime;
   if (driver === "simulated") {
     return createSimulatedRuntime({ clock, readUptimeMs: () => readUptimeSeconds() * 1000 });
   }
@@ -57,8 +71,8 @@ function createRuntime(
     accelerator,
     machine,
     user,
-    egressToHost,
-    tunnelPorts: Object.values(tunnelPortsOf(config)),
+    egressGuard,
+    ownPorts: planOwnPorts(config),
     copyPorts: copyPortsOf(config),
     reservedMemoryBytes: config.node.reserved.memoryBytes,
     privateNetworks: networks.guests,

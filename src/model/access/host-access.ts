@@ -1,25 +1,86 @@
-/** Settings of a VM that reach beyond its project, and so need a right. Pure. */
-import type { PublishedPort, VmNetwork } from "../vm/vm-network.ts";
-import { type Principal, requireRight } from "./principal.ts";
+/**
+ * What a VM or an object takes from the hosts, which all projects share. Each such power needs a right, and has bounds
+ * that no right lifts. Every request that creates, changes or restores something passes `requirePowers`. Pure.
+ */
+import type { Node } from "../cluster/node.ts";
+import { type HostPort, whyReserved } from "../cluster/own-ports.ts";
+import { nestingFeaturesOf } from "../cluster/processor.ts";
+import { invalid } from "../names.ts";
+import { isWithin } from "../vm/egress-ranges.ts";
+import type { VmSpec } from "../vm/vm.ts";
+import { egressRangesOf } from "../vm/vm-network.ts";
+import { type Principal, requireRight, type Right } from "./principal.ts";
+
+export interface Power {
+  readonly right: Right;
+  /** Of the request, for errors. */
+  readonly field: string;
+  /** What exactly is taken. Another value needs the right again. */
+  readonly value: string;
+  /** The hosts listen at this port. */
+  readonly port?: HostPort | undefined;
+  /** A host gets this address. */
+  readonly floatingAddress?: string | undefined;
+}
+
+export interface Requester {
+  /** Undefined: the cluster itself, which needs no right. */
+  readonly principal?: Principal | undefined;
+  readonly view: { nodes(): readonly Pick<Node, "removed" | "ownPorts" | "addresses">[] };
+}
 
 /**
- * What the VM has already needs no right, so an admin can publish a port and leave the VM to its project.
- * @param before undefined for a new VM
- * @throws BlixardError PERMISSION_DENIED
+ * Checks only what a change adds. So an admin can publish a port and leave the VM to its project, and a node that joins
+ * later blocks no other change.
+ * @throws BlixardError PERMISSION_DENIED, INVALID_ARGUMENT
  */
-export function requireHostAccess(principal: Principal, network: VmNetwork, before?: VmNetwork): void {
-  if (network.kind === "bridge") {
-    const isKept =
-      before?.kind === "bridge" && before.bridge === network.bridge && before.macAddress === network.macAddress;
-    if (!isKept) requireRight(principal, "host-bridges", "spec.network.bridge");
-  }
-  const known = before?.kind === "user" ? before.ports : [];
-  const ports = network.kind === "user" ? network.ports : [];
-  if (ports.length > known.length || ports.some((port) => !known.some((each) => isSameHostPort(each, port)))) {
-    requireRight(principal, "host-ports", "spec.network.user.ports");
+export function requirePowers({ principal, view }: Requester, wanted: readonly Power[], held: readonly Power[]): void {
+  for (const { right, field, port, floatingAddress } of addedPowers(wanted, held)) {
+    if (principal !== undefined) requireRight(principal, right, field);
+    for (const { ownPorts, addresses } of view.nodes().filter(({ removed }) => !removed)) {
+      const reserved = port && whyReserved(ownPorts, port);
+      if (reserved !== undefined) throw invalid(field, reserved, "The cluster needs this port. Use another one.");
+      if (floatingAddress !== undefined && addresses.includes(floatingAddress))
+        throw invalid(field, "a node has this address", "Use an address of the nodes' LAN that no machine has.");
+    }
   }
 }
 
-function isSameHostPort(left: PublishedPort, right: PublishedPort): boolean {
-  return left.hostAddress === right.hostAddress && left.hostPort === right.hostPort && left.protocol === right.protocol;
+function addedPowers(wanted: readonly Power[], held: readonly Power[]): readonly Power[] {
+  const unused = new Set(held);
+  return wanted.filter(({ right, value }) => {
+    if (right === "private-ranges") return !held.some((each) => each.right === right && isWithin(value, each.value));
+    // Each counts once, because a VM can have several ports that the node chooses.
+    const same = unused.values().find((each) => each.right === right && each.value === value);
+    return same === undefined || !unused.delete(same);
+  });
+}
+
+type HostSettings = Pick<VmSpec, "network" | "cpu">;
+
+/** @param before undefined for a new VM. @throws as `requirePowers` */
+export function requireHostAccess(requester: Requester, spec: HostSettings, before?: HostSettings): void {
+  requirePowers(requester, powersOfVm(spec), before === undefined ? [] : powersOfVm(before));
+}
+
+export function powersOfVm({ network, cpu }: HostSettings): readonly Power[] {
+  const nesting = nestingFeaturesOf(cpu).map((value): Power => ({ right: "nested-guests", field: "spec.cpu", value }));
+  if (network.kind === "bridge") {
+    const value = `${network.bridge} ${network.macAddress ?? ""}`.trim();
+    return [{ right: "host-bridges", field: "spec.network.bridge", value }, ...nesting];
+  }
+  if (network.kind !== "user") return nesting;
+  return [
+    ...network.ports.map((port) => powerOfPort("spec.network.user.ports", port)),
+    ...powersOfRanges("spec.network.user.egressRanges", egressRangesOf(network)),
+    ...nesting,
+  ];
+}
+
+export function powerOfPort(field: string, port: HostPort & { readonly hostAddress: string }): Power {
+  return { right: "host-ports", field, value: `${port.hostAddress}:${port.hostPort}/${port.protocol}`, port };
+}
+
+export function powersOfRanges(field: string, ranges: readonly string[]): readonly Power[] {
+  return ranges.map((value) => ({ right: "private-ranges", field, value }));
 }

@@ -2,6 +2,7 @@
 import type { TunnelEndpoint } from "../network/network.ts";
 import type { Accelerator, RuntimeDriver } from "../vm/vm.ts";
 import type { Processor } from "./processor.ts";
+import type { OwnPorts } from "./own-ports.ts";
 
 export interface NodeResources {
   readonly vcpus: number;
@@ -61,6 +62,11 @@ export interface NodeRegistration {
   readonly peerUrl: string | undefined;
   /** IPv4 addresses of the machine when the daemon started, for published ports. Empty: any address, or unknown. */
   readonly hostAddresses: readonly string[];
+  /** All IPv4 addresses by which the machine is known, without loopback and floating addresses. Guests never reach them. */
+  readonly addresses: readonly string[];
+  readonly ownPorts: readonly OwnPorts[];
+  /** Nothing checks where its guests with egress connect. */
+  readonly isEgressUnguarded?: boolean | undefined;
   /** Absent: it cannot have private networks. */
   readonly tunnel?: TunnelEndpoint | undefined;
   /** Why it has no tunnel, and what to do. */
@@ -104,6 +110,8 @@ export function joiningNode(id: string): Node {
     fenced: false,
     peerUrl: undefined,
     hostAddresses: [],
+    addresses: [],
+    ownPorts: [],
     labels: {},
     location: undefined,
     alive: false,

@@ -69,6 +69,32 @@ function findModel({ models }: Processor, wanted: string): ProcessorModel | unde
   return models.find(({ name, aliases }) => name === wanted || aliases.includes(wanted));
 }
 
+/** The features with which a user asks for a guest that can run guests. */
+export function nestingFeaturesOf(cpu: string): readonly string[] {
+  const { added } = parseCpu(cpu);
+  return Object.keys(NESTING).filter((feature) => added.includes(feature));
+}
+
+export function withoutNesting(cpu: string): string {
+  const asked = nestingFeaturesOf(cpu).map((feature) => `+${feature}`);
+  return cpu
+    .split(",")
+    .filter((word) => !asked.includes(word))
+    .join(",");
+}
+
+/**
+ * The processor for QEMU. Nested guests widen the attack surface of the host, so only the VM's own setting allows them.
+ * A model may include them, and a saved guest brings its own processor. In QEMU, a removal wins over all other words.
+ * @param wanted from the VM's spec
+ */
+export function hideNesting(cpu: string, wanted: string): string {
+  const settled = [...nestingFeaturesOf(wanted), ...parseCpu(cpu).removed];
+  return [cpu, ...Object.keys(NESTING).flatMap((feature) => (settled.includes(feature) ? [] : `-${feature}`))].join(
+    ",",
+  );
+}
+
 export function isHostCpu(cpu: string): boolean {
   return parseCpu(cpu).model === HOST_CPU;
 }
@@ -98,7 +124,7 @@ export function planBootProcessor(offered: Processor, wanted: string): GuestProc
     const name = findModel(offered, model)?.name ?? model;
     return { cpu: `${name}${wanted.slice(model.length)}`, cpuVendor: offered.vendor };
   }
-  // Nested guests widen the attack surface of the host's kernel, so a user must ask for them.
+  // The guest will not see them (`hideNesting`), so another node needs none of them to continue it.
   const hidden = Object.keys(NESTING).filter(
     (feature) => offered.features.includes(feature) && !added.includes(feature),
   );

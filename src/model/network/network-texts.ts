@@ -1,7 +1,7 @@
 /** Selectors, ports and checks as users write them. Pure. */
 import { parseLabelTerm } from "../vm/label-term.ts";
 import { ANY_ADDRESS, isOnEveryMachine } from "../vm/vm-network.ts";
-import { addressToNumber } from "./address-range.ts";
+import { addressToNumber } from "../address-range.ts";
 import type { HealthCheck, NetworkRule, NetworkService, PortRange, Selector } from "./network.ts";
 
 export const OUTSIDE = "outside";

@@ -18,6 +18,8 @@ export interface PrivateNetwork {
   readonly tunnelId: number;
   /** Guests may open connections to the outside. */
   readonly egress: boolean;
+  /** Private ranges that egress reaches, too. */
+  readonly egressRanges: readonly string[];
   /** Traffic between nodes goes through WireGuard. It never changes. */
   readonly isEncrypted: boolean;
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { gatewayOf } from "./address-range.ts";
+import { gatewayOf } from "../address-range.ts";
 import { addressCountOf, chooseAddress, chooseRange, isInRange, parseRange } from "./plan-address.ts";
 
 test("a range gives out each of its usable addresses once, and is then full", () => {

@@ -1,9 +1,8 @@
 /** Chooses ranges for networks, and addresses in them. Pure. */
 import { invalid } from "../names.ts";
-import { addressFromNumber, type AddressRange, rangeContains, rangeText, readRange } from "./address-range.ts";
+import { addressFromNumber, type AddressRange, rangeContains, rangeText, readRange } from "../address-range.ts";
+import { NETWORK_RANGES } from "../vm/egress-ranges.ts";
 
-/** Ranges that the internet does not use. Source: RFC 1918, RFC 6598, RFC 2544. */
-const PRIVATE_RANGES = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "198.18.0.0/15"];
 const LONGEST_PREFIX = 29;
 /** Away from the defaults of Docker, Podman, Kubernetes, libvirt and home routers. */
 const CHOSEN_RANGES = Array.from({ length: 50 }, (_, index) => `10.${150 + index}.0.0/16`);
@@ -20,8 +19,8 @@ export function parseRange(text: string, field: string): string {
   }
   const last = addressFromNumber(range.base + range.size - 1);
   const ends = [addressFromNumber(range.base), last];
-  if (PRIVATE_RANGES.some((known) => ends.every((address) => isInRange(known, address)))) return text;
-  throw invalid(field, `${text} is not a private range`, `Use a part of ${PRIVATE_RANGES.join(", ")}.`);
+  if (NETWORK_RANGES.some((known) => ends.every((address) => isInRange(known, address)))) return text;
+  throw invalid(field, `${text} is not a private range`, `Use a part of ${NETWORK_RANGES.join(", ")}.`);
 }
 
 export function isInRange(range: string, address: string): boolean {

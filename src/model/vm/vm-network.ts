@@ -1,9 +1,16 @@
 /** Network of a VM: none, the hypervisor's user network with published ports, a bridge, or a private network. */
 import { describe, invalid, parseNetworkName } from "../names.ts";
+import { parseEgressRanges } from "./egress-ranges.ts";
 
 export type VmNetwork =
   | { readonly kind: "none" }
-  | { readonly kind: "user"; readonly ports: readonly PublishedPort[]; readonly egress: boolean }
+  | {
+      readonly kind: "user";
+      readonly ports: readonly PublishedPort[];
+      readonly egress: boolean;
+      /** Private ranges that egress reaches, too. Absent: none. */
+      readonly egressRanges?: readonly string[];
+    }
   | { readonly kind: "bridge"; readonly bridge: string; readonly macAddress: string | undefined }
   /** @param network a name in the VM's project */
   | { readonly kind: "private"; readonly network: string };
@@ -22,6 +29,7 @@ export type VmNetworkInput =
       readonly kind: "user";
       readonly ports?: readonly PublishedPortInput[] | undefined;
       readonly egress?: boolean | undefined;
+      readonly egressRanges?: readonly string[] | undefined;
     }
   | {
       readonly kind: "bridge";
@@ -64,7 +72,7 @@ export function parseVmNetwork(value: unknown, field: string): VmNetwork {
       return {
         kind: "user",
         ports: parsePorts(network["ports"], `${field}.user.ports`),
-        egress: parseEgress(network["egress"], `${field}.user.egress`),
+        ...parseEgress(network, `${field}.user`),
       };
     case "bridge":
       return {
@@ -107,6 +115,11 @@ export function publishedPortOf(network: VmNetwork, guestPort: number): Publishe
 /** Ports whose number the user chose. */
 export function fixedPortsOf(network: VmNetwork): readonly PublishedPort[] {
   return network.kind === "user" ? network.ports.filter(({ hostPort }) => hostPort !== 0) : [];
+}
+
+/** The private ranges that a VM reaches with its own egress. */
+export function egressRangesOf(network: VmNetwork): readonly string[] {
+  return (network.kind === "user" && network.egressRanges) || [];
 }
 
 /** Whether every machine has this address. */
@@ -158,9 +171,13 @@ function parseProtocol(value: unknown, field: string): "tcp" | "udp" {
   throw invalid(field, `${describe(value)} is not a protocol`, 'Use "tcp" or "udp".');
 }
 
-function parseEgress(value: unknown, field: string): boolean {
-  if (value === undefined || typeof value === "boolean") return value ?? false;
-  throw invalid(field, `${describe(value)} is neither true nor false`, "Use true or false.");
+function parseEgress({ egress = false, egressRanges }: Readonly<Record<string, unknown>>, field: string) {
+  if (typeof egress !== "boolean")
+    throw invalid(`${field}.egress`, `${describe(egress)} is neither true nor false`, "Use true or false.");
+  const ranges = parseEgressRanges(egressRanges, `${field}.egressRanges`);
+  if (ranges.length === 0) return { egress };
+  if (egress) return { egress, egressRanges: ranges };
+  throw invalid(`${field}.egressRanges`, "the VM has no egress", "Allow egress, or leave the ranges out.");
 }
 
 function parseBridge(value: unknown, field: string): string {

@@ -9,10 +9,11 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { NetworkMember, NetworkPeer, NetworkService, PrivateNetwork } from "#model/network/network.ts";
 import type { FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import { createEgressGuard } from "../egress/egress-guard.ts";
+import type { EgressGuard } from "../egress/egress-guard.ts";
 import type { Changed, NetworkChange, NetworkPlane, NetworkReport } from "../network-plane.ts";
 import { observeEdge } from "./edge-metrics.ts";
 import { type NetworkEdge, type NetworkState, openNetworkEdge } from "./network-edge.ts";
@@ -41,8 +42,10 @@ export interface EdgeOptions {
   readonly tools: FindToolOptions;
   /** Default "qemu-system-x86_64". */
   readonly qemuBinary?: string;
-  /** Allows networks with egress to connect to this host. Default: the kernel blocks this. */
-  readonly egressToHost?: boolean;
+  /** Undefined: nothing checks where guests connect. */
+  readonly egressGuard: EgressGuard | undefined;
+  /** No service gets them. */
+  readonly ownPorts: readonly OwnPorts[];
   /** For tests. Default: a digest of the programs' code. */
   readonly codeVersion?: string;
   readonly clock: Clock;
@@ -50,7 +53,7 @@ export interface EdgeOptions {
 }
 
 export function createEdge(options: EdgeOptions): Edge {
-  const { nodeId, tools, clock } = options;
+  const { nodeId, tools, egressGuard, ownPorts, clock } = options;
   const { logger, metrics, tasks } = options.telemetry;
   const edgeDir = join(options.runDir, "edge");
   const dirOf = (networkId: string): string => join(edgeDir, shortDigest(networkId));
@@ -65,18 +68,22 @@ export function createEdge(options: EdgeOptions): Edge {
   const closing = new Map<string, Promise<unknown>>();
   const waiting = new Map<string, EdgeNamespace>();
 
-  const tunnelPorts = (): number[] =>
-    [...peers.values()].flatMap(({ port, wireGuard }) => [port, wireGuard?.port ?? port]);
-  const egressGuard =
-    options.egressToHost === true
-      ? undefined
-      : createEgressGuard({ tools, isRoot: true, tunnelPorts, clock, tasks, logger });
   const signals = observeEdge(metrics, () =>
     [...networks.values()].map((network) => ({ network, programs: attached.get(network.id)?.edge.list() ?? [] })),
   );
   const qemuBinary = options.qemuBinary ?? "qemu-system-x86_64";
   const codeVersion = options.codeVersion ?? readCodeVersion();
-  const host = { tools, qemuBinary, egressGuard, codeVersion, clock, logger, tasks, onRestart: signals.countRestart };
+  const host = {
+    tools,
+    qemuBinary,
+    egressGuard,
+    ownPorts,
+    codeVersion,
+    clock,
+    logger,
+    tasks,
+    onRestart: signals.countRestart,
+  };
 
   function withNetwork(networkId: string, use: (edge: NetworkEdge, state: NetworkState) => void): void {
     const [edge, network] = [attached.get(networkId)?.edge, networks.get(networkId)];
@@ -157,7 +164,13 @@ export function createEdge(options: EdgeOptions): Edge {
       if (isComplete) removeUnknown();
     },
     attach,
-    detach: (networkId) => close(networkId, () => removeNetworkPrograms(dirOf(networkId))),
+    detach(networkId) {
+      const programs = attached.get(networkId)?.edge.list() ?? [];
+      return close(networkId, async () => {
+        await removeNetworkPrograms(dirOf(networkId));
+        for (const { dir } of programs) egressGuard?.release(dir);
+      });
+    },
     setRunning(vmId, isRunning) {
       const member = members.get(vmId);
       if (isRunning) running.add(vmId);
@@ -195,7 +208,6 @@ export function createEdge(options: EdgeOptions): Edge {
     },
     async stop() {
       signals[Symbol.dispose]();
-      egressGuard?.stop();
       waiting.clear();
       await Promise.allSettled([...[...attached.keys()].map((id) => close(id, async () => {})), ...closing.values()]);
     },

@@ -166,7 +166,7 @@ export function openNetworkEdge(options: NetworkEdgeOptions): NetworkEdge {
     }
     const wanted = [
       responder,
-      ...(network.egress ? [programs.want({ role: "egress" })] : []),
+      ...(network.egress ? [programs.want({ role: "egress", ranges: network.egressRanges })] : []),
       ...[...services.values()].flatMap((service) => publish(service, peers)),
     ];
     programs.keepOnly(wanted);

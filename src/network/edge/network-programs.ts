@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync,
 import { join } from "node:path";
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
+import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
 import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { COMPILER_GUARD } from "#process/node-flags.ts";
@@ -28,7 +29,7 @@ import type { ResponderEntry } from "./responder.ts";
 
 export type ProgramSpec =
   | { readonly role: "responder" }
-  | { readonly role: "egress" }
+  | { readonly role: "egress"; readonly ranges: readonly string[] }
   | {
       readonly role: "proxy";
       readonly serviceId: string;
@@ -61,8 +62,10 @@ export interface NetworkPrograms {
 export interface ProgramHost {
   readonly tools: FindToolOptions;
   readonly qemuBinary: string;
-  /** Undefined: guests may reach this host. */
+  /** Undefined: guests may connect anywhere. */
   readonly egressGuard: EgressGuard | undefined;
+  /** No service gets them. */
+  readonly ownPorts: readonly OwnPorts[];
   /** Changes with every upgrade. */
   readonly codeVersion: string;
   readonly clock: Clock;
@@ -139,15 +142,21 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
       case "responder":
         return start(inNetwork());
       case "proxy":
+        requireNotReserved(host.ownPorts, [{ ...spec.listener, hostPort: spec.listener.port }]);
         return listenOnHost(spec.listener, toolsIn(undefined), (descriptor) =>
           start(inNetwork(), { extra: [descriptor] }),
         );
       case "floating":
         return start(node(["dac_override", "net_admin", "net_raw"]));
       case "egress":
-        await host.egressGuard?.close(readNetworkNamespace());
+        await guardEgress(dir, spec.ranges, false);
         return startEgressLink({ ...egressLink, dir, user, tools, qemuBinary: host.qemuBinary }, start);
     }
+  }
+
+  async function guardEgress(owner: string, ranges: readonly string[], isRunning: boolean): Promise<void> {
+    const program = { owner, groupId: egressUserOf(owner).gid, networkNamespace: readNetworkNamespace() };
+    await host.egressGuard?.close({ ...program, ranges, isRunning });
   }
 
   function keep(program: Program): KeptProgram {
@@ -155,7 +164,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
     const isEgress = spec.role === "egress";
     // It may run already, and the rules may have been removed since.
     if (isEgress && existsSync(join(dir, "record"))) {
-      host.egressGuard?.close(readNetworkNamespace(), true).catch((error: unknown) => {
+      guardEgress(dir, spec.ranges, true).catch((error: unknown) => {
         logger.error("guests with egress may reach this host's own services", {}, error);
       });
     }
@@ -178,6 +187,7 @@ export function openNetworkPrograms(networkDir: string, namespacePath: string, h
     programs.delete(program.dir);
     await program.kept?.release();
     await removeProgram(program.dir);
+    host.egressGuard?.release(program.dir);
     if (program.spec.role === "egress") await removeEgressLink(egressLink);
   }
 

@@ -1,7 +1,7 @@
 /** The program that each network has on each of its nodes: DNS, DHCP and health checks. */
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
-import { gatewayOf } from "#model/network/address-range.ts";
+import { gatewayOf } from "#model/address-range.ts";
 import { createHealthChecks, type WantedCheck } from "../checks/health-checks.ts";
 import { probePort, runCheck } from "../checks/probes.ts";
 import { startNameServer } from "../names/name-server.ts";

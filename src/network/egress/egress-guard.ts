@@ -1,42 +1,63 @@
 /**
- * Blocks connections of guests with egress to this machine and to the metadata service of its cloud.
+ * Keeps guests with egress from this machine, the other nodes, the metadata service of the cloud, and private ranges.
  *
- * Guests connect through QEMU's user network. QEMU is an ordinary process of this host and could reach all its services,
- * even on the loopback interface. So it runs in a dedicated group, whose forbidden connections nftables rejects:
+ * Guests connect through QEMU's user network. QEMU is an ordinary process of this host and could reach all that the host
+ * can. So it runs in a dedicated group, whose forbidden connections nftables rejects:
  *
  *   guest → QEMU (group of egress-users.ts) → connect() → hook "output" → rejected or allowed
  *
- * Replies to incoming connections are allowed, because published ports need them. The rules are the same for all nodes
- * of this host, so any node can install them. Other programs may remove them (many firewall configurations contain
- * "flush ruleset"), so they are checked regularly while they are needed.
+ * Other programs may remove the rules (many firewall configurations contain "flush ruleset"), so they are written again
+ * regularly while they are needed. A file has the cluster's addresses for a daemon that starts without a server.
  */
-import { readFile } from "node:fs/promises";
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { readFile, rename, writeFile } from "node:fs/promises";
 import { isIPv4 } from "node:net";
+import { join } from "node:path";
+import * as z from "zod/mini";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { matchJson } from "#base/json.ts";
 import type { Tasks } from "#base/tasks.ts";
+import { createWakeSignal } from "#base/wake-signal.ts";
+import type { ClusterAddresses } from "#model/network/egress.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { readNetworkNamespace } from "#process/identity.ts";
 import { runCommand, type RunResult } from "#process/run.ts";
 import type { Logger } from "#telemetry/port.ts";
-import { EGRESS_IDS } from "../egress-users.ts";
+import { EGRESS_TABLE, planEgressRules } from "./plan-egress-rules.ts";
+
+/** A QEMU that opens connections for guests. */
+export interface EgressProgram {
+  /** As for `egressUserOf`. */
+  readonly owner: string;
+  readonly groupId: number;
+  /** The private ranges that it may reach. */
+  readonly ranges: readonly string[];
+  /** It must be the network namespace of this process. */
+  readonly networkNamespace: string;
+  /** It runs already, so the guard waits for no server, and keeps trying after an error. */
+  readonly isRunning?: boolean;
+}
 
 export interface EgressGuard {
   /**
-   * Installs the rules and keeps checking them. Idempotent.
-   * @param guestsNetwork network namespace of the guardian and its guests, which must be ours
-   * @param guestsRun keep trying after an error, because guests with egress run already
-   * @throws BlixardError EGRESS_UNPROTECTED, TOOL_MISSING; then no guest with egress may start
+   * Installs the rules and keeps them. Idempotent.
+   * @throws BlixardError EGRESS_UNPROTECTED, TOOL_MISSING; then the program must not start
    */
-  close(guestsNetwork: string, guestsRun?: boolean): Promise<void>;
+  close(program: EgressProgram): Promise<void>;
+  /** The program has ended, so its group loses its ranges. Idempotent. */
+  release(owner: string): void;
+  /** It does not wait for the kernel. The change also applies to open connections. @throws errors of the file system */
+  follow(cluster: ClusterAddresses): Promise<void>;
   stop(): void;
 }
 
 export interface EgressGuardOptions {
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
-  /** UDP ports of the tunnels of private networks. Other nodes would accept packets with this node's address. */
-  readonly tunnelPorts?: () => readonly number[];
+  /** Belongs to this node alone, and lasts as long as its guests. */
+  readonly runDir: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly tasks: Tasks;
@@ -46,14 +67,28 @@ export interface EgressGuardOptions {
   readonly intervalMs?: number;
 }
 
-const TABLE = "blixard_egress";
 const NFT_TIMEOUT_MS = 10_000;
 const DEFAULT_INTERVAL_MS = 10_000;
+const POLL_MS = 20;
+
+const clusterSchema = z.object({
+  nodeAddresses: z.array(z.string()),
+  tunnelPorts: z.array(z.int()),
+  floatingPorts: z.array(z.object({ address: z.string(), protocol: z.enum(["tcp", "udp"]), port: z.int() })),
+});
 
 export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
-  const { tools, isRoot, tunnelPorts = () => [], clock, logger, tasks, intervalMs = DEFAULT_INTERVAL_MS } = options;
+  const { tools, isRoot, runDir, clock, logger, tasks, intervalMs = DEFAULT_INTERVAL_MS } = options;
   const resolverPath = options.resolverPath ?? "/etc/resolv.conf";
+  const path = join(runDir, "egress.json");
+  const suffix = createHash("sha256").update(runDir).digest("hex").slice(0, 8);
   const stopped = new AbortController();
+  const changed = createWakeSignal(clock);
+  const programs = new Map<string, EgressProgram>();
+  /** The kernel may have ranges for these groups from an earlier program. */
+  const changedGroups = new Set<number>();
+  let cluster = readCluster(path);
+  let lastApply: Promise<unknown> = Promise.resolve();
 
   function runNft(args: readonly string[], input?: string): Promise<RunResult> {
     const command = findTool("nft", tools);
@@ -61,92 +96,103 @@ export function createEgressGuard(options: EgressGuardOptions): EgressGuard {
     return runCommand({ command, args, environment, timeoutMs: NFT_TIMEOUT_MS, input });
   }
 
-  async function apply(): Promise<void> {
-    const resolvers = parseNameServers(await readFile(resolverPath, "utf8").catch(() => ""));
-    const { code, stderr } = await runNft(["-f", "-"], planEgressRules(resolvers, tunnelPorts()));
-    if (code !== 0) throw unprotected(`nftables refused the rules: ${stderr.trim().split("\n")[0] ?? ""}`);
+  async function writeRules(): Promise<void> {
+    const nameServers = parseNameServers(await readFile(resolverPath, "utf8").catch(() => ""));
+    const groups = [...changedGroups];
+    const ranges = new Map([...groups.map((id) => [id, []] as const), ...rangesByGroup(programs.values())]);
+    const known = cluster ?? { nodeAddresses: [], tunnelPorts: [], floatingPorts: [] };
+    changedGroups.clear();
+    try {
+      const { code, stderr } = await runNft(["-f", "-"], planEgressRules({ ...known, suffix, nameServers, ranges }));
+      if (code !== 0) throw unprotected(`nftables refused the rules: ${stderr.trim().split("\n")[0] ?? ""}`);
+    } catch (error) {
+      for (const id of groups) changedGroups.add(id);
+      throw error;
+    }
   }
 
-  /** Somebody may have removed the table or only its rules. */
-  async function isInForce(): Promise<boolean> {
-    const { stdout } = await runNft(["list", "table", "inet", TABLE]);
-    const numbers = new Set(stdout.match(/\d+/g));
-    const hasPorts = tunnelPorts().every((port) => numbers.has(`${port}`));
-    return stdout.includes("jump guests") && stdout.includes("reject") && hasPorts;
+  /** One after the other, so that older rules never replace newer ones. */
+  function apply(): Promise<void> {
+    const applied = lastApply.then(writeRules, writeRules);
+    lastApply = applied;
+    return applied;
   }
 
-  const warning = "guests with egress may reach this host's own services";
-  const task = {
-    name: "egress_rules",
-    warning,
-    isUrgent: true,
-    clock,
-    backoff: intervalMs,
-    signal: stopped.signal,
-  } as const;
-  const watch = tasks.repeat(task, async () => {
-    if (await isInForce()) return intervalMs;
+  const warning = "guests with egress may reach nodes and private ranges";
+  const task = { name: "egress_rules", warning, isUrgent: true, clock, backoff: intervalMs } as const;
+  const watch = tasks.repeat({ ...task, wake: changed, signal: stopped.signal }, async () => {
+    const { stdout } = await runNft(["list", "chain", ...EGRESS_TABLE.split(" "), `output_${suffix}`]);
     await apply();
-    logger.warn("restored the firewall rules that keep guests away from this host");
+    if (!stdout.includes("jump")) logger.warn("restored the firewall rules that keep guests away from nodes");
     return intervalMs;
   });
 
+  /** A node gets its VMs and the cluster's addresses at about the same time. */
+  async function requireCluster(): Promise<void> {
+    const untilMs = clock.monotonicMs() + NFT_TIMEOUT_MS;
+    const isKnown = (): boolean => cluster !== undefined;
+    while (!isKnown() && clock.monotonicMs() < untilMs) await clock.delay(POLL_MS, stopped.signal);
+    if (isKnown()) return;
+    throw new BlixardError("EGRESS_UNPROTECTED", "no server has told this node the addresses of the other nodes yet", {
+      hint: "Check that the node reaches a server, and start the VM again.",
+    });
+  }
+
   return {
-    async close(guestsNetwork, guestsRun = false) {
+    async close(program) {
+      const { owner, groupId, networkNamespace, isRunning = false } = program;
       if (!isRoot) throw unprotected("only root can have the kernel prevent it");
-      if (guestsNetwork !== readNetworkNamespace()) {
+      if (networkNamespace !== readNetworkNamespace()) {
         throw unprotected("the guardian runs in another network namespace than the node");
       }
-      if (guestsRun) watch.start(intervalMs);
+      if (!isRunning) await requireCluster();
+      programs.set(owner, program);
+      changedGroups.add(groupId);
+      if (program.ranges.length > 0 && !rangesByGroup(programs.values()).has(groupId))
+        logger.warn("a guest does not reach its private ranges, because it shares its group with other guests");
+      if (isRunning) watch.start(intervalMs);
       await apply();
       watch.start(intervalMs);
+    },
+    release(owner) {
+      const program = programs.get(owner);
+      programs.delete(owner);
+      if (program === undefined || program.ranges.length === 0) return;
+      changedGroups.add(program.groupId);
+      changed.wake();
+    },
+    async follow(next) {
+      cluster = next;
+      changed.wake();
+      await writeFile(`${path}.new`, JSON.stringify(next), { mode: 0o600 });
+      await rename(`${path}.new`, path);
     },
     stop: () => stopped.abort(),
   };
 }
 
+/** Where a user namespace has few IDs, programs share a group. It then gets only the ranges that all of them have. */
+function rangesByGroup(programs: Iterable<EgressProgram>): ReadonlyMap<number, readonly string[]> {
+  const groups = [...Map.groupBy(programs, ({ groupId }) => groupId)].map(([groupId, members]) => {
+    const common = members[0]?.ranges.filter((range) => members.every(({ ranges }) => ranges.includes(range)));
+    return [groupId, common ?? []] as const;
+  });
+  return new Map(groups.filter(([, ranges]) => ranges.length > 0));
+}
+
+function readCluster(path: string): ClusterAddresses | undefined {
+  try {
+    return matchJson(clusterSchema, readFileSync(path, "utf8"));
+  } catch {
+    // No daemon has run since the machine has booted.
+    return undefined;
+  }
+}
+
 function unprotected(why: string): BlixardError {
   return new BlixardError("EGRESS_UNPROTECTED", `a guest with egress could reach this host's own services: ${why}`, {
-    hint: "Run the node as root where nftables works, create the VM without egress, or allow it with `runtime.egress_to_host = true`.",
+    hint: "Run the node as root where nftables works, create the VM without egress, or allow it with `runtime.unguarded_egress = true`.",
   });
-}
-
-/**
- * Metadata services of clouds, which provide credentials, in addition to 169.254.0.0/16: Azure, Alibaba, Oracle; AWS
- * and Google with IPv6.
- */
-const METADATA_ADDRESSES = ["169.254.0.0/16", "168.63.129.16", "100.100.100.200", "192.0.0.192"];
-const METADATA_ADDRESSES_V6 = ["fe80::/10", "fd00:ec2::/32", "fd20:ce::254"];
-
-/**
- * Input for `nft -f`. Replaces the rules in one transaction. Ports are only added, because several guards share the table.
- * @param nameServers resolvers of the host, which guests may use too
- */
-export function planEgressRules(nameServers: readonly string[], tunnelPorts: readonly number[]): string {
-  const names = nameServers.length === 0 ? [] : [`ip daddr { ${nameServers.join(", ")} } th dport 53 accept`];
-  const rules = [
-    "ct direction reply accept",
-    ...names,
-    "udp dport @tunnel_ports reject",
-    "fib daddr type { local, broadcast, anycast, multicast } reject",
-    `ip daddr { ${METADATA_ADDRESSES.join(", ")} } reject`,
-    `ip6 daddr { ${METADATA_ADDRESSES_V6.join(", ")} } reject`,
-  ];
-  const ports = tunnelPorts.length === 0 ? "" : `elements = { ${[...new Set(tunnelPorts)].join(", ")} };`;
-  // Before address translation, so that published ports of containers count as ports of the host.
-  return `table inet ${TABLE} {}
-flush table inet ${TABLE}
-table inet ${TABLE} {
-  set tunnel_ports { type inet_service; ${ports} }
-  chain output {
-    type filter hook output priority mangle; policy accept;
-    meta skgid { ${EGRESS_IDS} } jump guests
-  }
-  chain guests {
-    ${rules.join("\n    ")}
-  }
-}
-`;
 }
 
 /** Only IPv4, because guests with egress have no IPv6. */

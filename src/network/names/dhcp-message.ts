@@ -1,5 +1,5 @@
 /** Answers DHCP requests (RFC 2131, options in RFC 2132). A VM always has the same address, so there are no leases to keep. Pure. */
-import { gatewayOf, netmaskOf } from "#model/network/address-range.ts";
+import { gatewayOf, netmaskOf } from "#model/address-range.ts";
 import { GUEST_MTU_BYTES } from "#model/network/network.ts";
 import type { Zone } from "./zone.ts";
 

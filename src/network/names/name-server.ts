@@ -8,7 +8,7 @@ import { connect, createServer, type Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import type { Tasks } from "#base/tasks.ts";
 import { atMost } from "#base/waiting.ts";
-import { gatewayOf } from "#model/network/address-range.ts";
+import { gatewayOf } from "#model/address-range.ts";
 import { answerDhcp, type DhcpResult } from "./dhcp-message.ts";
 import { readDnsQuery, responseCodes, writeDnsAnswer } from "./dns-message.ts";
 import type { Zone } from "./zone.ts";

@@ -1,5 +1,5 @@
 /** The names and addresses of one network, and what its name server answers. */
-import { rangeContains, readRange } from "#model/network/address-range.ts";
+import { rangeContains, readRange } from "#model/address-range.ts";
 import { type DnsQuery, type DnsRecord, recordTypes } from "./dns-message.ts";
 
 export interface ZoneSettings {

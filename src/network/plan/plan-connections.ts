@@ -6,7 +6,7 @@
  */
 import * as z from "zod/mini";
 import { matchJson } from "#base/json.ts";
-import { type AddressRange, rangeContains } from "#model/network/address-range.ts";
+import { type AddressRange, rangeContains } from "#model/address-range.ts";
 
 const endSchema = z.object({ address: z.ipv4(), port: z.int().check(z.gte(0), z.lte(65_535)) });
 const word = z.string().check(z.regex(/^[A-Z][A-Z0-9_,]{0,63}$/));

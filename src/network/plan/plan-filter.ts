@@ -10,7 +10,7 @@
  */
 import { EGRESS_IDS } from "../egress-users.ts";
 import { createHash } from "node:crypto";
-import { gatewayOf } from "#model/network/address-range.ts";
+import { gatewayOf } from "#model/address-range.ts";
 import type { NetworkRule, NetworkService, PortRange, Selector } from "#model/network/network.ts";
 import type { NetworkView } from "./network-state.ts";
 import type { Neighbor } from "./neighbors.ts";

@@ -1,5 +1,5 @@
 /** The tunnels between nodes: VXLAN, alone or inside WireGuard. Pure. */
-import { gatewayOf } from "#model/network/address-range.ts";
+import { gatewayOf } from "#model/address-range.ts";
 import { GUEST_MTU_BYTES, type PrivateNetwork } from "#model/network/network.ts";
 import type { Neighbor, Neighbors } from "./neighbors.ts";
 import type { NetworkView } from "./network-state.ts";

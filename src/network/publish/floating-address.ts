@@ -8,7 +8,7 @@ import type { Clock } from "#base/clock.ts";
 import { BlixardError, causeChain, toBlixardError } from "#base/errors.ts";
 import { matchJson, omittable } from "#base/json.ts";
 import type { Tasks } from "#base/tasks.ts";
-import { rangeContains, readRange } from "#model/network/address-range.ts";
+import { rangeContains, readRange } from "#model/address-range.ts";
 import type { NetworkPeer } from "#model/network/network.ts";
 import { findTool, type FindToolOptions, toolEnvironment } from "#process/find-tool.ts";
 import { runCommand, type RunOptions } from "#process/run.ts";

@@ -1,5 +1,5 @@
 /** Moves the kernel's entries for the connections of a VM. See plan-connections.ts. */
-import { gatewayOf, readRange } from "#model/network/address-range.ts";
+import { gatewayOf, readRange } from "#model/address-range.ts";
 import type { NetworkTools } from "../host/network-tools.ts";
 import { canMove, type Connection, MAXIMUM_CONNECTIONS, parseConnections } from "../plan/plan-connections.ts";
 

@@ -12,6 +12,7 @@ import type { Clock } from "#base/clock.ts";
 import type { LaunchRequest, RecoveredMachine } from "../runtime.ts";
 import type { BridgedGuest } from "./network/bridge-watch.ts";
 import type { VmFiles } from "./disks/confined-qemu-img.ts";
+import { egressUserOf } from "#network/egress-users.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { EndedGuests } from "./machine/ended-guests.ts";
 import { findComplaints, planVmExit } from "./machine/exit-cause.ts";
@@ -95,6 +96,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
     const machine = machines.get(instanceId);
     if (machine === undefined) return;
     machines.delete(instanceId);
+    egressGuard?.release(machine.vmId);
     ended.add({ ...machine.note, vmId: machine.vmId, instanceId });
     machine.end(exit);
   }
@@ -118,7 +120,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
   async function recoverMachine(report: GuestReport, client: GuardianClient): Promise<RecoveredMachine> {
     const note = parseInstanceNote(report.metadata);
     const machine = add(report, note);
-    if (note.isKeptFromHost) await closeEgressAgain(report, client, egressGuard, telemetry);
+    if (note.isKeptFromHost) await closeEgressAgain(report, note, client, egressGuard, telemetry);
     let isWatched = false;
     const connect = async (): Promise<void> => {
       await machine.connect(await currentClient());
@@ -167,6 +169,7 @@ export function createQemuMachines(options: QemuMachinesOptions): QemuMachines {
       } finally {
         launching.delete(vmId);
         earlyEnds.delete(vmId);
+        if (find(vmId) === undefined) egressGuard?.release(vmId);
       }
     },
     find,
@@ -196,12 +199,13 @@ async function endUnknown({ vmId, instanceId }: GuestReport, client: GuardianCli
 /** The rules may have been removed while no daemon ran. */
 async function closeEgressAgain(
   { vmId }: GuestReport,
-  client: GuardianClient,
+  { egressRanges: ranges }: InstanceNote,
+  { hello: { networkNamespace } }: GuardianClient,
   egressGuard: EgressGuard | undefined,
   { logger }: Telemetry,
 ): Promise<void> {
   await egressGuard
-    ?.close(client.hello.networkNamespace, true)
+    ?.close({ owner: vmId, groupId: egressUserOf(vmId).gid, ranges, networkNamespace, isRunning: true })
     .catch((error: unknown) =>
       logger.error("a guest may reach this host's own services", { "blixard.vm.id": vmId }, error),
     );

@@ -26,7 +26,8 @@ import type { CopyRoute, LaunchRequest, RecoveredMachine, Runtime } from "../run
 import { createVmQueues, takeTurn, type VmQueues } from "../vm-queues.ts";
 import { watchBridges } from "./network/bridge-watch.ts";
 import { createEndedGuests, type EndedGuests } from "./machine/ended-guests.ts";
-import { createEgressGuard } from "#network/egress/egress-guard.ts";
+import type { OwnPorts } from "#model/cluster/own-ports.ts";
+import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import { createGuardianLink, type GuardianLink } from "./monitor/guardian-link.ts";
 import { type CopyServer, createCopyServer } from "./copy/copy-server.ts";
 import { openCopySession } from "./copy/copy-session.ts";
@@ -64,10 +65,10 @@ export interface QemuRuntimeOptions extends Omit<HostOptions, "vmsDir" | "runDir
   readonly runDir: string;
   /** Undefined: a service manager runs the guardian, so it is never started here. */
   readonly guardianProgram: GuardianProgram | undefined;
-  /** Allows guests with egress to connect to this host. Default: the kernel blocks this. */
-  readonly egressToHost?: boolean;
-  /** UDP ports that guests with egress may not reach on any machine. */
-  readonly tunnelPorts?: readonly number[];
+  /** Undefined: nothing checks where guests with egress connect. */
+  readonly egressGuard: EgressGuard | undefined;
+  /** No guest gets them. */
+  readonly ownPorts: readonly OwnPorts[];
   /** Where other nodes reach the copies of disks that this one keeps. */
   readonly copyPorts: CopyPorts;
   /** Memory that no VM gets: it is for the node, the system and the hypervisors. Default 0. */
@@ -179,10 +180,9 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
     setDeadline: async (uptimeMs) => parts().link.setDeadline(uptimeMs === undefined ? undefined : uptimeMs / 1000),
     async stop() {
       if (started === undefined) return;
-      const { machines, host, copies, bridges, offers, link } = started;
+      const { machines, copies, bridges, offers, link } = started;
       await started.backups.stop();
       machines.letGo();
-      host.egressGuard?.stop();
       copies.stop();
       await Promise.all([bridges.stop(), offers.stop()]);
       await link.stop();
@@ -191,20 +191,9 @@ export function createQemuRuntime(options: QemuRuntimeOptions): QemuRuntime {
 }
 
 async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<RuntimeParts> {
-  const { dataDir, runDir, vmsDir, clock, telemetry, tools, isRoot, privateNetworks } = options;
+  const { dataDir, runDir, vmsDir, clock, telemetry, tools, egressGuard, privateNetworks } = options;
   const { logger } = telemetry;
   const prepared = await prepareHost(options);
-  const egressGuard =
-    options.egressToHost === true
-      ? undefined
-      : createEgressGuard({
-          tools,
-          tunnelPorts: () => options.tunnelPorts ?? [],
-          isRoot,
-          clock,
-          tasks: telemetry.tasks,
-          logger,
-        });
   const ended = createEndedGuests(tools, telemetry, privateNetworks);
   // The machines call the guardian, and follow its reports.
   const client = (): Promise<GuardianClient> => link.client();
@@ -239,6 +228,7 @@ async function createParts(options: QemuRuntimeOptions & HostOptions): Promise<R
     reservedMemoryBytes,
     telemetry,
     egressGuard,
+    ownPorts: options.ownPorts,
     privateNetworks,
     renewals,
     client,

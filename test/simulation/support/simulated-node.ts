@@ -125,6 +125,8 @@ export function createSimulatedNode(options: SimulatedNodeOptions): SimulatedNod
     registration: aRegistration({
       id: nodeId,
       hostAddresses: [nodeId.replace("node-", "10.0.0.")],
+      addresses: [nodeId.replace("node-", "10.0.0.")],
+      ownPorts: [],
       apiAddress: `${nodeId}:7001`,
       driver: "simulated",
       accelerator: "none",

@@ -23,12 +23,9 @@ export const scopeOptions = {
   project: repeated("NAME", "Give the role only in this project (default: in the whole cluster).", anyText, {
     complete: { kind: "project" },
   }),
-  allow: repeated(
-    "RIGHT",
-    "Give a right that reaches beyond projects: host-ports to publish ports, host-bridges to use bridges, backup-targets to name folders and S3 endpoints, or nodes to list, cordon and drain nodes.",
-    anyText,
-    { values: allRights },
-  ),
+  allow: repeated("RIGHT", `Give a right that reaches beyond projects: ${allRights.join(", ")}.`, anyText, {
+    values: allRights,
+  }),
 };
 
 /** `admin`, or `operator in shop, viewer in blog; rights: host-ports`. */

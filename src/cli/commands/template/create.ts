@@ -19,7 +19,7 @@ import { bootText } from "#view/image-texts.ts";
 const sourceOptions = pick(vmSpecOptions, [
   "renewCommand",
   ...["image", "vcpus", "memory", "machine", "diskSize", "sshKey", "userData", "cmdline", "network", "egress"],
-  ...["env", "user", "constraint", "guestTelemetry"],
+  ...["egressRange", "env", "user", "constraint", "guestTelemetry"],
 ]);
 
 export const templateCreate = defineCommand({

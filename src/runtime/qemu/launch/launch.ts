@@ -34,6 +34,8 @@ import { ensureNetwork, removeTap, type VmNetworkPlan } from "../network/vm-netw
 import { volumeDisksOf } from "#model/vm/vm-volumes.ts";
 import { prepareFileSystem } from "../disks/file-system.ts";
 import { requireVolume } from "../disks/volume-files.ts";
+import { egressRangesOf } from "#model/vm/vm-network.ts";
+import { egressUserOf } from "#network/egress-users.ts";
 
 // Another program may take a chosen port before QEMU opens it.
 const PORT_ATTEMPTS = 3;
@@ -161,12 +163,17 @@ async function makeNetwork(
   const { vmId, spec } = request;
   const { confinement, egressGuard } = host;
   const ensure = async (): Promise<VmNetworkPlan> => {
-    if (hasEgress(request)) await egressGuard?.close((await host.client()).hello.networkNamespace);
+    if (hasEgress(request) && egressGuard !== undefined) {
+      const { networkNamespace } = (await host.client()).hello;
+      const ranges = egressRangesOf(spec.network);
+      await egressGuard.close({ owner: vmId, groupId: egressUserOf(vmId).gid, ranges, networkNamespace });
+    }
     return ensureNetwork({
       vmId,
       spec: spec.network,
       ...guest,
       isArriving: request.arriving !== undefined,
+      ownPorts: host.ownPorts,
       tools: host.tools,
       isRoot: host.isRoot,
       user: confinement.userOf(vmId),

@@ -31,6 +31,8 @@ import type { ResumeSource } from "../saved/resume-source.ts";
 import { findUefiFirmware } from "../host/uefi-firmware.ts";
 import type { VmDirectory } from "../host/vm-directory.ts";
 import type { VmNetworkPlan } from "../network/vm-network.ts";
+import { hideNesting } from "#model/cluster/processor.ts";
+import { egressRangesOf } from "#model/vm/vm-network.ts";
 
 export interface MadeParts {
   readonly disks: readonly QemuDisk[];
@@ -91,7 +93,7 @@ function planMachine(
     hostname: hostnameOf(request),
     accelerator: hardware.accelerator,
     machineType: hardware.machineType,
-    cpu: cpuOf(hardware),
+    cpu: hideNesting(cpuOf(hardware), spec.cpu),
     ...(saved === undefined ? {} : planContinuation(saved.machine, host)),
     vcpus: spec.vcpus,
     memoryBytes: spec.memoryBytes,
@@ -156,6 +158,7 @@ function planNote(
     bridge: spec.network.kind === "bridge" ? spec.network.bridge : undefined,
     isInPrivateNetwork: spec.network.kind === "private",
     isKeptFromHost: hasEgress(request) && host.egressGuard !== undefined,
+    egressRanges: egressRangesOf(spec.network),
     groupLimits: planGroupLimits(plan, { cpuLimit: spec.cpuLimit, reservedMemoryBytes: host.reservedMemoryBytes }),
     machine: { plan, saved: { ...hardware, devices: plan.devices }, replacedBootMs: saved?.bootMs },
   };

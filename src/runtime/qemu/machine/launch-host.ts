@@ -9,6 +9,7 @@ import { findTool, type FindToolOptions } from "#process/find-tool.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { RuntimeCapabilities } from "../../runtime.ts";
 import { type Confinement, createConfinement } from "../host/confinement.ts";
+import type { OwnPorts } from "#model/cluster/own-ports.ts";
 import type { EgressGuard } from "#network/egress/egress-guard.ts";
 import type { DiskAccess } from "../host/host-io.ts";
 import type { InstanceNote } from "../plan/instance-note.ts";
@@ -30,8 +31,10 @@ export interface LaunchHost {
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly confinement: Confinement;
-  /** Undefined: guests with egress may connect to this host. */
+  /** Undefined: guests with egress may connect anywhere. */
   readonly egressGuard: EgressGuard | undefined;
+  /** No guest gets them. */
+  readonly ownPorts: readonly OwnPorts[];
   /** Probes the host when the first guest needs it. */
   readonly diskAccess: () => Promise<DiskAccess>;
   /** Memory that no VM gets: it is for the node, the system and the hypervisors. */

@@ -9,10 +9,12 @@ import { ensureNetwork, type VmNetworkPlan } from "./vm-network.ts";
 
 const tools = { path: process.env["PATH"] ?? "", cacheDir: findCacheDir(process.env) };
 
-function publish(ports: readonly PublishedPort[]): Promise<VmNetworkPlan> {
+function publish(ports: readonly PublishedPort[], isArriving = false): Promise<VmNetworkPlan> {
   return ensureNetwork({
     vmId: "vm-1",
     spec: { kind: "user", ports, egress: false },
+    ownPorts: [{ protocol: "tcp", first: 7002, last: 7002, purpose: "the store" }],
+    isArriving,
     tools,
     isRoot: true,
     user: { uid: 7, gid: 8 },
@@ -79,7 +81,14 @@ describe("a VM's network", () => {
 
   it("cannot use a bridge without root", async () => {
     const spec = { kind: "bridge", bridge: "br0", macAddress: undefined } as const;
-    const refused = ensureNetwork({ vmId: "vm-1", spec, tools, isRoot: false, user: undefined });
+    const refused = ensureNetwork({ vmId: "vm-1", spec, ownPorts: [], tools, isRoot: false, user: undefined });
     await assert.rejects(refused, { code: "HYPERVISOR_FAILED", message: /only root/ });
   });
+});
+
+it("never gives a guest a port of the node, even while the node does not use it", async () => {
+  for (const isArriving of [false, true]) {
+    const refused = publish([{ ...anyPort("tcp"), hostPort: 7002 }], isArriving);
+    await assert.rejects(refused, { code: "PORT_TAKEN", message: /7002\/tcp is reserved for the store/ });
+  }
 });

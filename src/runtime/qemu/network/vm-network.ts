@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { BlixardError } from "#base/errors.ts";
 import { succeeds } from "#base/waiting.ts";
+import { type OwnPorts, requireNotReserved } from "#model/cluster/own-ports.ts";
 import { GUEST_MTU_BYTES } from "#model/network/network.ts";
 import type { PublishedPort, VmNetwork } from "#model/vm/vm-network.ts";
 import {
@@ -41,6 +42,8 @@ export interface EnsureNetworkOptions {
   readonly isArriving?: boolean;
   /** It does not continue a saved guest. */
   readonly isBooting?: boolean;
+  /** No guest gets them. */
+  readonly ownPorts: readonly OwnPorts[];
   readonly tools: FindToolOptions;
   readonly isRoot: boolean;
   readonly user: GuestUser | undefined;
@@ -63,8 +66,11 @@ export async function ensureNetwork(options: EnsureNetworkOptions): Promise<VmNe
       return { ...none, network: undefined, needsHostNetwork: false };
     case "user": {
       const macAddress = guestMacAddress(vmId);
+      requireNotReserved(options.ownPorts, spec.ports);
       const publishedPorts =
         options.isArriving === true ? await chooseFreePorts(spec.ports) : await choosePorts(spec.ports);
+      // The kernel may have chosen one. The launch then tries again.
+      requireNotReserved(options.ownPorts, publishedPorts);
       const forwards = options.isArriving === true ? [] : publishedPorts;
       const network = { kind: "user", macAddress, forwards, egress: spec.egress } as const;
       return { ...none, network, publishedPorts, needsHostNetwork: spec.egress || publishedPorts.length > 0 };

@@ -41,6 +41,8 @@ export interface InstanceNote {
   readonly isInPrivateNetwork: boolean;
   /** It has egress, and the kernel blocks its connections to this host. */
   readonly isKeptFromHost: boolean;
+  /** The private ranges that its egress reaches. */
+  readonly egressRanges: readonly string[];
   /** As they were at its start. Undefined in older versions. */
   readonly groupLimits?: GroupLimits | undefined;
   /** Data for creating a template. Undefined in older versions. */
@@ -77,6 +79,7 @@ export function parseInstanceNote(value: unknown): InstanceNote {
     tapName: note.tapName,
     bridge: note.bridge,
     isInPrivateNetwork: note.isInPrivateNetwork ?? false,
+    egressRanges: note.egressRanges ?? [],
     isKeptFromHost: note.isKeptFromHost ?? false,
     groupLimits: note.groupLimits,
     machine: note.machine,

@@ -128,9 +128,7 @@ export type User = Message<"blixard.v1.User"> & {
   projects: { [key: string]: CallerRole };
 
   /**
-   * "host-bridges": may connect VMs to bridges of hosts. "host-ports": may publish ports and use addresses of hosts.
-   * "backup-targets": may name folders of hosts and S3 endpoints as targets of backups.
-   * "nodes": may list, cordon and drain nodes. Operators of the whole cluster have the first two, its admins all.
+   * As in `Grants`.
    *
    * @generated from field: repeated string rights = 7;
    */

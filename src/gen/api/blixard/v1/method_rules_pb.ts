@@ -92,7 +92,7 @@ export type Grants = Message<"blixard.v1.Grants"> & {
   projects: { [key: string]: CallerRole };
 
   /**
-   * "host-bridges", "host-ports", "backup-targets" or "nodes".
+   * Such as "host-ports". docs/how-to/projects.md has the table of rights.
    *
    * @generated from field: repeated string rights = 3;
    */

@@ -11,7 +11,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/node/v1/network.proto.
  */
 export const file_blixard_node_v1_network: GenFile = /*@__PURE__*/
-  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxItECCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKJAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIIigKElJlYWROZXR3b3JrUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJIskBChNSZWFkTmV0d29ya1Jlc3BvbnNlEg8KB3ByZXNlbnQYASABKAgSEAoIcHJvYmxlbXMYAiADKAkSKAoFZmxvd3MYAyADKAsyGS5ibGl4YXJkLm5vZGUudjEuU2VlbkZsb3cSFAoMaXNfdHJ1bmNhdGVkGAQgASgIEjEKBXBhdGhzGAUgAygLMiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlc3BvbnNlEhwKFGZsb2F0aW5nX3NlcnZpY2VfaWRzGAYgAygJIosBCghTZWVuRmxvdxIWCg5zb3VyY2VfYWRkcmVzcxgBIAEoCRIWCg50YXJnZXRfYWRkcmVzcxgCIAEoCRIQCghwcm90b2NvbBgDIAEoCRIMCgRwb3J0GAQgASgNEg8KB3ZlcmRpY3QYBSABKAkSDwoHcGFja2V0cxgGIAEoARINCgVieXRlcxgHIAEoASI3ChBQcm9iZVBhdGhSZXF1ZXN0EhIKCm5ldHdvcmtfaWQYASABKAkSDwoHbm9kZV9pZBgCIAEoCSJEChFQcm9iZVBhdGhSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEg0KBXN0YXRlGAIgASgJEg8KB21lc3NhZ2UYAyABKAkiLwoQUHJvYmVQb3J0UmVxdWVzdBINCgV2bV9pZBgBIAEoCRIMCgRwb3J0GAIgASgNIiIKEVByb2JlUG9ydFJlc3BvbnNlEg0KBXN0YXRlGAEgASgJMq4CChJOb2RlTmV0d29ya1NlcnZpY2USYAoLUmVhZE5ldHdvcmsSIy5ibGl4YXJkLm5vZGUudjEuUmVhZE5ldHdvcmtSZXF1ZXN0GiQuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVzcG9uc2UiBvrKGAIIBRJaCglQcm9iZVBhdGgSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZSIG+soYAggFEloKCVByb2JlUG9ydBIhLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXF1ZXN0GiIuYmxpeGFyZC5ub2RlLnYxLlByb2JlUG9ydFJlc3BvbnNlIgb6yhgCCAViBnByb3RvMw", [file_blixard_v1_method_rules]);
+  fileDesc("Ch1ibGl4YXJkL25vZGUvdjEvbmV0d29yay5wcm90bxIPYmxpeGFyZC5ub2RlLnYxItECCg1OZXR3b3JrTWVtYmVyEg0KBXZtX2lkGAEgASgJEhIKCm5ldHdvcmtfaWQYAiABKAkSDAoEbmFtZRgDIAEoCRI6CgZsYWJlbHMYBCADKAsyKi5ibGl4YXJkLm5vZGUudjEuTmV0d29ya01lbWJlci5MYWJlbHNFbnRyeRIPCgdhZGRyZXNzGAUgASgJEg8KB25vZGVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMbmV4dF9ub2RlX2lkGAggASgJEhAKCGlzX3JlYWR5GAkgASgIEhsKE3Bhc3Npbmdfc2VydmljZV9pZHMYCiADKAkSGwoTZmFpbGluZ19zZXJ2aWNlX2lkcxgLIAMoCRIRCgloYXNfbW92ZWQYDCABKAgaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKJAQoLTmV0d29ya1BlZXISDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEgwKBHBvcnQYAyABKA0SHQoVd2lyZV9ndWFyZF9wdWJsaWNfa2V5GAQgASgJEhcKD3dpcmVfZ3VhcmRfcG9ydBgFIAEoDRISCgppc19oZWFsdGh5GAYgASgIIjgKDU5vZGVBZGRyZXNzZXMSEQoJYWRkcmVzc2VzGAEgAygJEhQKDHR1bm5lbF9wb3J0cxgCIAMoDSIoChJSZWFkTmV0d29ya1JlcXVlc3QSEgoKbmV0d29ya19pZBgBIAEoCSLJAQoTUmVhZE5ldHdvcmtSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEhAKCHByb2JsZW1zGAIgAygJEigKBWZsb3dzGAMgAygLMhkuYmxpeGFyZC5ub2RlLnYxLlNlZW5GbG93EhQKDGlzX3RydW5jYXRlZBgEIAEoCBIxCgVwYXRocxgFIAMoCzIiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBhdGhSZXNwb25zZRIcChRmbG9hdGluZ19zZXJ2aWNlX2lkcxgGIAMoCSKLAQoIU2VlbkZsb3cSFgoOc291cmNlX2FkZHJlc3MYASABKAkSFgoOdGFyZ2V0X2FkZHJlc3MYAiABKAkSEAoIcHJvdG9jb2wYAyABKAkSDAoEcG9ydBgEIAEoDRIPCgd2ZXJkaWN0GAUgASgJEg8KB3BhY2tldHMYBiABKAESDQoFYnl0ZXMYByABKAEiNwoQUHJvYmVQYXRoUmVxdWVzdBISCgpuZXR3b3JrX2lkGAEgASgJEg8KB25vZGVfaWQYAiABKAkiRAoRUHJvYmVQYXRoUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRINCgVzdGF0ZRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIi8KEFByb2JlUG9ydFJlcXVlc3QSDQoFdm1faWQYASABKAkSDAoEcG9ydBgCIAEoDSIiChFQcm9iZVBvcnRSZXNwb25zZRINCgVzdGF0ZRgBIAEoCTKuAgoSTm9kZU5ldHdvcmtTZXJ2aWNlEmAKC1JlYWROZXR3b3JrEiMuYmxpeGFyZC5ub2RlLnYxLlJlYWROZXR3b3JrUmVxdWVzdBokLmJsaXhhcmQubm9kZS52MS5SZWFkTmV0d29ya1Jlc3BvbnNlIgb6yhgCCAUSWgoJUHJvYmVQYXRoEiEuYmxpeGFyZC5ub2RlLnYxLlByb2JlUGF0aFJlcXVlc3QaIi5ibGl4YXJkLm5vZGUudjEuUHJvYmVQYXRoUmVzcG9uc2UiBvrKGAIIBRJaCglQcm9iZVBvcnQSIS5ibGl4YXJkLm5vZGUudjEuUHJvYmVQb3J0UmVxdWVzdBoiLmJsaXhhcmQubm9kZS52MS5Qcm9iZVBvcnRSZXNwb25zZSIG+soYAggFYgZwcm90bzM", [file_blixard_v1_method_rules]);
 
 /**
  * A VM in a network. Nodes get it with the network.
@@ -144,6 +144,32 @@ export const NetworkPeerSchema: GenMessage<NetworkPeer> = /*@__PURE__*/
   messageDesc(file_blixard_node_v1_network, 1);
 
 /**
+ * What guests with egress must not reach of a node. Every node gets it.
+ *
+ * @generated from message blixard.node.v1.NodeAddresses
+ */
+export type NodeAddresses = Message<"blixard.node.v1.NodeAddresses"> & {
+  /**
+   * @generated from field: repeated string addresses = 1;
+   */
+  addresses: string[];
+
+  /**
+   * UDP.
+   *
+   * @generated from field: repeated uint32 tunnel_ports = 2;
+   */
+  tunnelPorts: number[];
+};
+
+/**
+ * Describes the message blixard.node.v1.NodeAddresses.
+ * Use `create(NodeAddressesSchema)` to create a new message.
+ */
+export const NodeAddressesSchema: GenMessage<NodeAddresses> = /*@__PURE__*/
+  messageDesc(file_blixard_node_v1_network, 2);
+
+/**
  * @generated from message blixard.node.v1.ReadNetworkRequest
  */
 export type ReadNetworkRequest = Message<"blixard.node.v1.ReadNetworkRequest"> & {
@@ -158,7 +184,7 @@ export type ReadNetworkRequest = Message<"blixard.node.v1.ReadNetworkRequest"> &
  * Use `create(ReadNetworkRequestSchema)` to create a new message.
  */
 export const ReadNetworkRequestSchema: GenMessage<ReadNetworkRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 2);
+  messageDesc(file_blixard_node_v1_network, 3);
 
 /**
  * @generated from message blixard.node.v1.ReadNetworkResponse
@@ -202,7 +228,7 @@ export type ReadNetworkResponse = Message<"blixard.node.v1.ReadNetworkResponse">
  * Use `create(ReadNetworkResponseSchema)` to create a new message.
  */
 export const ReadNetworkResponseSchema: GenMessage<ReadNetworkResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 3);
+  messageDesc(file_blixard_node_v1_network, 4);
 
 /**
  * @generated from message blixard.node.v1.SeenFlow
@@ -249,7 +275,7 @@ export type SeenFlow = Message<"blixard.node.v1.SeenFlow"> & {
  * Use `create(SeenFlowSchema)` to create a new message.
  */
 export const SeenFlowSchema: GenMessage<SeenFlow> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 4);
+  messageDesc(file_blixard_node_v1_network, 5);
 
 /**
  * @generated from message blixard.node.v1.ProbePathRequest
@@ -271,7 +297,7 @@ export type ProbePathRequest = Message<"blixard.node.v1.ProbePathRequest"> & {
  * Use `create(ProbePathRequestSchema)` to create a new message.
  */
 export const ProbePathRequestSchema: GenMessage<ProbePathRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 5);
+  messageDesc(file_blixard_node_v1_network, 6);
 
 /**
  * @generated from message blixard.node.v1.ProbePathResponse
@@ -298,7 +324,7 @@ export type ProbePathResponse = Message<"blixard.node.v1.ProbePathResponse"> & {
  * Use `create(ProbePathResponseSchema)` to create a new message.
  */
 export const ProbePathResponseSchema: GenMessage<ProbePathResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 6);
+  messageDesc(file_blixard_node_v1_network, 7);
 
 /**
  * @generated from message blixard.node.v1.ProbePortRequest
@@ -320,7 +346,7 @@ export type ProbePortRequest = Message<"blixard.node.v1.ProbePortRequest"> & {
  * Use `create(ProbePortRequestSchema)` to create a new message.
  */
 export const ProbePortRequestSchema: GenMessage<ProbePortRequest> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 7);
+  messageDesc(file_blixard_node_v1_network, 8);
 
 /**
  * @generated from message blixard.node.v1.ProbePortResponse
@@ -337,7 +363,7 @@ export type ProbePortResponse = Message<"blixard.node.v1.ProbePortResponse"> & {
  * Use `create(ProbePortResponseSchema)` to create a new message.
  */
 export const ProbePortResponseSchema: GenMessage<ProbePortResponse> = /*@__PURE__*/
-  messageDesc(file_blixard_node_v1_network, 8);
+  messageDesc(file_blixard_node_v1_network, 9);
 
 /**
  * The private networks of the node that is called. src/network/network-plane.ts describes the values.

@@ -1,0 +1,19 @@
+/** The ports that this node needs, whatever its role is now. */
+import type { Config } from "#config/config.ts";
+import { copyPortsOf, tunnelPortsOf } from "#config/schema.ts";
+import type { OwnPorts } from "#model/cluster/own-ports.ts";
+import { peerBindOf } from "./peer-listener.ts";
+
+/** Without the ports that the kernel chooses at each start. The node has them open, so nobody else can take them. */
+export function planOwnPorts(config: Config): readonly OwnPorts[] {
+  const [copies, tunnels, { enabled, metrics }] = [copyPortsOf(config), tunnelPortsOf(config), config.observability];
+  const one = (port: number, purpose: string) => ({ protocol: "tcp", first: port, last: port, purpose }) as const;
+  const all: readonly OwnPorts[] = [
+    one(config.node.bind.port, "the API"),
+    one(peerBindOf(config)?.port ?? 0, "the store"),
+    one(enabled && metrics.httpServer.enabled ? metrics.httpServer.bind.port : 0, "the metrics page"),
+    { protocol: "tcp", first: copies.first, last: copies.first + copies.count - 1, purpose: "copies of disks" },
+    { protocol: "udp", first: tunnels.vxlan, last: tunnels.wireGuard, purpose: "the tunnels of private networks" },
+  ];
+  return all.filter(({ first }) => first !== 0);
+}

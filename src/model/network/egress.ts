@@ -1,0 +1,56 @@
+/**
+ * Where guests with egress may connect. Pure. The egress guard gives these rules to the kernel, and `explain connection`
+ * applies them to one address. Guests have only IPv4.
+ */
+import { isWithin, PRIVATE_RANGES } from "../vm/egress-ranges.ts";
+import type { NetworkService } from "./network.ts";
+
+/**
+ * No setting opens these: the host itself, multicast, and the metadata services of clouds, which provide the node's
+ * credentials. Most of them are link-local; the last three are those of Azure, Alibaba and Oracle.
+ */
+export const CLOSED_RANGES = [
+  ...["0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/4", "255.255.255.255/32", "169.254.0.0/16"],
+  ...["168.63.129.16/32", "100.100.100.200/32", "192.0.0.192/32"],
+];
+
+/** What guests must be kept from, as the cluster knows it. */
+export interface ClusterAddresses {
+  readonly nodeAddresses: readonly string[];
+  /** UDP. */
+  readonly tunnelPorts: readonly number[];
+  /** Where services answer at their floating addresses. */
+  readonly floatingPorts: readonly FloatingPort[];
+}
+
+export interface FloatingPort {
+  readonly address: string;
+  readonly protocol: "tcp" | "udp";
+  readonly port: number;
+}
+
+export function floatingPortOf({
+  floatingAddress,
+  protocol,
+  published,
+  port,
+}: NetworkService): readonly FloatingPort[] {
+  return floatingAddress === undefined
+    ? []
+    : [{ address: floatingAddress, protocol, port: published?.hostPort ?? port }];
+}
+
+/** Why the kernel refuses a connection. Undefined: it allows it. The host's resolvers answer at port 53 in any case. */
+export function findEgressObstacle(
+  { nodeAddresses, tunnelPorts, floatingPorts }: ClusterAddresses,
+  ranges: readonly string[],
+  { address, protocol, port }: { readonly address: string; readonly protocol: string; readonly port: number },
+): "tunnel" | "closed" | "node" | "private" | undefined {
+  const isIn = (list: readonly string[]): boolean => list.some((range) => isWithin(`${address}/32`, range));
+  const floating = floatingPorts.filter((each) => each.address === address);
+  if (protocol === "udp" && tunnelPorts.includes(port)) return "tunnel";
+  if (isIn(CLOSED_RANGES)) return "closed";
+  if (nodeAddresses.includes(address)) return "node";
+  if (floating.length > 0 && !floating.some((each) => each.protocol === protocol && each.port === port)) return "node";
+  return isIn(PRIVATE_RANGES) && !isIn(ranges) ? "private" : undefined;
+}
