@@ -9,6 +9,7 @@
 import type { Socket } from "node:net";
 import type { Clock } from "#base/clock.ts";
 import { toBlixardError } from "#base/errors.ts";
+import type { Principal } from "#model/access/principal.ts";
 import type { Telemetry } from "#telemetry/port.ts";
 import type { CertificateHolder } from "#trust/certificate-holder.ts";
 import { COMMON_SERVER_NAME } from "#trust/certificates.ts";
@@ -20,6 +21,7 @@ import { atMost } from "#base/waiting.ts";
 import { createHealthHandler } from "./handlers/health-handler.ts";
 import { createRoutes, type ServedService } from "./routes.ts";
 import { ensureTokenFile } from "./transport/bearer-token.ts";
+import type { ConnectionHolder } from "./transport/http-connections.ts";
 import { createHttpFront, type HttpFront, type HttpFrontLimits } from "./transport/http-front.ts";
 import { listenOnSocket, listenOnTcp, type Listener } from "./transport/listen.ts";
 import { type CertifiedPeer, createSocketView, createTcpView } from "./call/listener-view.ts";
@@ -106,6 +108,11 @@ function nobody(): CertificateHolder {
   return { principal: () => ({ kind: "anonymous" }) };
 }
 
+function holderOf(principal: Principal): ConnectionHolder {
+  if (principal.kind === "user") return { kind: "user", name: principal.name };
+  return { kind: principal.kind === "anonymous" ? "stranger" : "owner" };
+}
+
 interface FrontParts {
   readonly host?: string;
   readonly tls?: TlsFront<CertifiedPeer> | undefined;
@@ -141,9 +148,16 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       ),
       // This only decides which limit of connections applies, so it need not wait for a check.
       isNode: (certified) => nodeIdOf(certified, true) !== undefined,
-      onRequest: (request, response, certified) =>
-        afterCheck(certified, () => dispatcher.dispatch(viewOf(certified), request, response)),
-      onOverload: () => callTelemetry.rejected("overload"),
+      onRequest: (request, response, certified, hold) =>
+        afterCheck(certified, () =>
+          hold(holderOf(dispatcher.dispatch(viewOf(certified), request, response).principal)),
+        ),
+      onOverload(address) {
+        callTelemetry.rejected("overload");
+        telemetry.logger.warn("closed a connection, because its caller has too many, or cancels too many calls", {
+          "network.peer.address": address,
+        });
+      },
     });
     fronts.push(front);
     return (socket) => front.accept(socket);

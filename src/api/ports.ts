@@ -86,7 +86,10 @@ export interface TraceReader {
   trace(
     traceId: string,
   ): { readonly spans: readonly RecordedSpan[]; readonly droppedSpans: number; readonly exported: boolean } | undefined;
-  ingest(spans: readonly RecordedSpan[], source: { readonly serviceName: string }): { readonly accepted: number };
+  ingest(
+    spans: readonly RecordedSpan[],
+    source: { readonly serviceName: string; readonly caller: string },
+  ): { readonly accepted: number };
   /** What the guests of these projects have sent. */
   guestTrace(
     traceId: string,

@@ -109,13 +109,18 @@ async function* readRemoteLog(
     ...(after && { after: logPositionToMessage(after) }),
     earlier: earlier.map((stay) => ({ ...stay, epoch: BigInt(stay.epoch) })),
   };
+  const ended = new AbortController();
   try {
-    const chunks = peers.client(MachineService, address).readLog(request, { signal, timeoutMs: 0 });
+    // Logs that users follow must not fill the connection on which the nodes call each other.
+    const client = peers.client(MachineService, address, follow ? ended.signal : undefined);
+    const chunks = client.readLog(request, { signal, timeoutMs: 0 });
     for await (const { data, skippedBytes, end, missingNodeId } of chunks) {
       yield { data, skippedBytes: Number(skippedBytes), end: end && logPositionFromMessage(end), missingNodeId };
     }
   } catch (error) {
     throw fromRpcError(error);
+  } finally {
+    ended.abort();
   }
 }
 

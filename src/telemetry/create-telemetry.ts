@@ -274,7 +274,7 @@ function createSpans(
     applyRules: (traceId, attributes) => recorder.applyRules(traceId, attributes),
     policy,
     limits: tracing.limits,
-    record: (span, sampled) => recorder.record(span, sampled),
+    record: (span, sampled, caller) => recorder.record(span, sampled, caller),
     exceptions,
     metrics,
     now: () => clock.now(),

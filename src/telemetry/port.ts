@@ -211,6 +211,8 @@ export interface SpanOptions<D extends SpanDescriptor> {
   /** With `parent: null`: baggage for the new trace, as returned by `extract`. */
   readonly baggage?: string | undefined;
   readonly links?: readonly SpanLink[];
+  /** Whose share of the recorder this span and its descendants in this process use. It is not exported. */
+  readonly caller?: string | undefined;
   /** Unix time in ms, may have fractions. Default now. */
   readonly startTimeMs?: number;
 }

@@ -66,7 +66,7 @@ import { writeSnapshot } from "#store/snapshot-file.ts";
 import { createTraceRuleRepository } from "#store/repositories/trace-rule-repository.ts";
 import { createVmRepository, type VmRepository } from "#store/repositories/vm-repository.ts";
 import { createWatchCache, type WatchCache } from "#store/cache/watch-cache.ts";
-import type { LogLevel } from "#telemetry/port.ts";
+import type { LogLevel, Tracing } from "#telemetry/port.ts";
 import { requestCertificate } from "#trust/certificate-keeper.ts";
 import { createCheckedKeys } from "#trust/checked-keys.ts";
 import { projectDirectoryOf } from "#store/cache/project-directory.ts";
@@ -117,6 +117,8 @@ export interface ApiFixtureOptions extends BackupFixtureOptions {
   readonly doctor?: TelemetryDoctor;
   readonly cardinality?: CardinalityReader;
   readonly tls?: ApiTlsOptions;
+  /** Instead of the spans in `telemetry` and `traces`. */
+  readonly recording?: { readonly tracing: Tracing; readonly traces: TraceReader };
   /** Serve TLS with certificates from the cluster's own authority. */
   readonly trust?: boolean;
 }
@@ -255,9 +257,8 @@ export async function startApi(
   options: ApiFixtureOptions = {},
 ): Promise<ApiFixture> {
   const directory = await mkdtemp(join(tmpdir(), "blixard-api-"));
-  const telemetry = createMemoryTelemetry(
-    options.propagators === undefined ? {} : { propagators: options.propagators },
-  );
+  const inMemory = createMemoryTelemetry(options.propagators === undefined ? {} : { propagators: options.propagators });
+  const telemetry = { ...inMemory, tracing: options.recording?.tracing ?? inMemory.tracing };
   const clock = createSystemClock();
   const store = options.store ?? createMemoryKeyValueStore({ clock });
   const cache = createWatchCache({ store, clock, tasks: telemetry.tasks, random: () => 0.5, logger: telemetry.logger });
@@ -391,7 +392,7 @@ function createServices(parts: ServiceParts, options: ApiFixtureOptions): Return
     manifests,
     images,
     listCatalog: () => loadImageCatalog(undefined),
-    traces: traceReaderOf(parts.traces),
+    traces: options.recording?.traces ?? traceReaderOf(parts.traces),
     otherTraces: { read: noOtherNodes, search: noOtherNodes },
     logLevel: createLogLevel(),
     doctor: options.doctor ?? noDoctor,

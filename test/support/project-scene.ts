@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { connect, type ConnectionOptions } from "node:tls";
+import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import type { DescService } from "@bufbuild/protobuf";
 import { type Client, createClient, type Transport } from "@connectrpc/connect";
 import { createApiServer } from "#api/api-server.ts";
@@ -51,6 +51,8 @@ export interface Person extends Terminal {
   /** @param address default: the server */
   transport(address?: string): Transport;
   client<S extends DescService>(service: S): Client<S>;
+  /** A new connection to the server, for HTTP/2. */
+  connect(): TLSSocket;
 }
 
 export interface ProjectScene {
@@ -87,10 +89,14 @@ function openTerminal(own: Readonly<Record<string, string>>): Terminal {
   };
 }
 
+function connectTo(address: string, tls: ConnectionOptions): TLSSocket {
+  return connect({ ...tls, ...parseServerAddress(address), ALPNProtocols: ["h2"] });
+}
+
 /** An ordinary gRPC client. The connections of nodes would give up when a server is busy for two seconds. */
 function openTransport(context: TestContext, address: string, tls: ConnectionOptions): Transport {
   const baseUrl = `https://${COMMON_SERVER_NAME}`;
-  const createConnection = () => connect({ ...tls, ...parseServerAddress(address), ALPNProtocols: ["h2"] });
+  const createConnection = () => connectTo(address, tls);
   const sessionManager = new Http2SessionManager(baseUrl, {}, { createConnection });
   context.after(() => sessionManager.abort());
   return createGrpcTransport({ baseUrl, sessionManager });
@@ -115,7 +121,12 @@ export async function startProjects(context: TestContext, options: ApiFixtureOpt
       const transports = new Map<string, Transport>();
       const transport = (address = api.addresses.tcp): Transport =>
         transports.getOrInsertComputed(address, () => openTransport(context, address, tls));
-      return { ...terminal, transport, client: (service) => createClient(service, transport()) };
+      return {
+        ...terminal,
+        transport,
+        client: (service) => createClient(service, transport()),
+        connect: () => connectTo(api.addresses.tcp, tls),
+      };
     },
     async addImage(project, name, more) {
       const { revision } = await api.manifests.create(anImage({ project, name, ...more }));

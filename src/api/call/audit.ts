@@ -10,6 +10,7 @@ import type { CreateVmSnapshotRequest } from "#gen/api/blixard/v1/vm_pb.ts";
 import { audit } from "#gen/telemetry/events.ts";
 import { describePrincipal } from "#model/access/principal.ts";
 import { formatDuration } from "#base/quantity.ts";
+import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import type { Logger } from "#telemetry/port.ts";
 import type { Call } from "./call.ts";
 import { fieldsOf, textOf } from "./request-attributes.ts";
@@ -48,11 +49,31 @@ export function beginAudit(logger: Logger, call: Call | undefined, request: Call
   };
 }
 
+/** For each caller. All strangers count as one. */
+export const denialLimits = { burst: 200, perSecond: 10 } as const;
+
+/**
+ * Audit records ignore the log's rate limit, so a flood of denied calls could push the records of others out of every
+ * queue. `blixard.grpc.server.rejected` counts all denials, and the log says whose are missing.
+ */
+export function createDenialAudit(logger: Logger, monotonicMs: () => number): (call: Call) => void {
+  const rates = new Map<string, TokenBucket>();
+  return (call) => {
+    const caller = describePrincipal(call.caller.principal);
+    const { burst, perSecond } = denialLimits;
+    const rate = rates.getOrInsertComputed(caller, () => createTokenBucket(burst, perSecond, monotonicMs));
+    if (rate.take()) return auditDenial(logger, call);
+    logger.warn(`too many calls of ${caller} were denied, so the audit leaves this one out`, {
+      "network.peer.address": call.peerAddress,
+    });
+  };
+}
+
 /**
  * A known caller lacks the role, or someone used an invalid certificate or token. The target is unknown if the
  * body was not read.
  */
-export function auditDenial(
+function auditDenial(
   logger: Logger,
   { method, rpcMethod, caller, peerAddress, refusal, failure, selection }: Call,
 ): void {

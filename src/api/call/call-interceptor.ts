@@ -4,7 +4,7 @@
  * runs.
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
-import type { Interceptor } from "@connectrpc/connect";
+import type { Interceptor, StreamRequest, StreamResponse, UnaryRequest } from "@connectrpc/connect";
 import { BlixardError, type ErrorCode } from "#base/errors.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import type { Logger } from "#telemetry/port.ts";
@@ -14,6 +14,7 @@ import { callKey, type Call } from "./call.ts";
 import { writeDataTime } from "#wire/data-time.ts";
 import { writeServersHeader } from "#wire/servers-header.ts";
 import { isUnexpected, toConnectError } from "./errors.ts";
+import { paced } from "./guest-traffic.ts";
 import { describeRequest } from "./request-attributes.ts";
 
 /** About objects that this node reads from its copy of the store. */
@@ -69,15 +70,21 @@ export function createCallInterceptor(
     if (!request.stream) annotate(call, request.message);
     try {
       const audit = beginAudit(logger, call, enterProject(request, call, projects?.()));
-      const response = await unlessAborted(next(audit.request), request.signal);
+      const response = await unlessAborted(next(withPace(audit.request, call)), request.signal);
       audit.accepted();
       writeDataTime(response.header, outdatedSinceMs?.());
       if (call?.caller.principal.kind === "user") writeServersHeader(response.header, serverAddresses?.() ?? []);
-      return response.stream ? { ...response, message: relay(response.message, request.signal) } : response;
+      return response.stream
+        ? withPace({ ...response, message: relay(response.message, request.signal) }, call)
+        : response;
     } catch (error) {
       throw describe(error);
     }
   };
+}
+
+function withPace<T extends UnaryRequest | StreamRequest | StreamResponse>(part: T, call: Call | undefined): T {
+  return part.stream && call?.pace !== undefined ? { ...part, message: paced(part.message, call.pace) } : part;
 }
 
 function annotate(call: Call | undefined, message: MessageShape<DescMessage>): void {

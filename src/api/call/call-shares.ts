@@ -1,87 +1,98 @@
 /**
- * Limits concurrent calls. The Unix socket, authenticated TCP callers and unauthenticated callers have separate shares,
- * so that they cannot displace each other. Within a share for many users, one user gets at most half.
+ * Limits concurrent calls. The Unix socket, authenticated TCP callers and unauthenticated callers have separate slots,
+ * so that they cannot displace each other. Users, their projects and the addresses of strangers get a share of these.
  *
- *   unix socket │ TCP: known callers │ TCP: strangers (they may ask for the node's health alone)
+ *   unix socket │ TCP: known callers │ TCP: strangers (they may log in, and ask for the node's health)
  *       1       │         1          │         1/8           of the configured number
  *
- * Each node of the cluster has its own share, because every node keeps a few streams open, and there may be a thousand.
+ * Each node of the cluster has its own slots, because every node keeps a few streams open, and there may be a thousand.
  */
 import { BlixardError } from "#base/errors.ts";
-import { describePrincipal } from "#model/access/principal.ts";
+import { createShares, holderOfAddress, type Shares } from "#base/shares.ts";
+import { describePrincipal, hasRole, ownProjects } from "#model/access/principal.ts";
 import type { Caller } from "./call.ts";
 
 export interface CallShareLimits {
-  /** Maximum number of calls in a full share, including streams. */
+  /** Maximum number of calls of one kind of callers, including streams. */
   readonly maximumCalls: number;
-  /** Maximum number of streaming calls in it. */
+  /** Maximum number of streaming calls among them. */
   readonly maximumStreamingCalls: number;
+}
+
+export interface CallKind {
+  readonly isStream: boolean;
+  /** A server passes on a command, a file or a log of one of its users. These must not displace its own calls. */
+  readonly isForGuest: boolean;
 }
 
 export interface CallShares {
   /**
    * Reserves a slot for a call. Dispose of the result to release it.
-   * @param isForGuest a server passes on a command or a file of one of its users. These must not displace its own calls
    * @throws BlixardError TOO_MANY_REQUESTS
    */
-  enter(caller: Caller, isStream: boolean, isForGuest?: boolean): Disposable;
+  enter(caller: Caller, address: string | undefined, kind: CallKind): Disposable;
 }
 
-interface Share extends CallShareLimits {
-  /** Name of the users, for messages. */
+interface Place extends CallShareLimits {
+  /** Who uses these slots. */
   readonly name: string;
+  /** As in `Shares.take`. */
+  readonly holders?: readonly string[];
 }
 
-const STRANGERS_PART = 1 / 8;
-const USER_PART = 1 / 2;
-const nodeShare: CallShareLimits = { maximumCalls: 256, maximumStreamingCalls: 128 };
+export const STRANGERS_PART = 1 / 8;
+const nodeLimits: CallShareLimits = { maximumCalls: 256, maximumStreamingCalls: 128 };
 
 export function createCallShares(limits: CallShareLimits): CallShares {
-  /** Number of calls by share and kind. Entries are removed at 0. */
-  const counts = new Map<string, number>();
-
-  function add(key: string, change: number): void {
-    const count = (counts.get(key) ?? 0) + change;
-    if (count === 0) counts.delete(key);
-    else counts.set(key, count);
-  }
+  /** Only administrators add nodes, so this stays small. */
+  const places = new Map<string, { readonly calls: Shares; readonly streams: Shares }>();
 
   return {
-    enter(caller, isStream, isForGuest = false) {
-      const keys: string[] = [];
-      for (const { name, maximumCalls, maximumStreamingCalls } of sharesOf(caller, limits, isForGuest)) {
-        const kinds: [string, number][] = [[`calls of ${name}`, maximumCalls]];
-        if (isStream) kinds.push([`streams of ${name}`, maximumStreamingCalls]);
-        for (const [key, maximum] of kinds) {
-          if ((counts.get(key) ?? 0) >= maximum) throw tooMany(key, counts.get(key));
-          keys.push(key);
-        }
-      }
-      for (const key of keys) add(key, 1);
-      return { [Symbol.dispose]: () => keys.splice(0).forEach((key) => add(key, -1)) };
+    enter(caller, address, { isStream, isForGuest }) {
+      const { name, holders = [], maximumCalls, maximumStreamingCalls } = placeOf(caller, address, limits, isForGuest);
+      const { calls, streams } = places.getOrInsertComputed(name, () => ({
+        calls: createShares(maximumCalls),
+        streams: createShares(maximumStreamingCalls),
+      }));
+      const call = calls.take(...holders);
+      if (call === undefined) throw tooMany("calls", holders.at(-1) ?? name);
+      if (!isStream) return call;
+      const stream = streams.take(...holders);
+      const release = (): void => [call, stream].forEach((slot) => slot?.[Symbol.dispose]());
+      if (stream !== undefined) return { [Symbol.dispose]: release };
+      release();
+      throw tooMany("streams", holders.at(-1) ?? name);
     },
   };
 }
 
-function sharesOf({ listener, principal }: Caller, limits: CallShareLimits, isForGuest: boolean): readonly Share[] {
-  if (listener === "unix") return [{ name: "the unix socket", ...limits }];
-  if (principal.kind === "anonymous") {
-    return [{ name: "callers without credentials", ...partOf(limits, STRANGERS_PART) }];
-  }
+function placeOf(caller: Caller, address: string | undefined, limits: CallShareLimits, isForGuest: boolean): Place {
+  const { listener, principal } = caller;
+  if (listener === "unix") return { name: "the unix socket", ...limits };
   const name = describePrincipal(principal);
-  if (principal.kind === "node")
-    return [isForGuest ? { name: `the users of ${name}`, ...limits } : { name, ...nodeShare }];
-  const all = { name: "TCP", ...limits };
-  return principal.kind === "user" ? [all, { name, ...partOf(limits, USER_PART) }] : [all];
+  if (principal.kind === "anonymous") {
+    const partOf = (maximum: number): number => Math.max(1, Math.floor(maximum * STRANGERS_PART));
+    return {
+      name: "callers without credentials",
+      holders: [`callers without credentials from ${holderOfAddress(address)}`],
+      maximumCalls: partOf(limits.maximumCalls),
+      maximumStreamingCalls: partOf(limits.maximumStreamingCalls),
+    };
+  }
+  if (principal.kind === "node") {
+    // That server has shared its calls out already. Each of them may be a stream here, as `RunCommand` is.
+    const { maximumCalls } = limits;
+    if (isForGuest) return { name: `the users of ${name}`, maximumCalls, maximumStreamingCalls: maximumCalls };
+    return { name, ...nodeLimits };
+  }
+  if (principal.kind !== "user") return { name: "TCP", ...limits };
+  // The project of a call is only known after its request was read, so a user counts for all of their projects.
+  const projects = hasRole(principal, "viewer") ? [] : [`projects ${ownProjects(principal).join()}`];
+  return { name: "TCP", ...limits, holders: [...projects, name] };
 }
 
-function partOf({ maximumCalls, maximumStreamingCalls }: CallShareLimits, part: number): CallShareLimits {
-  const share = (maximum: number): number => Math.max(1, Math.floor(maximum * part));
-  return { maximumCalls: share(maximumCalls), maximumStreamingCalls: share(maximumStreamingCalls) };
-}
-
-function tooMany(what: string, count = 0): BlixardError {
-  return new BlixardError("TOO_MANY_REQUESTS", `the node already serves ${count} ${what}`, {
+function tooMany(what: string, whose: string): BlixardError {
+  return new BlixardError("TOO_MANY_REQUESTS", `the node has no room for more ${what} of ${whose}`, {
     hint: "Try again later, or end calls that you no longer need.",
   });
 }

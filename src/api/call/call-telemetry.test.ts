@@ -4,7 +4,11 @@ import { createMemoryTelemetry } from "#test/support/memory-telemetry.ts";
 import type { Call } from "./call.ts";
 import { createCallTelemetry, type Peer } from "./call-telemetry.ts";
 
-const call = { system: "grpc", rpcMethod: "blixard.v1.VmService/GetVm" } as Call;
+const call = {
+  caller: { principal: { kind: "owner" } },
+  system: "grpc",
+  rpcMethod: "blixard.v1.VmService/GetVm",
+} as Call;
 
 /** The server's name and port in the span of each call, one call after the other. */
 function calledServers(peers: readonly Pick<Peer, "listener" | "authority">[]): unknown[] {

@@ -10,6 +10,7 @@ import {
 } from "#gen/telemetry/metrics.ts";
 import { rpcServer } from "#gen/telemetry/spans.ts";
 import { BlixardError } from "#base/errors.ts";
+import { describePrincipal } from "#model/access/principal.ts";
 import type { CounterCell, HistogramCell, ManualSpan, Telemetry, UpDownCounterCell } from "#telemetry/port.ts";
 import type { Call, ListenerKind, RejectionReason, RpcSystem } from "./call.ts";
 import { isServerFailure, statusNameOf } from "./errors.ts";
@@ -104,6 +105,8 @@ export function createCallTelemetry({ metrics, tracing }: Telemetry, monotonicMs
         parent: place.parent,
         baggage: place.baggage,
         links: place.links,
+        // Nodes continue the traces of others.
+        caller: call.caller.principal.kind === "node" ? undefined : describePrincipal(call.caller.principal),
         name: call.rpcMethod,
         attributes: {
           "rpc.system.name": call.system,

@@ -13,6 +13,7 @@ import {
 import { BlixardError } from "#base/errors.ts";
 import { describePrincipal, type Principal, type ProjectSelection } from "#model/access/principal.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
+import type { Pace } from "./guest-traffic.ts";
 import type { CallRules } from "./method-rules.ts";
 
 export type ListenerKind = "unix" | "tcp";
@@ -42,6 +43,8 @@ export interface Call {
   readonly refusal: Refusal | undefined;
   /** Why it would be refused now. Access can be revoked during a call. */
   readonly recheck: () => Refusal | undefined;
+  /** Only for calls that carry the bytes of guests. */
+  readonly pace: Pace | undefined;
   /** What the request is about, once it was read. Undefined if it names no project. */
   selection: ProjectSelection | undefined;
   /** Absent for refused calls. */

@@ -7,17 +7,17 @@ import type { UniversalHandler } from "@connectrpc/connect/protocol";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { createTurnQueue } from "#base/turns.ts";
-import { NodeGuestService } from "#gen/api/blixard/node/v1/guest_pb.ts";
-import { maySee } from "#model/access/principal.ts";
+import { describePrincipal, maySee } from "#model/access/principal.ts";
 import type { ManualSpan, Telemetry } from "#telemetry/port.ts";
 import type { HttpRequest, HttpResponse } from "../transport/http-front.ts";
 import { answerCall, type AnswerLimits, type Exchange } from "./answer-call.ts";
-import { auditDenial } from "./audit.ts";
+import { createDenialAudit } from "./audit.ts";
 import type { Call, Caller, Refusal, RejectionReason } from "./call.ts";
 import { recheckProject } from "./call-project.ts";
 import { type CallShareLimits, createCallShares } from "./call-shares.ts";
 import { type CallTelemetry, OTHER_METHOD } from "./call-telemetry.ts";
 import { statusNameOf } from "./errors.ts";
+import { carriesGuestTraffic, createGuestTraffic } from "./guest-traffic.ts";
 import { type CallRules, foreignRules, rulesOf } from "./method-rules.ts";
 import { contentTypeOf, headerOf, pathOf } from "./request-headers.ts";
 import { planSpanPlace, SAMPLING_HEADER } from "./trace-headers.ts";
@@ -47,7 +47,8 @@ export interface ListenerView {
 }
 
 export interface Dispatcher {
-  dispatch(view: ListenerView, request: HttpRequest, response: HttpResponse): void;
+  /** Returns who has called. */
+  dispatch(view: ListenerView, request: HttpRequest, response: HttpResponse): Caller;
   /** See `ApiServer.replaceServices`. */
   replaceRoutes(routes: DispatcherRoutes): Promise<void>;
   /** Refuses new calls, and ends streams that would not end by themselves. */
@@ -70,15 +71,21 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   /** Calls that began before the routes were last replaced. */
   const outlasting = new WeakSet<Call>();
   const shares = createCallShares(limits);
+  const traffic = createGuestTraffic(options.clock);
+  const auditDenial = createDenialAudit(telemetry.logger, () => options.clock.monotonicMs());
   const turns = createTurnQueue(options.clock);
   const heartbeatTurns = createTurnQueue(options.clock);
   let draining = false;
 
   /** Reserves a slot in the caller's share, or returns why there is none. */
-  function findPlace(caller: Caller, method: DescMethod | undefined): Disposable | Refusal {
+  function findPlace(
+    caller: Caller,
+    address: string | undefined,
+    method: DescMethod | undefined,
+  ): Disposable | Refusal {
     if (draining) return { reason: "shutting_down", error: shuttingDown() };
     try {
-      return shares.enter(caller, isStream(method), method?.parent === NodeGuestService);
+      return shares.enter(caller, address, { isStream: isStream(method), isForGuest: carriesGuestTraffic(method) });
     } catch (error) {
       return { reason: "overload", error: toBlixardError(error) };
     }
@@ -97,17 +104,23 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     const handler =
       known?.handler ?? (contentType.startsWith("application/connect+") ? table.unknown.stream : table.unknown.unary);
     const { caller, refusal } = view.identify(request, rules);
-    const place = refusal === undefined ? findPlace(caller, method) : refusal;
+    const peerAddress = caller.listener === "unix" ? undefined : request.socket.remoteAddress;
+    const place = refusal === undefined ? findPlace(caller, peerAddress, method) : refusal;
     const isRefused = "error" in place;
+    // Heartbeats and health checks never stop, and strangers must not slow anything down.
+    if (!isRefused && rules.traced && ["user", "owner"].includes(caller.principal.kind)) traffic.noteCall();
+    const abort = new AbortController();
+    const holderOf = (): string => call.selection?.project ?? describePrincipal(caller.principal);
     const call: Call = {
       caller,
-      peerAddress: caller.listener === "unix" ? undefined : request.socket.remoteAddress,
+      peerAddress,
       system: contentType.startsWith("application/grpc") ? "grpc" : "connectrpc",
       method,
       rules,
       // Not from the request, because every recorded span would keep its own copy.
       rpcMethod: known?.name ?? OTHER_METHOD,
-      abort: new AbortController(),
+      abort,
+      pace: !isRefused && carriesGuestTraffic(method) ? traffic.open(holderOf, abort.signal) : undefined,
       refusal: isRefused ? place : known === undefined ? unknownMethod(path) : undefined,
       recheck() {
         const now = view.identify(request, rules);
@@ -134,7 +147,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     measurement.end();
     const rejection = rejectionOf(call);
     if (rejection !== undefined) callTelemetry.rejected(rejection);
-    if (rejection === "auth" && isWorthRecording(call)) auditDenial(telemetry.logger, call);
+    if (rejection === "auth" && isWorthRecording(call)) auditDenial(call);
     if (span !== undefined) callTelemetry.endSpan(span, call);
   }
 
@@ -166,6 +179,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
           active.delete(call);
         });
       active.set(call, served);
+      return call.caller;
     },
     async replaceRoutes(routes) {
       table = createTable(routes);

@@ -1,5 +1,5 @@
 /** TelemetryService: traces from the memory of the nodes, and spans from clients. */
-import type { ServiceImpl } from "@connectrpc/connect";
+import type { HandlerContext, ServiceImpl } from "@connectrpc/connect";
 import { create } from "@bufbuild/protobuf";
 import { durationMs } from "@bufbuild/protobuf/wkt";
 import {
@@ -24,7 +24,7 @@ import { joinSummaries, type TraceQuery, traceSearchLimits } from "#model/teleme
 import type { OtherTraces } from "#peer/other-traces.ts";
 import { hasRole, ownProjects, type Principal, selectProjects } from "#model/access/principal.ts";
 import { timeToMessage } from "#wire/common-codec.ts";
-import { principalOf, requestOf } from "../call/call.ts";
+import { callerOf, principalOf, requestOf } from "../call/call.ts";
 import type { CardinalityForecast, CardinalityReader, TraceReader } from "../ports.ts";
 import { createDiagnoseTelemetry, type DiagnoseTelemetryOptions } from "./diagnose-telemetry.ts";
 import { createLogLevelHandler, type LogLevelHandlerOptions } from "./log-level-handler.ts";
@@ -52,12 +52,12 @@ export function createNodeTelemetryHandler(options: NodeTelemetryHandlerOptions)
     ...createLogLevelHandler(options),
     ...createDiagnoseTelemetry(options),
     ...createCardinalityHandler(options),
-    recordSpans(request: RecordSpansRequest) {
+    recordSpans(request: RecordSpansRequest, { values }: HandlerContext) {
       const { spans } = request;
       if (spans.length > MAXIMUM_SPANS) {
         throw invalid("spans", `${spans.length} spans are too many`, `Send at most ${MAXIMUM_SPANS} at a time.`);
       }
-      const source = { serviceName: CLIENT_SERVICE_NAME };
+      const source = { serviceName: CLIENT_SERVICE_NAME, caller: callerOf(values) };
       return { accepted: options.traces.ingest(spansFromRequest(request), source).accepted };
     },
   };

@@ -1,12 +1,13 @@
 /**
- * The connections of one listener: how many there may be, and how long each may be idle. A connection without a call
- * gives way to a new one.
+ * The connections of one listener: how many there may be, and how long each may be idle. When there are too many, the
+ * largest holder gives one up: an address of strangers, or else a user.
  */
 import type { Http2Session } from "node:http2";
 import type { Duplex } from "node:stream";
+import { holderOfAddress, itemsOfLargestHolder } from "#base/shares.ts";
 
 export interface ConnectionLimits {
-  /** Without those of nodes. A new connection replaces the one that has been idle for longest. */
+  /** Without those of nodes. */
   readonly maximumConnections: number;
   /** Connections of the cluster's nodes, each of which keeps one open. */
   readonly maximumNodeConnections: number;
@@ -16,7 +17,21 @@ export interface ConnectionLimits {
   readonly idleTimeoutMs: number;
 }
 
+/** The caller of a connection's last call. */
+export type ConnectionHolder =
+  /** Also before the first call. */
+  | { readonly kind: "stranger" }
+  | { readonly kind: "user"; readonly name: string }
+  /** It owns the listener, so its connections give way only while they are idle. */
+  | { readonly kind: "owner" };
+
+/** Strangers may keep this part of the connections, so that a new caller has the time to show its credentials. */
+export const STRANGERS_CONNECTIONS = 1 / 8;
+
 export interface HttpConnection<Certified> {
+  /** Undefined if it is not a TCP connection. */
+  readonly address: string | undefined;
+  holder: ConnectionHolder;
   /** The encrypted connection after a handshake. */
   socket: Duplex;
   /** Identity of the TLS client. Undefined without TLS. */
@@ -29,7 +44,7 @@ export interface HttpConnection<Certified> {
 
 export interface HttpConnections<Certified> {
   /** Undefined if the connection was refused. */
-  open(socket: Duplex): HttpConnection<Certified> | undefined;
+  open(socket: Duplex, address: string | undefined): HttpConnection<Certified> | undefined;
   /** Counts a connection as one of a node. @returns false if nodes have too many */
   admitNode(connection: HttpConnection<Certified>): boolean;
   /** Something else uses the connection now. */
@@ -48,7 +63,7 @@ export interface HttpConnections<Certified> {
 /** @param onOverload a connection was refused or closed because of the limit */
 export function createHttpConnections<Certified>(
   limits: ConnectionLimits,
-  onOverload: () => void,
+  onOverload: (address: string | undefined) => void,
 ): HttpConnections<Certified> {
   type Connection = HttpConnection<Certified>;
   /** The one that has been idle for longest comes first. */
@@ -71,18 +86,21 @@ export function createHttpConnections<Certified>(
     if (connections.size === 0) for (const resolve of emptied.splice(0)) resolve();
   }
 
-  function refuse(socket: Duplex): void {
-    onOverload();
+  function refuse({ socket, address }: Pick<Connection, "socket" | "address">): void {
+    onOverload(address);
     socket.destroy();
   }
 
   /** Otherwise, clients that only hold connections could lock out all others. */
   function makeRoom(): boolean {
     if (connections.size - nodeConnections < limits.maximumConnections) return true;
-    const idle = connections.values().find(({ activeCalls, isNode }) => activeCalls === 0 && !isNode);
-    if (idle === undefined) return false;
-    refuse(idle.socket);
-    release(idle);
+    const victim = chooseVictim(
+      [...connections].filter(({ isNode }) => !isNode),
+      limits.maximumConnections,
+    );
+    if (victim === undefined) return false;
+    refuse(victim);
+    release(victim);
     return true;
   }
 
@@ -96,12 +114,18 @@ export function createHttpConnections<Certified>(
   }
 
   return {
-    open(socket) {
-      if (isDraining || !makeRoom()) {
-        refuse(socket);
+    open(socket, address) {
+      if (isDraining) {
+        socket.destroy();
+        return undefined;
+      }
+      if (!makeRoom()) {
+        refuse({ socket, address });
         return undefined;
       }
       const connection: Connection = {
+        address,
+        holder: { kind: address === undefined ? "owner" : "stranger" },
         socket,
         certified: undefined,
         session: undefined,
@@ -116,7 +140,7 @@ export function createHttpConnections<Certified>(
     },
     admitNode(connection) {
       if (nodeConnections >= limits.maximumNodeConnections) {
-        refuse(connection.socket);
+        refuse(connection);
         return false;
       }
       connection.isNode = true;
@@ -151,4 +175,25 @@ export function createHttpConnections<Certified>(
       return new Promise((resolve) => void emptied.push(resolve));
     },
   };
+}
+
+/**
+ * A busy connection can give way too, because a caller that reads no answers stays busy for as long as it likes.
+ * @param connections the one that has been idle for longest comes first
+ */
+function chooseVictim<T extends HttpConnection<unknown>>(connections: readonly T[], maximum: number): T | undefined {
+  const strangers = connections.filter(({ holder }) => holder.kind === "stranger");
+  const known = connections.filter(
+    ({ holder, activeCalls }) => holder.kind === "user" || (holder.kind === "owner" && activeCalls === 0),
+  );
+  const largest =
+    strangers.length >= maximum * STRANGERS_CONNECTIONS || known.length === 0
+      ? itemsOfLargestHolder(strangers, ({ address }) => holderOfAddress(address))
+      : itemsOfLargestHolder(known, ({ holder }) => nameOfHolder(holder));
+  return largest.find(({ activeCalls }) => activeCalls === 0) ?? largest[0];
+}
+
+/** All strangers have one name. */
+export function nameOfHolder(holder: ConnectionHolder): string {
+  return holder.kind === "user" ? `user ${holder.name}` : holder.kind;
 }

@@ -17,12 +17,14 @@ import {
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
-import { createTokenBucket } from "#base/token-bucket.ts";
+import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import {
+  type ConnectionHolder,
   type ConnectionLimits,
   createHttpConnections,
   type HttpConnection,
   type HttpConnections,
+  nameOfHolder,
 } from "./http-connections.ts";
 import type { TlsFront } from "./tls-front.ts";
 
@@ -46,10 +48,15 @@ export interface HttpFrontOptions<Certified> {
   readonly tls?: TlsFront<Certified>;
   /** Whether the client is a node of the cluster. */
   readonly isNode?: (certified: Certified) => boolean;
-  /** Must not throw. `certified`: identity of the TLS client. Undefined without TLS. */
-  readonly onRequest: (request: HttpRequest, response: HttpResponse, certified: Certified | undefined) => void;
+  /** Must not throw. `certified`: identity of the TLS client. Undefined without TLS. Call `hold` when the caller is known. */
+  readonly onRequest: (
+    request: HttpRequest,
+    response: HttpResponse,
+    certified: Certified | undefined,
+    hold: (holder: ConnectionHolder) => void,
+  ) => void;
   /** A connection was refused or closed because of the limit. */
-  readonly onOverload: () => void;
+  readonly onOverload: (address: string | undefined) => void;
   /** Handle TLS connections by protocol (ALPN). These no longer count as connections for calls. */
   readonly tunnels?: ReadonlyMap<string, (encrypted: TLSSocket, raw: Socket, certified: Certified) => void>;
 }
@@ -65,13 +72,14 @@ const TLS_HANDSHAKE = 0x16;
 const MAXIMUM_INVALID_FRAMES = 50;
 const MAXIMUM_REJECTED_STREAMS = 50;
 /**
- * Limits cancelled calls over all connections of a listener. Above this rate, the connection of a cancelled call is
- * closed. Otherwise, a client could cheaply open and reset streams, and cause work for the node each time.
+ * Limits cancelled calls over all connections of one user, and over those of all strangers. Above this rate, the
+ * connection of a cancelled call is closed. Otherwise, a client could cheaply open and reset streams, and cause work for
+ * the node each time.
  *
  * Each connection of a node has this limit to itself. All nodes give up their heartbeats when a server is slow, and
  * their new connections would keep it slow for good.
  */
-const RESETS_PER_SECOND = 100;
+export const RESETS_PER_SECOND = 100;
 const RESET_BURST = 500;
 const MAXIMUM_HEADERS = 100;
 
@@ -81,7 +89,8 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   const connections = createHttpConnections<Certified>(limits, onOverload);
   const bySocket = new WeakMap<Duplex, HttpConnection<Certified>>();
   const bySession = new WeakMap<Http2Session, HttpConnection<Certified>>();
-  const resets = createTokenBucket(RESET_BURST, RESETS_PER_SECOND, () => performance.now());
+  /** By holder. Only administrators add users, so this stays small. */
+  const resets = new Map<string, TokenBucket>();
   /** Node.js announces the session synchronously while it takes over the socket. */
   let takenOver: HttpConnection<Certified> | undefined;
 
@@ -123,9 +132,24 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
   }
 
   function countReset(session: Http2Session): void {
-    if (bySession.get(session)?.isNode === true || resets.take() || session.destroyed) return;
-    onOverload();
+    const connection = bySession.get(session);
+    if (connection === undefined || connection.isNode) return;
+    const rate = resets.getOrInsertComputed(nameOfHolder(connection.holder), () =>
+      createTokenBucket(RESET_BURST, RESETS_PER_SECOND, () => performance.now()),
+    );
+    if (rate.take() || session.destroyed) return;
+    onOverload(connection.address);
     session.destroy(undefined, constants.NGHTTP2_ENHANCE_YOUR_CALM);
+  }
+
+  function serve(
+    request: HttpRequest,
+    response: HttpResponse,
+    connection: HttpConnection<Certified> | undefined,
+  ): void {
+    onRequest(request, response, connection?.certified, (holder) => {
+      if (connection !== undefined) connection.holder = holder;
+    });
   }
 
   function serveHttp2(request: Http2ServerRequest, response: Http2ServerResponse): void {
@@ -139,7 +163,7 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
     const connection = bySession.get(session);
     if (connection !== undefined) stream.once("close", connections.beginCall(connection));
     if (host !== undefined) request.headers[":authority"] = host;
-    onRequest(request, response, connection?.certified);
+    serve(request, response, connection);
   }
 
   http2.on("session", (session: Http2Session) => {
@@ -156,12 +180,12 @@ export function createHttpFront<Certified = never>(options: HttpFrontOptions<Cer
     if (connection !== undefined) response.once("close", connections.beginCall(connection));
     if (connections.isDraining) response.setHeader("Connection", "close");
     if (host !== undefined) request.headers.host = host;
-    onRequest(request, response, connection?.certified);
+    serve(request, response, connection);
   });
 
   return {
     accept(socket) {
-      const connection = connections.open(socket);
+      const connection = connections.open(socket, socket instanceof Socket ? socket.remoteAddress : undefined);
       if (connection === undefined) return;
       // The close event reports a broken connection.
       socket.on("error", () => undefined);

@@ -96,3 +96,14 @@ test("control characters in spans are replaced, and long values are cut", async 
     [shown, shown, 1024],
   );
 });
+
+test("a project with many guests displaces only its own spans", async () => {
+  const traces = create();
+  const quiet = openVm(traces, "quiet", "blog");
+  for (let count = 0; count < 10; count++) quiet({ name: "quiet", traceId: TRACE });
+  for (let vm = 0; vm < 100; vm++) {
+    const send = openVm(traces, `flood-${vm}`);
+    for (let count = 0; count < 5; count++) send({ name: "flood" });
+  }
+  assert.equal((await namesOf(traces, TRACE, ["blog"])).length, 10);
+});

@@ -5,6 +5,7 @@
  * others, or have their traces exported. Here, each VM displaces only its own, and readers name the projects that count.
  */
 import type { Clock } from "#base/clock.ts";
+import { itemsOfLargestHolder } from "#base/shares.ts";
 import type { Turns } from "#base/turns.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { isInProjects, type TraceQuery, type TraceSearch } from "#model/telemetry/trace-search.ts";
@@ -39,7 +40,11 @@ export interface GuestTraceLimits {
 }
 
 const KIBIBYTE = 1024;
-const DEFAULT_LIMITS = { totalBytes: 32 * KIBIBYTE ** 2, vmBytes: 2 * KIBIBYTE ** 2, firstBytes: 256 * KIBIBYTE };
+export const guestTraceLimits = {
+  totalBytes: 32 * KIBIBYTE ** 2,
+  vmBytes: 2 * KIBIBYTE ** 2,
+  firstBytes: 256 * KIBIBYTE,
+};
 /** Reading one piece must not block the node. */
 const PIECE_BYTES = 64 * KIBIBYTE;
 /** Of a piece that cannot be divided. */
@@ -67,7 +72,7 @@ interface Shelf {
 export function createGuestTraces(
   clock: Pick<Clock, "now">,
   turns: Turns,
-  limits: GuestTraceLimits = DEFAULT_LIMITS,
+  limits: GuestTraceLimits = guestTraceLimits,
 ): GuestTraces {
   const shelves = new Map<string, Shelf>();
   let totalBytes = 0;
@@ -81,10 +86,15 @@ export function createGuestTraces(
     if (shelf.pieces.length === 0) shelves.delete(shelf.vm.vmId);
   }
 
-  /** A VM that has ended, or else the one that has most. */
+  /** In the project that has most: a VM that has ended, or else the one that has most. */
   function victim(): Shelf {
-    const ended = shelves.values().find(({ keeper }) => keeper === undefined);
-    return ended ?? shelves.values().reduce((most, shelf) => (shelf.bytes > most.bytes ? shelf : most));
+    const largest = itemsOfLargestHolder(
+      shelves.values(),
+      ({ vm }) => vm.project,
+      ({ bytes }) => bytes,
+    );
+    const ended = largest.find(({ keeper }) => keeper === undefined);
+    return ended ?? largest.reduce((most, shelf) => (shelf.bytes > most.bytes ? shelf : most));
   }
 
   function open(vm: VmIdentity): GuestTraceKeeper {

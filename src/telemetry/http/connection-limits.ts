@@ -1,10 +1,11 @@
 /**
  * Limits the number of connections, in total and per client. Connections count from the first packet, including those
- * in a TLS handshake. A new connection replaces the one that has been idle for longest. Otherwise, clients that only hold
- * connections could lock out all others.
+ * in a TLS handshake. A new connection replaces one of the client that has most. Otherwise, clients that only hold
+ * connections, or read no answers, could lock out all others.
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { holderOfAddress, itemsOfLargestHolder } from "#base/shares.ts";
 
 export interface ConnectionLimits {
   readonly maximumConnections: number;
@@ -27,12 +28,14 @@ export function limitConnections(server: Server, limits: ConnectionLimits, onClo
   /** The one that has been idle for longest comes first. */
   const connections = new Map<string, Connection>();
 
-  function makeRoom(among: readonly Connection[], maximum: number): boolean {
+  function makeRoom(among: readonly Connection[], maximum: number, newcomer: string): boolean {
     if (among.length < maximum) return true;
-    const idle = among.find(({ activeRequests }) => activeRequests === 0);
-    if (idle === undefined) return false;
-    connections.delete(nameOf(idle.socket));
-    close(idle.socket);
+    const largest = itemsOfLargestHolder(among, ({ client }) => client);
+    const victim =
+      largest.find(({ activeRequests }) => activeRequests === 0) ?? largest.find(({ client }) => client !== newcomer);
+    if (victim === undefined) return false;
+    connections.delete(nameOf(victim.socket));
+    close(victim.socket);
     return true;
   }
 
@@ -42,11 +45,11 @@ export function limitConnections(server: Server, limits: ConnectionLimits, onClo
   }
 
   server.on("connection", (socket: Socket) => {
-    const [name, client] = [nameOf(socket), socket.remoteAddress ?? ""];
+    const [name, client] = [nameOf(socket), holderOfAddress(socket.remoteAddress)];
     const ofClient = [...connections.values()].filter((connection) => connection.client === client);
     const hasRoom =
-      makeRoom(ofClient, limits.maximumConnectionsPerClient) &&
-      makeRoom([...connections.values()], limits.maximumConnections);
+      makeRoom(ofClient, limits.maximumConnectionsPerClient, client) &&
+      makeRoom([...connections.values()], limits.maximumConnections, client);
     if (!hasRoom) {
       close(socket);
       return;

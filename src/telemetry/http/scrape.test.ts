@@ -91,4 +91,14 @@ describe("a hostile scraper", () => {
     assert.equal(countOf(served.engine, telemetryScrapeRejected, "busy"), 1);
     for (const socket of hostile) socket.destroy();
   });
+
+  test("cannot take all connections with several addresses", async () => {
+    const limits = { maximumConnections: 4, maximumConnectionsPerClient: 2, stallMs: 60_000 };
+    await using served = await serve({ limits });
+    fillWithSeries(served, LARGE);
+    const hostile = [2, 2, 3, 3].map((host) => openSlowScrape(served, `127.0.0.${host}`));
+    await Promise.all(hostile.map((socket) => once(socket, "readable")));
+    assert.equal((await get(served, "/healthz", { localAddress: "127.0.0.4" })).status, 200);
+    for (const socket of hostile) socket.destroy();
+  });
 });

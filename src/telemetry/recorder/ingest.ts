@@ -14,6 +14,8 @@ import type {
 export interface IngestSource {
   /** `service.name` of the sender, for example `blixard-cli`. */
   readonly serviceName: string;
+  /** Whose share of the recorder the spans use. */
+  readonly caller?: string | undefined;
 }
 
 /** Attributes of the node's resource that also apply to its clients: cluster and environment. */
@@ -82,19 +84,19 @@ export function trimSpan(span: RecordedSpan, resource: SpanResource): RecordedSp
     traceId: span.traceId,
     spanId: span.spanId,
     ...(span.parentSpanId === undefined ? {} : { parentSpanId: span.parentSpanId }),
-    name: span.name.slice(0, ingestLimits.nameLength),
+    name: cut(span.name, ingestLimits.nameLength),
     kind: span.kind,
     startUnixNano: span.startUnixNano,
     endUnixNano: span.endUnixNano,
     status: {
       code: span.status.code,
-      ...(span.status.message === undefined ? {} : { message: span.status.message.slice(0, ingestLimits.valueLength) }),
+      ...(span.status.message === undefined ? {} : { message: cut(span.status.message, ingestLimits.valueLength) }),
     },
     attributes: trimAttributes(span.attributes),
     links: span.links.filter(isLink).slice(0, ingestLimits.links).map(trimLink),
     events: span.events.slice(0, ingestLimits.events).map(trimEvent),
     resource,
-    scope: { name: span.scope.name.slice(0, ingestLimits.nameLength) },
+    scope: { name: cut(span.scope.name, ingestLimits.nameLength) },
   };
 }
 
@@ -108,7 +110,7 @@ function trimLink(link: RecordedSpanLink): RecordedSpanLink {
 
 function trimEvent(event: RecordedSpanEvent): RecordedSpanEvent {
   return {
-    name: event.name.slice(0, ingestLimits.nameLength),
+    name: cut(event.name, ingestLimits.nameLength),
     timeUnixNano: event.timeUnixNano > 0n ? BigInt.asUintN(63, event.timeUnixNano) : 0n,
     attributes: trimAttributes(event.attributes),
   };
@@ -123,10 +125,15 @@ function trimAttributes(attributes: SpanAttributes): SpanAttributes {
 }
 
 function trimValue(value: SpanAttributeValue): SpanAttributeValue {
-  if (typeof value === "string") return value.slice(0, ingestLimits.valueLength);
+  if (typeof value === "string") return cut(value, ingestLimits.valueLength);
   if (typeof value !== "object") return value;
   const elements = value.slice(0, ingestLimits.arrayElements);
   return elements.every((element) => typeof element === "string")
-    ? elements.map((element) => element.slice(0, ingestLimits.valueLength))
+    ? elements.map((element) => cut(element, ingestLimits.valueLength))
     : elements;
+}
+
+/** A copy, because a slice would keep the whole text in memory, where nobody counts it. */
+function cut(text: string, length: number): string {
+  return text.length <= length ? text : structuredClone(text.slice(0, length));
 }

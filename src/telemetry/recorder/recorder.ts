@@ -14,7 +14,7 @@ import type { RecordedSpan, SpanResource } from "#model/telemetry/recorded-span.
 import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
 import { isSampledByRatio } from "../tracing/trace-id-ratio.ts";
 import { checkIngestedSpans, type IngestResult, type IngestSource } from "./ingest.ts";
-import { createTraceStore, type StoredTrace, type TraceStoreLimits } from "./trace-store.ts";
+import { createTraceStore, type TraceStoreLimits } from "./trace-store.ts";
 import { createVmRules, type VmTraceRule } from "./vm-rules.ts";
 
 export interface RecordedTrace {
@@ -52,8 +52,11 @@ export interface SpanRecorder {
 }
 
 export interface RecordingPipeline extends SpanRecorder {
-  /** @param sampled the sampled flag of the span's own context */
-  record(span: RecordedSpan, sampled: boolean): void;
+  /**
+   * @param sampled the sampled flag of the span's own context
+   * @param caller see `SpanOptions.caller`
+   */
+  record(span: RecordedSpan, sampled: boolean, caller?: string): void;
   /** Promotes the trace if the span names a VM with a trace rule. */
   applyRules(traceId: string, attributes: Readonly<Record<string, unknown>>): void;
   /** Whether an error, a slow span or a rule caused this trace to be exported. */
@@ -104,19 +107,21 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
     return thresholdNano !== undefined && span.endUnixNano - span.startUnixNano > thresholdNano;
   }
 
-  function promote(trace: StoredTrace): void {
-    store.promote(trace);
-    for (const held of trace.held ?? []) options.exportSpan(held);
-    trace.held = undefined;
+  function promote(traceId: string): void {
+    store.promote(traceId);
+    for (const part of store.get(traceId)) {
+      for (const held of part.held ?? []) options.exportSpan(held);
+      part.held = undefined;
+    }
   }
 
-  function keep(span: RecordedSpan, sampled: boolean, mayPromote: boolean): void {
-    const { trace, kept } = store.add(span);
+  function keep(span: RecordedSpan, sampled: boolean, mayPromote: boolean, caller: string | undefined): void {
+    const { trace, kept } = store.add(span, caller);
     if (sampled) trace.sampled = true;
     if (sampled || store.isPromoted(span.traceId)) {
       options.exportSpan(span);
     } else if (mayPromote && isNotable(span)) {
-      promote(trace);
+      promote(span.traceId);
       options.exportSpan(span);
     } else if (kept) {
       (trace.held ??= []).push(span);
@@ -124,30 +129,37 @@ export function createRecorder(options: RecorderOptions): RecordingPipeline {
   }
 
   return {
-    record: (span, sampled) => keep(span, sampled, true),
+    record: (span, sampled, caller) => keep(span, sampled, true, caller),
     setRules: (wanted) => rules.set(wanted),
     applyRules(traceId, attributes) {
-      if (!rules.matches(attributes)) return;
-      const trace = store.open(traceId);
-      if (!store.isPromoted(traceId)) promote(trace);
+      if (rules.matches(attributes) && !store.isPromoted(traceId)) promote(traceId);
     },
     isPromoted: (traceId) => store.isPromoted(traceId),
     trace(traceId) {
-      const trace = store.get(traceId);
-      if (trace === undefined || trace.spans.length === 0) return undefined;
+      const parts = store.get(traceId);
+      // The limits of one trace hold for the answer. Those who joined the trace get the room that is left.
+      let [spans, bytes] = [0, 0];
+      const fitting = parts.filter(
+        (part) =>
+          (spans += part.spans.length) <= limits.maximumSpansPerTrace &&
+          (bytes += part.bytes) <= limits.maximumBytesPerTrace,
+      );
+      if (spans === 0) return undefined;
+      const shown = fitting.flatMap((part) => part.spans);
       return {
-        spans: trace.spans.toSorted(byStart),
-        droppedSpans: trace.droppedSpans,
-        exported: trace.sampled || store.isPromoted(traceId),
+        spans: shown.toSorted(byStart),
+        droppedSpans: parts.reduce((sum, part) => sum + part.droppedSpans, spans - shown.length),
+        exported: parts.some(({ sampled }) => sampled) || store.isPromoted(traceId),
       };
     },
     ingest(spans, source) {
       const { accepted, rejected } = checkIngestedSpans(spans, source, options.resource, options.now());
       for (const span of accepted) {
-        const trace = store.get(span.traceId);
-        if (trace?.spans.some((known) => known.spanId === span.spanId) === true) continue;
+        const parts = store.get(span.traceId);
+        if (parts.some((part) => part.spans.some((known) => known.spanId === span.spanId))) continue;
+        const [trace] = parts;
         const sampled = trace === undefined ? isSampledByRatio(span.traceId, options.samplingRatio) : trace.sampled;
-        keep(span, sampled, false);
+        keep(span, sampled, false, source.caller);
       }
       return { accepted: accepted.length, rejected };
     },

@@ -1,10 +1,15 @@
 /**
  * Finished spans by trace, limited in number and bytes.
  *
- * Whole traces are removed, starting with the one that has been quiet longest, because a partial trace is useless. When
- * short traces (reads, probes) exceed their share, they only displace each other, so that polling `vm list` cannot
- * remove yesterday's `vm create`.
+ * A trace is held by the caller that began it, else by the project that it names, else by the cluster. When the store is
+ * full, the largest holder gives way. Callers choose the IDs of their traces, so what one adds to the trace of another is
+ * a separate part, which it holds itself.
+ *
+ * Whole parts are removed, starting with the one that has been quiet longest, because a partial trace is useless. When a
+ * holder's short traces (reads, probes) exceed their share, they only displace each other, so that polling `vm list`
+ * cannot remove yesterday's `vm create`.
  */
+import { largestOf } from "#base/shares.ts";
 import type { RecordedSpan } from "#model/telemetry/recorded-span.ts";
 import { estimateSpanBytes } from "./span-size.ts";
 
@@ -16,6 +21,7 @@ export interface TraceStoreLimits {
   readonly maximumBytesPerTrace: number;
 }
 
+/** Most traces have one part. */
 export interface StoredTrace {
   readonly traceId: string;
   /** In the order of their end. */
@@ -30,66 +36,89 @@ export interface StoredTrace {
 }
 
 export interface TraceStore {
-  get(traceId: string): StoredTrace | undefined;
+  /** The parts of the trace. */
+  get(traceId: string): readonly StoredTrace[];
   all(): Iterable<StoredTrace>;
-  /** Remembers that the whole trace is exported. */
-  promote(trace: StoredTrace): void;
+  /** Remembers that the whole trace is exported, even before its first span has ended. */
+  promote(traceId: string): void;
   isPromoted(traceId: string): boolean;
-  /** Returns the trace, even before its first span has ended. */
-  open(traceId: string): StoredTrace;
-  /** Stores the span and removes others if necessary. Returns its trace and whether the span was stored. */
-  add(span: RecordedSpan): { readonly trace: StoredTrace; readonly kept: boolean };
+  /** Stores the span and removes others if necessary. Returns its part and whether the span was stored. */
+  add(span: RecordedSpan, caller: string | undefined): { readonly trace: StoredTrace; readonly kept: boolean };
   usage(): { readonly spans: number; readonly bytes: number; readonly traces: number; readonly droppedSpans: number };
 }
 
 /** Traces with fewer spans count as short. Creating a VM needs at least a dozen. */
 const BRIEF_TRACE_SPANS = 4;
-/** Above this share of the limit, short traces are removed first. */
+/** Above this part of what their holder has, short traces are removed first. */
 const BRIEF_TRACE_SHARE = 0.25;
 
+const CLUSTER = "cluster";
+
 export function createTraceStore(limits: TraceStoreLimits): TraceStore {
-  const traces = new Map<string, Entry>();
+  const traces = new Map<string, Entry[]>();
   /** Separate, because every measurement of a call asks for it, and few traces are promoted. */
   const promoted = new Set<string>();
-  const brief = new Segment();
-  const long = new Segment();
+  const shelves = new Map<string, Shelf>();
+  const total = { spans: 0, bytes: 0 };
   let droppedSpans = 0;
 
-  const segmentOf = (trace: Entry): Segment => (trace.spans.length < BRIEF_TRACE_SPANS ? brief : long);
+  /** As a part of the limit that it is closest to. */
+  const fillOf = (spans: number, bytes: number): number =>
+    Math.max(spans / limits.maximumSpans, bytes / limits.maximumBytes);
+  const fillOfShelf = ({ brief, long }: Shelf): number => fillOf(brief.spans + long.spans, brief.bytes + long.bytes);
 
-  function isOver(share: number, spans: number, bytes: number): boolean {
-    return spans > limits.maximumSpans * share || bytes > limits.maximumBytes * share;
+  function segmentOf({ holder, spans }: Entry): Segment {
+    const shelf = shelves.getOrInsertComputed(holder, () => ({ brief: new Segment(), long: new Segment() }));
+    return spans.length < BRIEF_TRACE_SPANS ? shelf.brief : shelf.long;
+  }
+
+  function remove(trace: Entry): void {
+    segmentOf(trace).remove(trace);
+    const shelf = shelves.get(trace.holder);
+    if ((shelf?.brief.first ?? shelf?.long.first) === undefined) shelves.delete(trace.holder);
+    const others = traces.get(trace.traceId)?.filter((part) => part !== trace) ?? [];
+    if (others.length > 0) traces.set(trace.traceId, others);
+    else for (const table of [traces, promoted]) table.delete(trace.traceId);
+    total.spans -= trace.spans.length;
+    total.bytes -= trace.bytes;
+    droppedSpans += trace.spans.length;
   }
 
   function evict(): void {
-    while (isOver(1, brief.spans + long.spans, brief.bytes + long.bytes)) {
-      const briefFirst = isOver(BRIEF_TRACE_SHARE, brief.spans, brief.bytes);
+    while (fillOf(total.spans, total.bytes) > 1) {
+      const shelf = largestOf(shelves.values(), fillOfShelf);
+      if (shelf === undefined) return;
+      const { brief, long } = shelf;
+      const briefFirst = fillOf(brief.spans, brief.bytes) > BRIEF_TRACE_SHARE * fillOfShelf(shelf);
       const oldest = (briefFirst ? brief.first : long.first) ?? brief.first;
       if (oldest === undefined) return;
-      segmentOf(oldest).remove(oldest);
-      traces.delete(oldest.traceId);
-      promoted.delete(oldest.traceId);
-      droppedSpans += oldest.spans.length;
+      remove(oldest);
     }
   }
 
-  function open(traceId: string): Entry {
-    return traces.getOrInsertComputed(traceId, () => {
-      const trace = createEntry(traceId);
-      segmentOf(trace).append(trace);
-      return trace;
-    });
+  /** Spans without a caller, which are the work of nodes, go to the first part. So does anything while that is empty. */
+  function open(traceId: string, caller: string | undefined): Entry {
+    const parts = traces.get(traceId);
+    const known = parts?.find((part) => caller === undefined || part.holder === caller || part.spans.length === 0);
+    if (known !== undefined) return known;
+    const trace = createEntry(traceId, caller ?? CLUSTER);
+    traces.set(traceId, parts === undefined ? [trace] : [...parts, trace]);
+    segmentOf(trace).append(trace);
+    return trace;
   }
 
   return {
-    get: (traceId) => traces.get(traceId),
-    all: () => traces.values(),
-    promote: ({ traceId }) => void promoted.add(traceId),
+    get: (traceId) => traces.get(traceId) ?? [],
+    all: () => traces.values().flatMap((parts) => parts),
+    promote(traceId) {
+      open(traceId, undefined);
+      promoted.add(traceId);
+    },
     isPromoted: (traceId) => promoted.size > 0 && promoted.has(traceId),
-    open,
-    add(span) {
-      const trace = open(span.traceId);
+    add(span, caller) {
+      const trace = open(span.traceId, caller);
       segmentOf(trace).remove(trace);
+      if (trace.holder === CLUSTER) trace.holder = caller ?? holderOfWork(span);
       const bytes = estimateSpanBytes(span);
       const kept =
         trace.spans.length < limits.maximumSpansPerTrace && trace.bytes + bytes <= limits.maximumBytesPerTrace;
@@ -98,6 +127,8 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
         if (trace.spans.length === 0) trace.spans = [span];
         else trace.spans.push(span);
         trace.bytes += bytes;
+        total.spans++;
+        total.bytes += bytes;
       } else {
         trace.droppedSpans++;
         droppedSpans++;
@@ -106,23 +137,31 @@ export function createTraceStore(limits: TraceStoreLimits): TraceStore {
       evict();
       return { trace, kept };
     },
-    usage: () => ({
-      spans: brief.spans + long.spans,
-      bytes: brief.bytes + long.bytes,
-      traces: traces.size,
-      droppedSpans,
-    }),
+    usage: () => ({ ...total, traces: traces.size, droppedSpans }),
   };
 }
 
+function holderOfWork({ attributes }: RecordedSpan): string {
+  const project = attributes["blixard.project.name"];
+  return typeof project === "string" ? `project ${project}` : CLUSTER;
+}
+
+/** The traces of one holder. */
+interface Shelf {
+  readonly brief: Segment;
+  readonly long: Segment;
+}
+
 interface Entry extends StoredTrace {
+  holder: string;
   previous: Entry | undefined;
   next: Entry | undefined;
 }
 
-function createEntry(traceId: string): Entry {
+function createEntry(traceId: string, holder: string): Entry {
   return {
     traceId,
+    holder,
     spans: [],
     held: undefined,
     bytes: 0,

@@ -44,7 +44,7 @@ export interface SpanEnvironment {
   /** Receives the errors that end spans. */
   readonly exceptions: Pick<Exceptions, "record"> | undefined;
   /** @param sampled when the span began */
-  readonly onEnd: (span: RecordedSpan, sampled: boolean) => void;
+  readonly onEnd: (span: RecordedSpan, sampled: boolean, caller: string | undefined) => void;
 }
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
@@ -53,7 +53,7 @@ const OWN_SPAN = Symbol("span of this process");
 
 /** The context of a span of this process. Copies of it are recognized, too. */
 export interface OwnContext extends TraceContext {
-  readonly [OWN_SPAN]: { isOpen: boolean };
+  readonly [OWN_SPAN]: { isOpen: boolean; readonly caller: string | undefined };
 }
 
 export function createOwnContext(options: {
@@ -62,9 +62,10 @@ export function createOwnContext(options: {
   readonly sampled: boolean;
   readonly traceState: string | undefined;
   readonly baggage: string | undefined;
+  readonly caller: string | undefined;
 }): OwnContext {
-  const { traceId, spanId, sampled, traceState, baggage } = options;
-  const context: Writable<OwnContext> = { traceId, spanId, sampled, [OWN_SPAN]: { isOpen: true } };
+  const { traceId, spanId, sampled, traceState, baggage, caller } = options;
+  const context: Writable<OwnContext> = { traceId, spanId, sampled, [OWN_SPAN]: { isOpen: true, caller } };
   if (traceState !== undefined) context.traceState = traceState;
   if (baggage !== undefined) context.baggage = baggage;
   return context;
@@ -73,6 +74,11 @@ export function createOwnContext(options: {
 /** Whether the context belongs to a span of this process that has not ended. */
 export function isOpen(context: TraceContext): boolean {
   return OWN_SPAN in context && (context as OwnContext)[OWN_SPAN].isOpen;
+}
+
+/** See `SpanOptions.caller`. Undefined for the context of another process. */
+export function callerOf(context: TraceContext | undefined): string | undefined {
+  return (context as Partial<OwnContext> | undefined)?.[OWN_SPAN]?.caller;
 }
 
 const none: readonly never[] = Object.freeze([]);
@@ -151,7 +157,7 @@ export class OpenSpan implements ManualSpan {
       span.parentIsRemote = parent.isRemote;
     }
     if (context.traceState !== undefined) span.traceState = context.traceState;
-    this.#environment.onEnd(span, context.sampled);
+    this.#environment.onEnd(span, context.sampled, callerOf(context));
   }
 
   /** Times from files and guests may not be numbers. */

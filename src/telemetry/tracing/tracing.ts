@@ -34,6 +34,7 @@ import type { SpanLimits } from "../telemetry-options.ts";
 import { type ContextPolicy, extractContext, injectContext } from "./context-policy.ts";
 import type { Exceptions } from "./exceptions.ts";
 import {
+  callerOf,
   createOwnContext,
   isOpen,
   OpenSpan,
@@ -59,7 +60,7 @@ export interface TracingRuntimeOptions {
   readonly applyRules: (traceId: string, attributes: Attributes) => void;
   readonly policy: ContextPolicy;
   readonly limits?: SpanLimits | undefined;
-  readonly record: (span: RecordedSpan, sampled: boolean) => void;
+  readonly record: (span: RecordedSpan, sampled: boolean, caller: string | undefined) => void;
   /** Receives the errors that end spans. */
   readonly exceptions?: Pick<Exceptions, "record"> | undefined;
   /** For `otel.sdk.span.*`. */
@@ -82,9 +83,9 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
     isPromoted,
     applyRules,
     exceptions: options.exceptions,
-    onEnd(span, sampled) {
+    onEnd(span, sampled, caller) {
       cells[sampled ? "sampled" : "held"].live.add(-1);
-      options.record(span, sampled);
+      options.record(span, sampled, caller);
     },
   };
 
@@ -103,7 +104,8 @@ export function createTracing(options: TracingRuntimeOptions): TracingRuntime {
     const sampled = isDecided ? parent.sampled : isSampledByRatio(traceId, options.samplingRatio);
     const baggage = parent?.baggage ?? spanOptions.baggage;
     const spanId = ids.generateSpanId();
-    return createOwnContext({ traceId, spanId, sampled: sampled || isPromoted(traceId), traceState, baggage });
+    const caller = spanOptions.caller ?? callerOf(parent);
+    return createOwnContext({ traceId, spanId, sampled: sampled || isPromoted(traceId), traceState, baggage, caller });
   }
 
   function begin(

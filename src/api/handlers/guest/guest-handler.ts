@@ -26,6 +26,8 @@ import { MAXIMUM_GUEST_DATA_BYTES } from "#model/vm/guest-command.ts";
 import { findVm } from "#store/cache/find.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { fromRpcError, translateRpcErrors } from "#wire/rpc-error.ts";
+import { callKey } from "../../call/call.ts";
+import type { Pace } from "../../call/guest-traffic.ts";
 import type { NodeClients } from "../../ports.ts";
 import { execCommand, signalCommand } from "./exec-command.ts";
 import { limitData, readStart } from "./guest-requests.ts";
@@ -93,7 +95,8 @@ export function createGuestHandler(options: GuestHandlerOptions): ServiceImpl<ty
       await translateRpcErrors(() => calls.signalCommand({ ...request, vm: vmId }, context));
       return {};
     },
-    runCommand: (request, context) => collectOutput(exec(requestsOf(request), context)),
+    runCommand: (request, context) =>
+      collectOutput(exec(requestsOf(request), context), context.values.get(callKey)?.pace),
     async *readFiles(request, { signal }) {
       const { vmId, calls, context } = locate(request.vm, request.project, signal);
       yield* withOwnErrors(calls.readFiles({ ...request, vm: vmId }, context), signal);
@@ -114,14 +117,18 @@ async function* requestsOf({ vm, project, command, stdin }: RunCommandRequest): 
   if (stdin.length > 0) yield create(ExecRequestSchema, { message: { case: "stdin", value: stdin } });
 }
 
-async function collectOutput(responses: AsyncIterable<ExecResponse>) {
+async function collectOutput(responses: AsyncIterable<ExecResponse>, pace: Pace | undefined) {
   const outputs = {
     stdout: new LimitedBuffer(MAXIMUM_GUEST_DATA_BYTES),
     stderr: new LimitedBuffer(MAXIMUM_GUEST_DATA_BYTES),
   };
   let exit: CommandExit | undefined;
   for await (const { event } of responses) {
-    if (event.case === "stdout" || event.case === "stderr") outputs[event.case].add(event.value);
+    if (event.case === "stdout" || event.case === "stderr") {
+      outputs[event.case].add(event.value);
+      // What exceeds the limit is dropped, so no reader would ever slow the command down.
+      await pace?.(event.value.length);
+    }
     // The loop goes on to the end, because a node closes connections on which many calls are cancelled.
     if (event.case === "exit") exit = event.value;
   }
