@@ -8,7 +8,7 @@ import type { BackupTargetSpec } from "#gen/api/blixard/v1/backup_target_pb.ts";
 
 /** Every method throws BlixardError: those of `Archive` and `DiskBackups`, VM_NOT_ON_NODE, NODE_UNREACHABLE. */
 export interface NodeBackups {
-  checkTarget(target: BackupTargetSpec, signal: AbortSignal): Promise<void>;
+  checkTarget(target: BackupTargetSpec, project: string, signal: AbortSignal): Promise<void>;
   /** A slow reader misses only intermediate reports. */
   runTransfer(transfer: Transfer, signal: AbortSignal): AsyncIterable<TransferReport>;
   stopTransfer(jobId: string): Promise<void>;

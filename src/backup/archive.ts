@@ -5,7 +5,7 @@
  * It knows nothing about VMs, the store or schedules: callers pass parts to read, and settings as text.
  *
  * Every method may throw BlixardError BACKUP_TARGET_UNAVAILABLE (also if it is too slow), BACKUP_TARGET_REFUSED,
- * BACKUP_TARGET_FULL, BACKUP_KEY_WRONG, BACKUP_TOO_NEW, and the reason of its signal.
+ * BACKUP_TARGET_TAKEN, BACKUP_TARGET_FULL, BACKUP_KEY_WRONG, BACKUP_TOO_NEW, and the reason of its signal.
  */
 import type {
   BackupDescription,
@@ -19,7 +19,7 @@ import type {
 export interface Archive {
   /**
    * Makes an empty folder or prefix a target, or checks the key of an existing one. Only this creates a target: all other
-   * methods fail if it is gone. An existing target is not written to.
+   * methods fail if it is gone. An existing target is not written to. A new one may not overlap another.
    * @throws BlixardError INVALID_ARGUMENT if the key is too short
    */
   prepare(target: TargetAccess, call: ArchiveCall): Promise<{ readonly isNew: boolean }>;

@@ -97,6 +97,7 @@ describe("a target in a folder", () => {
       version: 1,
       encryption: "aes-256-gcm",
       keyCheck: keyFor("check").toString("hex"),
+      project: "default",
     });
     const { parts } = JSON.parse(String(await readObject("backups/one"))) as { parts: [{ pages: [string] }] };
     const ids = (await readChunk(parts[0].pages[0])).toString("hex").match(/.{64}/g) ?? [];

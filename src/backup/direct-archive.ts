@@ -35,7 +35,7 @@ export function createDirectArchive({
     const { signal, onProgress } = call;
     const codec = createCodec(target.key);
     using store = await openStore(target.location);
-    const repository = new Repository(useObjects(store, clock, signal), codec);
+    const repository = new Repository(useObjects(store, clock, signal), codec, target.project);
     const progress = { totalBytes: 0, doneBytes: 0 };
     const report = (): void => {
       const transferredBytes = repository.sentBytes + repository.receivedBytes;

@@ -97,7 +97,7 @@ function dataDirectoryHash(dataDirectory: string): string {
 }
 
 /** Resolves the part of the path that exists, so that the result does not change when the directory is created. */
-function resolveThroughLinks(path: string): string {
+export function resolveThroughLinks(path: string): string {
   try {
     return realpathSync(path);
   } catch {

@@ -224,6 +224,13 @@ export const configSchema = {
       "Maximum time to finish active calls when the node stops.",
     ),
   }),
+  backup: section("Backups that this node reads and writes.", {
+    folder_roots: withDefault(
+      list(path, 64),
+      ["/mnt"],
+      "Folders below which backup targets may lie. Use real paths, because no link is followed. A root that contains the data directory, or lies in it, is not used. With an empty list, only S3 can be used.",
+    ),
+  }),
   observability: section("Metrics, traces and logs of the node.", observabilityKeys),
 } as const;
 

@@ -123,9 +123,10 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
 });
 
 /** @param spec with its secrets */
-export function accessOf(spec: BackupTargetSpec): TargetAccess {
+export function accessOf(spec: BackupTargetSpec, project: string): TargetAccess {
   const [, bucket, prefix = ""] = S3_URL.exec(spec.url) ?? [];
   return {
+    project,
     key: spec.noEncryption ? undefined : new Secret(keyOf(spec)),
     location:
       bucket === undefined

@@ -10,8 +10,10 @@ const TIMEOUT_MS = 60_000;
 export function createRemoteBackups(peers: PeerConnections, address: string): NodeBackups {
   const client = peers.client(NodeBackupService, address);
   return {
-    async checkTarget(target, signal) {
-      await translateRpcErrors(() => client.checkTarget({ target }, { signal, timeoutMs: TIMEOUT_MS }));
+    async checkTarget(target, project, signal) {
+      await translateRpcErrors(() =>
+        client.checkTarget({ target, targetProject: project }, { signal, timeoutMs: TIMEOUT_MS }),
+      );
     },
     runTransfer: (transfer, signal) => translated(client.runTransfer(transfer, { signal, timeoutMs: 0 })),
     async stopTransfer(jobId) {

@@ -7,6 +7,7 @@ import type { BackupJob } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VolumeService } from "#gen/api/blixard/v1/volume_pb.ts";
 import { archive } from "#test/support/archive-contract.ts";
 import { folderTarget, KEY_TEXT, readPart, temporaryFolder } from "#test/support/archive-scene.ts";
+import { newTargetFolder } from "#test/support/backup-root.ts";
 import { writeContainerImage } from "#test/support/container-image.ts";
 import { waitFor } from "#test/support/wait-for.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "./support/test-cluster.ts";
@@ -15,7 +16,7 @@ const APP = "--image app --memory 128MiB --ready-command true --wait";
 
 async function prepare(context: TestContext, cluster: TestCluster) {
   const folder = await temporaryFolder(context);
-  const [place, key] = [join(folder, "target"), join(folder, "key")];
+  const [place, key] = [newTargetFolder(), join(folder, "key")];
   const scene = {
     caller: cluster.machine(1),
     async run(line: string, ...more: readonly string[]): Promise<string> {

@@ -6,10 +6,11 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { findCacheDir, toolFolders } from "../../scripts/setup/cache-dir.mjs";
 import { unlessAborted } from "#base/waiting.ts";
 import { createMachineNetwork, type MachineNetwork } from "#test/cluster/support/machine-network.ts";
+import { BACKUP_ROOT } from "#test/support/backup-root.ts";
 import { daemonFaultSignal } from "#test/support/daemon-watch.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import { freePort } from "#test/support/free-port.ts";
@@ -136,6 +137,7 @@ export class DocumentSession implements AsyncDisposable {
     const { api, metrics } = await this.#node.endpoints().catch(() => ({ api: undefined, metrics: undefined }));
     return script
       .replaceAll("/run/blixard/36a508e6", runDirectory)
+      .replaceAll("/mnt/backups", join(BACKUP_ROOT, basename(this.#node.directory)))
       .replaceAll("/var/lib/blixard", this.#node.dataDirectory)
       .replaceAll(/(?:localhost|127\.0\.0\.1):9090/g, (own) => (metrics === undefined ? own : new URL(metrics).host))
       .replaceAll(/(?:localhost|127\.0\.0\.1):7001/g, (own) => api?.tcp ?? own)

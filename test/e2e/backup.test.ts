@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
+import { newTargetFolder } from "#test/support/backup-root.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { freePort } from "#test/support/free-port.ts";
@@ -24,11 +25,7 @@ async function run(node: TestNode, ...words: readonly string[]): Promise<string>
 
 test("a new cluster with only the target and the key restores what a running guest has written", async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-backup-"));
-  const [target, key, file] = ["target", "backup.key", "db.qcow2"].map((name) => join(folder.path, name)) as [
-    string,
-    string,
-    string,
-  ];
+  const [target, key, file] = [newTargetFolder(), join(folder.path, "backup.key"), join(folder.path, "db.qcow2")];
   const text = randomUUID();
   {
     // All calls go to the server, and the guest is on the other node.
@@ -37,6 +34,8 @@ test("a new cluster with only the target and the key restores what a running gue
     await other.startDaemon(["--join", await node.invite()]);
     await node.json(["node", "cordon", "node-1"]);
     assert.equal(await runCli(["backup", "key", "create", key], new FakeCliIo()), 0);
+    const inside = ["backup", "target", "create", "keys", join(node.dataDirectory, "trust", "x"), "--no-encryption"];
+    assert.match((await node.cli(inside)).stderr, /is not below a root for backups/);
     await node.json(["backup", "target", "create", "offsite", target, "--key-file", key]);
     await node.json(["image", "import", "demo"]);
     await node.json(["volume", "create", "data", "--size", "64MiB"]);

@@ -5,6 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { runCli } from "#cli/run-cli.ts";
+import { newTargetFolder } from "#test/support/backup-root.ts";
 import { clusterNodeToml } from "#test/support/cluster-node-toml.ts";
 import { FakeCliIo } from "#test/support/fake-cli-io.ts";
 import { freePort } from "#test/support/free-port.ts";
@@ -52,7 +53,7 @@ describe("with one server", () => {
     await server.startDaemon();
     await server.importDisk("demo");
     await agent.startDaemon(["--join", await server.invite()]);
-    await server.json(["backup", "target", "create", "nas", join(server.directory, "nas"), "--no-encryption"]);
+    await server.json(["backup", "target", "create", "nas", newTargetFolder(), "--no-encryption"]);
   });
 
   after(async () => {

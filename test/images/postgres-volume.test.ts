@@ -14,6 +14,7 @@ import { test, type TestContext } from "node:test";
 import { type Vm, VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { findTool } from "#process/find-tool.ts";
 import { type ClusterMachine, type TestCluster, withCluster } from "#test/cluster/support/test-cluster.ts";
+import { newTargetFolder } from "#test/support/backup-root.ts";
 import { hasRoot } from "#test/support/capability.ts";
 import { imageTools } from "#test/support/image-files.ts";
 import { TestNode } from "#test/support/test-node.ts";
@@ -125,7 +126,7 @@ test("PostgreSQL keeps every committed transaction through moves, failovers, sna
   if (!hasRoot(context)) return;
   await using folder = await mkdtempDisposable(join(tmpdir(), "blixard-postgres-"));
   const key = join(folder.path, "backup.key");
-  const createTarget = `backup target create offsite ${join(folder.path, "target")} --key-file ${key}`;
+  const createTarget = `backup target create offsite ${newTargetFolder()} --key-file ${key}`;
   let backedUp: readonly string[] = [];
 
   await withCluster(context, { nodes: 3, driver: "qemu" }, async (cluster) => {

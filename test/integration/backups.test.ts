@@ -37,7 +37,7 @@ async function withBackups(
   for (const [index, { spec, time = "2026-12-01T03:00:00Z", clusterId = "other" }] of backups.entries()) {
     const description = aDescription(`${index}-id`, { clusterId, timeMs: Date.parse(time) });
     const settings = JSON.stringify({ spec: { image: "demo", ...spec }, image: {} });
-    await archive.write(accessOf(target), { description, settings, parts: [] }, call);
+    await archive.write(accessOf(target, "shop"), { description, settings, parts: [] }, call);
   }
   return { ...scene, ada: await scene.logIn("ada", "--role operator --project shop") };
 }

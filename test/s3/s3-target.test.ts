@@ -73,6 +73,7 @@ for (const [name, commandOf] of Object.entries(servers)) {
       const access = { ...CREDENTIALS, secretAccessKey: new Secret(CREDENTIALS.secretAccessKey) };
       return {
         location: { kind: "s3", endpoint, bucket: BUCKET, prefix: `team/${randomUUID()}`, ...access, ...more },
+        project: "default",
         key: keyOf(KEY_TEXT),
       };
     }
@@ -103,6 +104,7 @@ for (const [name, commandOf] of Object.entries(servers)) {
         ended,
         waitFor(name, () => succeeds(client.send(new CreateBucketCommand({ Bucket: BUCKET })))),
       ]);
+      await client.send(new CreateBucketCommand({ Bucket: "whole" }));
       client.destroy();
     });
     after(async () => {
@@ -116,7 +118,9 @@ for (const [name, commandOf] of Object.entries(servers)) {
     it("loses no listed backup through faults", (context) => runFaults(context, newTarget));
 
     it("is used by the worker, also without a prefix", async (context) => {
-      const { write, assertContent } = await prepareScene(context, async () => targetWith({ prefix: "" }));
+      const { write, assertContent } = await prepareScene(context, async () =>
+        targetWith({ bucket: "whole", prefix: "" }),
+      );
       await write("one", "a 0 b", createArchive({ clock, tasks: strictTasks() }));
       await assertContent("one", "a 0 b");
     });

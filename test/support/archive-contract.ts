@@ -1,7 +1,9 @@
 /** What every kind of target must do. */
 import assert from "node:assert/strict";
+import { tmpdir } from "node:os";
 import { it, type TestContext } from "node:test";
-import { createDirectArchive } from "#backup/direct-archive.ts";
+import { createDirectArchive, openTargetStore } from "#backup/direct-archive.ts";
+import { withinRoots } from "#backup/within-roots.ts";
 import type { TargetAccess } from "#model/backup/archive.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import {
@@ -60,6 +62,37 @@ export function testArchiveContract(newTarget: NewTarget): void {
       await assert.rejects(archive.prepare({ ...target, key }, call), { code: "BACKUP_KEY_WRONG" });
       await assert.rejects(archive.list({ ...target, key }, call), { code: "BACKUP_KEY_WRONG" });
     }
+  });
+
+  it("belongs to one project, also with the right key, and also after it has lost its own file", async (context) => {
+    const { target, write, listed } = await prepareScene(context, newTarget);
+    await write("one", "a");
+    const [other, taken] = [{ ...target, project: "other" }, { code: "BACKUP_TARGET_TAKEN" }];
+    await assert.rejects(archive.prepare(other, call), taken);
+    await assert.rejects(archive.get(other, "one", call), taken);
+    await assert.rejects(archive.delete(other, ["one"], call), taken);
+    using store = await openTargetStore(target.location);
+    await store.delete("blixard-backup.json", call.signal);
+    await assert.rejects(archive.prepare(other, call), taken);
+    await archive.prepare(target, call);
+    assert.deepEqual(await listed(), ["one"]);
+  });
+
+  it("neither contains another target, nor lies in one", async (context) => {
+    const outer = await newTarget(context);
+    const { location } = outer;
+    const below = (path: string): TargetAccess => ({
+      ...outer,
+      location:
+        location.kind === "folder"
+          ? { ...location, path: `${location.path}/${path}` }
+          : { ...location, prefix: `${location.prefix}/${path}` },
+    });
+    const { prepare } = withinRoots(archive, { roots: [tmpdir()], dataDirectory: "/var/lib/blixard" });
+    await prepare(below("team/shop"), call);
+    await assert.rejects(prepare(outer, call), /contains another backup target/);
+    await assert.rejects(prepare(below("team/shop/chunks/x"), call), /lies in another backup target/);
+    await prepare(below("team/shop-2"), call);
   });
 
   it("is not created by anything but a user's request", async (context) => {

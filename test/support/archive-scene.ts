@@ -24,7 +24,7 @@ export function keyOf(text: string): Secret {
 export const KEY_TEXT = "a key for tests, long enough for a target";
 
 export function folderTarget(path: string): TargetAccess {
-  return { location: { kind: "folder", path }, key: keyOf(KEY_TEXT) };
+  return { location: { kind: "folder", path }, project: "default", key: keyOf(KEY_TEXT) };
 }
 
 export async function temporaryFolder(context: TestContext): Promise<string> {

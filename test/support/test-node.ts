@@ -13,6 +13,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { runCli as runInProcess } from "#cli/run-cli.ts";
 import { unlessAborted } from "#base/waiting.ts";
 import { daemonFaultSignal, DaemonWatch } from "./daemon-watch.ts";
+import { BACKUP_ROOT } from "./backup-root.ts";
 import { FakeCliIo } from "./fake-cli-io.ts";
 import { DEADLINE_MS } from "./wait-for.ts";
 
@@ -109,7 +110,7 @@ export class TestNode implements AsyncDisposable {
     const command = ["node", "run", "--config", this.configFile, "--data-dir", this.dataDirectory, ...options];
     const [program = "", ...args] = [...this.#prefix, this.launcher, ...command];
     const daemon = spawn(program, args, {
-      env: { ...process.env, ...this.environment },
+      env: { ...process.env, BLIXARD_BACKUP__FOLDER_ROOTS: BACKUP_ROOT, ...this.environment },
       stdio: ["ignore", "pipe", "pipe"],
     });
     this.#daemon = daemon;

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import type { Browser, BrowserContext, Page } from "playwright-core";
 import { allKinds } from "#kinds/all-kinds.ts";
+import { newTargetFolder } from "#test/support/backup-root.ts";
 import { freePort } from "#test/support/free-port.ts";
 import { runCli, TestNode } from "#test/support/test-node.ts";
 import { waitFor } from "#test/support/wait-for.ts";
@@ -206,7 +207,7 @@ test("a snapshot is created, found on the page of snapshots, restored once the V
 });
 
 test("a backup is created and tested", async () => {
-  await node.json(["backup", "target", "create", "here", `${node.directory}/here`, "--no-encryption"]);
+  await node.json(["backup", "target", "create", "here", newTargetFolder(), "--no-encryption"]);
   await page.goto(`${origin}/vms/web/storage`);
   await press("Back up to here");
   await confirm(/^Test the backup of web/, "Test");

@@ -78,9 +78,9 @@ export function createNodeBackups(environment: TransferEnvironment): RunningBack
   }
 
   return {
-    async checkTarget(target, signal) {
+    async checkTarget(target, project, signal) {
       // Only a node that has opened the target with its key can say that a backup is missing.
-      await archive.get(accessOf(target), "none", { signal }).catch((error: unknown) => {
+      await archive.get(accessOf(target, project), "none", { signal }).catch((error: unknown) => {
         if (toBlixardError(error).code !== "BACKUP_NOT_FOUND") throw error;
       });
     },

@@ -81,7 +81,7 @@ export async function transferDisks(
       telemetry.tracing.recordSpan(backupProgress, { attributes: progress, parent: span.context, ...times });
       step = { number, startTimeMs: times.endTimeMs };
     };
-    const work = { job, access: accessOf(target), assignment, call: { signal, onProgress }, span };
+    const work = { job, access: accessOf(target, job.project), assignment, call: { signal, onProgress }, span };
     report({ message: `${job.kind === "backup" ? "reads" : "writes"} the disks on ${nodeId}` });
     return job.kind === "backup" ? backUp(environment, work, transfer) : restore(environment, work);
   });

@@ -1,18 +1,19 @@
 /**
  * The chunks and manifests on one target.
  *
- *   blixard-backup.json      format and encryption
+ *   blixard-backup.json      format, encryption and project
  *   backups/<id>             manifests; written last, so each stands for a complete backup
  *   chunks/<ab>/<id>         content, by its hash
  *   damaged/<id>             a reader found this chunk damaged, so the next backup that has it writes it again
  *   locks/, temporary/
  */
+import { posix } from "node:path";
 import * as z from "zod/mini";
 import { BlixardError } from "#base/errors.ts";
 import { matchJson } from "#base/json.ts";
 import { succeeds } from "#base/waiting.ts";
 import { BACKUP_ID } from "#model/backup/archive.ts";
-import { MAXIMUM_OBJECT_BYTES, TARGET_FILE, targetGone } from "../stores/object-store.ts";
+import { MAXIMUM_OBJECT_BYTES, nestedTarget, TARGET_FILE, targetGone } from "../stores/object-store.ts";
 import type { TargetObjects } from "../stores/target-objects.ts";
 import { CIPHER, type Codec } from "./codec.ts";
 import {
@@ -32,6 +33,9 @@ export const BACKUPS = "backups";
 export const CHUNKS = "chunks";
 const DAMAGED = "damaged";
 const FORMAT = "blixard-backup";
+/** File systems and file servers make these. Snapshots may have copies of the target itself. */
+const SYSTEM_FOLDER = /^(?:lost\+found|\.snapshots?|\.zfs|[#@].*)$/;
+const MAXIMUM_SEARCHED_FOLDERS = 500;
 const EMPTY_CHUNK = Buffer.alloc(CHUNK_BYTES);
 
 const targetFileSchema = z.object({
@@ -39,6 +43,7 @@ const targetFileSchema = z.object({
   version: z.literal(FORMAT_VERSION),
   encryption: z.enum([CIPHER, "none"]),
   keyCheck: z.optional(z.string()),
+  project: z.string(),
 });
 
 export function chunkKey(id: string): string {
@@ -58,15 +63,17 @@ export class Repository {
   sentBytes = 0;
   receivedBytes = 0;
   readonly #codec: Codec;
+  readonly #project: string;
   readonly #damaged = new Set<string>();
   readonly #writing = new Map<string, Promise<void>>();
 
-  constructor(objects: TargetObjects, codec: Codec) {
+  constructor(objects: TargetObjects, codec: Codec, project: string) {
+    this.#project = project;
     this.objects = objects;
     this.#codec = codec;
   }
 
-  /** @throws BlixardError BACKUP_TARGET_UNAVAILABLE unless it is a target, BACKUP_KEY_WRONG, BACKUP_TOO_NEW */
+  /** @throws BlixardError BACKUP_TARGET_UNAVAILABLE unless it is a target, BACKUP_TARGET_TAKEN, BACKUP_KEY_WRONG, BACKUP_TOO_NEW */
   async check(): Promise<void> {
     const { name } = this.objects;
     const text = (await this.objects.get(TARGET_FILE))?.toString();
@@ -78,6 +85,7 @@ export class Repository {
         hint: "Delete this file, and create the target again with the same key. Its backups stay.",
       });
     }
+    if (found.project !== this.#project) throw ofOtherProject(name);
     if (found.keyCheck !== this.#codec.keyCheck) throw wrongKey(name, found.keyCheck, this.#codec.keyCheck);
   }
 
@@ -85,24 +93,56 @@ export class Repository {
   async prepare(): Promise<boolean> {
     const isNew = (await this.objects.get(TARGET_FILE)) === undefined;
     if (isNew) {
-      await this.#refuseOtherKey();
+      await this.#refuseOtherBackups();
+      await this.#refuseNesting();
       const { keyCheck } = this.#codec;
-      const content = { format: FORMAT, version: FORMAT_VERSION, encryption: keyCheck ? CIPHER : "none", keyCheck };
+      const encryption = keyCheck ? CIPHER : "none";
+      const content = { format: FORMAT, version: FORMAT_VERSION, encryption, keyCheck, project: this.#project };
       await this.objects.put(TARGET_FILE, Buffer.from(`${JSON.stringify(content, null, 2)}\n`));
       await this.objects.flush();
+      // Another request may have made a target meanwhile. At least one of the two then sees the other.
+      await this.#refuseNesting().catch(async (error: unknown) => {
+        await this.objects.discard(TARGET_FILE);
+        throw error;
+      });
     }
     await this.check();
     return isNew;
   }
 
   /** The target may have lost only its own file. */
-  async #refuseOtherKey(): Promise<void> {
+  async #refuseOtherBackups(): Promise<void> {
     const names = (await this.objects.list(BACKUPS)).map(({ name }) => name).filter((name) => BACKUP_ID.test(name));
-    for (const id of names) if (await succeeds(this.readManifest(id))) return;
+    let isReadable = false;
+    for (const id of names) {
+      const manifest = await this.readManifest(id).catch(() => undefined);
+      if (manifest?.project === this.#project) return;
+      isReadable ||= manifest !== undefined;
+    }
+    if (isReadable) throw ofOtherProject(this.objects.name);
     if (names.length === 0) return;
     throw new BlixardError("BACKUP_KEY_WRONG", `${this.objects.name} has backups that cannot be read with this key`, {
       hint: "Use the key that they were written with, or another folder or prefix.",
     });
+  }
+
+  async #refuseNesting(): Promise<void> {
+    const { objects } = this;
+    if (await objects.isInOtherTarget()) throw nestedTarget(objects.name, "lies in");
+    const paths = [""];
+    for (const path of paths) {
+      if (path !== "" && (await objects.sizeOf(`${path}/${TARGET_FILE}`)) !== undefined)
+        throw nestedTarget(objects.name, "contains");
+      // A target that has lost its file has too many objects in these.
+      if (/^(?:backups|damaged|chunks\/[0-9a-f]{2})$/.test(path) && (await objects.list(path)).length > 0) continue;
+      const folders = await objects.listFolders(path);
+      if (folders === undefined || paths.length + folders.length > MAXIMUM_SEARCHED_FOLDERS) {
+        throw new BlixardError("BACKUP_TARGET_REFUSED", `${objects.name} has too much other data to become a target`, {
+          hint: "Use a new folder or prefix in it.",
+        });
+      }
+      paths.push(...folders.filter((name) => !SYSTEM_FOLDER.test(name)).map((name) => posix.join(path, name)));
+    }
   }
 
   async listBackupIds(): Promise<readonly string[]> {
@@ -207,6 +247,12 @@ export class Repository {
 function damagedChunk(problem: string): BlixardError {
   return new BlixardError("BACKUP_DAMAGED", `the backup is damaged: ${problem}`, {
     hint: "Use another backup. If a VM still has this data, its next backup repairs the chunk.",
+  });
+}
+
+function ofOtherProject(name: string): BlixardError {
+  return new BlixardError("BACKUP_TARGET_TAKEN", `${name} belongs to another project`, {
+    hint: `Use another folder or prefix. To restore from it, create the target in the project that ${TARGET_FILE} names there.`,
   });
 }
 

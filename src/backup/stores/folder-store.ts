@@ -3,6 +3,7 @@
  * those above it, so no link is followed in any part of a path.
  */
 import { randomUUID } from "node:crypto";
+import type { Stats } from "node:fs";
 import { lstat, rename, unlink, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { forEachConcurrently } from "#base/concurrency.ts";
@@ -58,7 +59,8 @@ export function createFolderStore(root: string): ObjectStore {
     const existing = await unlessMissing(openTargetFolder(join(root, folder)));
     if (existing !== undefined) return existing;
     await using target = await unlessMissing(openTargetFolder(root, key === TARGET_FILE ? FOLDER_MODE : undefined));
-    if (target === undefined || (key !== TARGET_FILE && !(await findFile(target, TARGET_FILE)))) throw targetGone(root);
+    if (target === undefined || (key !== TARGET_FILE && !(await findEntry(target, TARGET_FILE))))
+      throw targetGone(root);
     return await target.openFolder(folder, FOLDER_MODE);
   }
 
@@ -75,9 +77,11 @@ export function createFolderStore(root: string): ObjectStore {
       ),
     sizeOf: (key) =>
       guarded(async () => {
-        const found = await inFolder(dirname(key), (folder) => findFile(folder, basename(key)));
-        if (found !== undefined) noteFolder(dirname(key));
-        return found?.sizeBytes;
+        const found = await inFolder(dirname(key), (folder) => findEntry(folder, basename(key)));
+        // Links, pipes and devices are not objects.
+        if (found?.isFile() !== true) return undefined;
+        noteFolder(dirname(key));
+        return found.size;
       }),
     put: (key, data, signal) =>
       guarded(async () => {
@@ -104,14 +108,16 @@ export function createFolderStore(root: string): ObjectStore {
     list: (path) =>
       guarded(async () => {
         const objects: StoredObject[] = [];
+        const folders: string[] = [];
         await inFolder(path, async (folder) => {
           await forEachConcurrently(await folder.list(), CONCURRENCY, async (name) => {
-            const found = await findFile(folder, name);
-            if (found !== undefined) objects.push(found);
+            const found = await findEntry(folder, name);
+            if (found?.isFile() === true) objects.push({ name, sizeBytes: found.size, modifiedMs: found.mtimeMs });
+            if (found?.isDirectory() === true) folders.push(name);
           });
-          noteFolder(path);
+          noteFolder(path || ".");
         });
-        return { objects, next: undefined };
+        return { objects, folders, next: undefined };
       }),
     flush: () =>
       guarded(async () => {
@@ -130,10 +136,8 @@ export function openTargetFolder(path: string, createMode?: number): Promise<For
   return ForeignFolder.below("/", path.slice(1), createMode);
 }
 
-/** Links, pipes and devices are not objects. */
-async function findFile(folder: ForeignFolder, name: string): Promise<StoredObject | undefined> {
-  const found = await unlessMissing(folder.at(name, (path) => lstat(path)));
-  return found?.isFile() === true ? { name, sizeBytes: found.size, modifiedMs: found.mtimeMs } : undefined;
+function findEntry(folder: ForeignFolder, name: string): Promise<Stats | undefined> {
+  return unlessMissing(folder.at(name, (path) => lstat(path)));
 }
 
 /** The folder may share its file system with the disks of guests, which are halted when that is full. */

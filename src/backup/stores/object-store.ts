@@ -17,14 +17,18 @@ export interface ObjectStore extends Disposable {
   put(key: string, data: Buffer, signal: AbortSignal): Promise<void>;
   /** Idempotent. */
   delete(key: string, signal: AbortSignal): Promise<void>;
-  /** The objects directly in a folder. @param cursor `next` of the previous page */
+  /** The objects directly in a folder, which is "" for the target itself. @param cursor `next` of the previous page */
   list(folder: string, cursor: string | undefined, signal: AbortSignal): Promise<ObjectPage>;
+  /** Whether a target lies above this one. Absent for folders, whose workers see nothing above them. */
+  isInOtherTarget?(signal: AbortSignal): Promise<boolean>;
   /** All that this store has changed or seen will be the same after a power failure. */
   flush(signal: AbortSignal): Promise<void>;
 }
 
 export interface ObjectPage {
   readonly objects: readonly StoredObject[];
+  /** Names of the folders beside them. */
+  readonly folders: readonly string[];
   readonly next: string | undefined;
 }
 
@@ -44,6 +48,12 @@ export const MAXIMUM_OBJECT_BYTES = 16 * 2 ** 20;
 
 export function tooLarge(key: string): BlixardError {
   return new BlixardError("BACKUP_DAMAGED", `${key} is larger than any object that Blixard writes`);
+}
+
+export function nestedTarget(name: string, relation: "lies in" | "contains"): BlixardError {
+  return new BlixardError("BACKUP_TARGET_TAKEN", `${name} ${relation} another backup target`, {
+    hint: "Each target needs a place of its own. Use a new folder or prefix beside the other one.",
+  });
 }
 
 export function targetGone(name: string): BlixardError {

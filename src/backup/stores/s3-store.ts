@@ -14,7 +14,7 @@ import {
 } from "@aws-sdk/client-s3";
 import { BlixardError } from "#base/errors.ts";
 import type { TargetLocation } from "#model/backup/archive.ts";
-import { MAXIMUM_OBJECT_BYTES, type ObjectStore, tooLarge } from "./object-store.ts";
+import { MAXIMUM_OBJECT_BYTES, type ObjectStore, TARGET_FILE, tooLarge } from "./object-store.ts";
 
 type S3Location = Extract<TargetLocation, { kind: "s3" }>;
 
@@ -64,7 +64,7 @@ export function createS3Store(location: S3Location): ObjectStore {
       await client.send(new DeleteObjectCommand(objectAt(key)), { abortSignal }).catch(unlessMissing);
     },
     async list(folder, ContinuationToken, abortSignal) {
-      const Prefix = `${pathOf(folder)}/`;
+      const Prefix = pathOf(folder === "" ? "" : `${folder}/`);
       const command = new ListObjectsV2Command({ Bucket, Prefix, Delimiter: "/", ContinuationToken });
       const reply = await client.send(command, { abortSignal }).catch(fail);
       const next = reply.IsTruncated === true ? reply.NextContinuationToken : undefined;
@@ -77,7 +77,20 @@ export function createS3Store(location: S3Location): ObjectStore {
         sizeBytes: Size,
         modifiedMs: LastModified?.getTime() ?? Number.NaN,
       }));
-      return { objects, next };
+      const folders = (reply.CommonPrefixes ?? []).map(({ Prefix: path = "" }) => path.slice(Prefix.length, -1));
+      return { objects, folders, next };
+    },
+    async isInOtherTarget(abortSignal) {
+      const parts = prefix === "" ? [] : prefix.split("/");
+      for (const length of parts.keys()) {
+        const command = new HeadObjectCommand({ Bucket, Key: [...parts.slice(0, length), TARGET_FILE].join("/") });
+        // Credentials may be limited to the prefix. The bucket's owner has then given it out.
+        const found = await client
+          .send(command, { abortSignal })
+          .catch((error: unknown) => (replyOf(error).status === 403 ? undefined : unlessMissing(error)));
+        if (found !== undefined) return true;
+      }
+      return false;
     },
     flush: async () => {},
     [Symbol.dispose]: () => client.destroy(),

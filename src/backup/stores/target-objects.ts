@@ -11,6 +11,9 @@ export interface TargetObjects extends Pick<ObjectStore, "name" | "isRemote"> {
   put(key: string, data: Buffer): Promise<void>;
   delete(key: string): Promise<void>;
   list(folder: string): Promise<readonly StoredObject[]>;
+  /** Undefined: it has more than one page of entries. */
+  listFolders(folder: string): Promise<readonly string[] | undefined>;
+  isInOtherTarget(): Promise<boolean>;
   flush(): Promise<void>;
   /** Whether a change of such a key got no answer, so that it may still take effect. */
   isUnsettled(isRelevant: (method: "put" | "delete", key: string) => boolean): boolean;
@@ -92,6 +95,11 @@ export function useObjects(store: ObjectStore, clock: Clock, signal: AbortSignal
       } while (cursor !== undefined);
       return objects;
     },
+    async listFolders(folder) {
+      const { folders, next } = await request((limited) => store.list(folder, undefined, limited));
+      return next === undefined ? folders : undefined;
+    },
+    isInOtherTarget: () => request(async (limited) => (await store.isInOtherTarget?.(limited)) === true),
     flush: () => request((limited) => store.flush(limited)),
     isUnsettled: (isRelevant) =>
       unsettled.length === MAXIMUM_UNSETTLED || unsettled.some(([method, key]) => isRelevant(method, key)),

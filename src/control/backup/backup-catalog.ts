@@ -45,7 +45,7 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
     const place = { project: metadata.project, target: metadata.name, targetId: metadata.id, clusterId };
     try {
       const list = await withDeadline(clock, LISTING_TIMEOUT_MS, stopped, (signal) =>
-        archive.list(accessOf(spec), { signal }),
+        archive.list(accessOf(spec, metadata.project), { signal }),
       );
       const { valid = [], invalid: strange = [] } = Object.groupBy(list.backups, (each) =>
         isPlausible(each) ? "valid" : "invalid",
@@ -73,14 +73,14 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
     }
   }
 
-  async function check(spec: BackupTargetSpec, isNew: boolean, signal: AbortSignal): Promise<void> {
-    if (isNew) await archive.prepare(accessOf(spec), { signal });
+  async function check(spec: BackupTargetSpec, project: string, isNew: boolean, signal: AbortSignal): Promise<void> {
+    if (isNew) await archive.prepare(accessOf(spec, project), { signal });
     const nodes = cache.snapshot().nodes();
     const unchecked = nodes.filter(({ id, alive }) => alive && !(isNew && id === environment.nodeId));
     // More nodes would not be done in time. The others report a problem with their first backup.
     await forEachConcurrently(unchecked.slice(0, MAXIMUM_CHECKS), MAXIMUM_CHECKS, async ({ id }) => {
       try {
-        await environment.nodes(id).checkTarget(spec, signal);
+        await environment.nodes(id).checkTarget(spec, project, signal);
       } catch (cause) {
         signal.throwIfAborted();
         const { code, hint } = toBlixardError(cause);
@@ -88,7 +88,7 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
         if (!code.startsWith("BACKUP_")) return;
         throw new BlixardError(code, `node ${id} cannot use the target`, {
           cause,
-          hint: isNew && spec.url.startsWith("/") ? SHARE_THE_FOLDER : hint,
+          hint: isNew && code === "BACKUP_TARGET_UNAVAILABLE" && spec.url.startsWith("/") ? SHARE_THE_FOLDER : hint,
         });
       }
     });
@@ -104,10 +104,10 @@ export function createBackupCatalog(environment: BackupEnvironment, stopped: Abo
   }
 
   return {
-    async checkTarget(spec, { isNew, signal: cancelled }) {
+    async checkTarget(spec, { project, isNew, signal: cancelled }) {
       if (!isMessage(spec, BackupTargetSpecSchema)) return;
       await withDeadline(clock, CHECK_TIMEOUT_MS, cancelled, (signal) =>
-        check(spec, isNew, signal).catch((error: unknown) => {
+        check(spec, project, isNew, signal).catch((error: unknown) => {
           if (!signal.aborted || cancelled?.aborted === true) throw error;
           throw new BlixardError("BACKUP_TARGET_UNAVAILABLE", `the target ${spec.url} does not answer`, {
             hint: "Check its address, and that every node can reach it.",

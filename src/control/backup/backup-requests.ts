@@ -133,7 +133,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
   }
 
   function read({ project, target }: Pick<Backup, "project" | "target">, id: string, signal: AbortSignal) {
-    return archive.get(accessOf(findTarget(view(), project, target).spec), id, { signal });
+    return archive.get(accessOf(findTarget(view(), project, target).spec, project), id, { signal });
   }
 
   async function checkRestoreJob(job: BackupJob, signal: AbortSignal): Promise<void> {

@@ -44,7 +44,7 @@ const steps: Readonly<Record<BackupJobKind, (run: JobRun) => Promise<void>>> = {
   },
   async delete(run) {
     await withProgress(run, "deletes the backup", (call) =>
-      run.archive.delete(accessOf(targetOf(run).spec), [run.job.backupId], call),
+      run.archive.delete(accessOf(targetOf(run).spec, run.job.project), [run.job.backupId], call),
     );
     await changeJob(run, { job: (job) => ({ ...job }), backup: () => undefined });
     await succeed(run, `backup ${run.job.backupId} is deleted; ${await freeSpace(run)}`);
@@ -148,7 +148,7 @@ function planNext({ job, cache, clock }: JobRun, { hasBackup = false } = {}): re
 
 async function verifyData(run: JobRun): Promise<void> {
   const { archive, job } = run;
-  const access = accessOf(targetOf(run).spec);
+  const access = accessOf(targetOf(run).spec, run.job.project);
   await withProgress(run, "reads all data", async (call) => {
     const { id, parts } = await archive.get(access, job.backupId, call);
     await archive.restore(access, { id, parts: parts.map(({ name }) => ({ name, to: { kind: "nowhere" } })) }, call);
@@ -172,7 +172,7 @@ async function prune(run: JobRun): Promise<void> {
   const expired = planExpiredBackups(run.cache.snapshot(), target);
   if (expired.length > 0) {
     await withProgress(run, "deletes expired backups", (call) =>
-      run.archive.delete(accessOf(target.spec), expired, call),
+      run.archive.delete(accessOf(target.spec, run.job.project), expired, call),
     );
     await run.catalog.refresh(target, run.signal);
   }
@@ -184,7 +184,7 @@ async function prune(run: JobRun): Promise<void> {
 
 async function freeSpace(run: JobRun): Promise<string> {
   const { freedBytes, isComplete } = await withProgress(run, "frees space", (call) =>
-    run.archive.prune(accessOf(targetOf(run).spec), call),
+    run.archive.prune(accessOf(targetOf(run).spec, run.job.project), call),
   );
   const rest = isComplete ? "" : ". The target is in use, so the next prune frees the rest";
   return `${approximateSize(freedBytes)} freed${rest}`;

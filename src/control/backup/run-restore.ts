@@ -116,7 +116,7 @@ async function createWithDisks(run: JobRun): Promise<void> {
 async function createVm(run: JobRun): Promise<void> {
   const { cache, signal } = run;
   const { project, backupId } = run.job;
-  const access = accessOf(targetOf(run).spec);
+  const access = accessOf(targetOf(run).spec, run.job.project);
   const backup = await withProgress(run, "reads the settings", (call) => run.archive.get(access, backupId, call));
   const settings = readSettings(backup);
   // Only once, because the job's own volumes take names and quota from then on.

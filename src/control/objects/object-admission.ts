@@ -57,7 +57,7 @@ export type ObjectVerb = "create" | "update" | "delete";
 
 export type ObjectCheck = (
   spec: Message,
-  options: { readonly isNew: boolean; readonly signal: AbortSignal | undefined },
+  options: { readonly project: string; readonly isNew: boolean; readonly signal: AbortSignal | undefined },
 ) => Promise<void>;
 
 export interface ObjectAdmissionOptions extends AdmissionOptions {
@@ -116,7 +116,7 @@ export function createObjectAdmission(options: ObjectAdmissionOptions): ObjectAd
             plan: (view) => checkPowers(kind, { principal: input.principal, view }, plan(view, changeOf(operation))),
             async check({ before, after }) {
               if (after === undefined || (before && changedFields(kind, before.spec, after.spec).length === 0)) return;
-              await options.checks?.[kind.name]?.(after.spec, { isNew: before === undefined, signal });
+              await options.checks?.[kind.name]?.(after.spec, { project, isNew: before === undefined, signal });
             },
           },
           signal,

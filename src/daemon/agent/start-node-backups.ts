@@ -2,19 +2,21 @@
 import type { Agent } from "#agent/agent.ts";
 import { createNodeBackups } from "#agent/backup/node-backups.ts";
 import type { NodeBackups } from "#agent/backups.ts";
+import { withinRoots } from "#backup/within-roots.ts";
 import { createArchive } from "#backup/worker-archive.ts";
+import { backupRootsOf } from "../files/backup-roots.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import type { AgentParts } from "./start-agent.ts";
 
 export function startNodeBackups(
-  { identity, clock, telemetry }: StartEnvironment,
+  { config, identity, clock, telemetry }: StartEnvironment,
   { agent, runtime, images, link }: Pick<AgentParts, "runtime" | "images" | "link"> & { readonly agent: Agent },
   lifecycle: Lifecycle,
 ): NodeBackups {
   const backups = createNodeBackups({
     ...identity,
-    archive: createArchive({ clock, tasks: telemetry.tasks }),
+    archive: withinRoots(createArchive({ clock, tasks: telemetry.tasks }), backupRootsOf(config)),
     runtime,
     images,
     resolveImage: (name) => link.controlPlane.resolveImage(name),

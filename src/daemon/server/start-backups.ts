@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import type { NodeBackups } from "#agent/backups.ts";
 import type { ApiServicesOptions } from "#api/api-services.ts";
+import { withinRoots } from "#backup/within-roots.ts";
 import { createArchive } from "#backup/worker-archive.ts";
 import { BlixardError } from "#base/errors.ts";
 import { createBackupCatalog } from "#control/backup/backup-catalog.ts";
@@ -14,6 +15,7 @@ import type { ObjectCheck } from "#control/objects/object-admission.ts";
 import { createRemoteBackups } from "#peer/remote-backups.ts";
 import type { PeerConnections } from "#peer/peer-connections.ts";
 import { createBackupRepository } from "#store/repositories/backup-repository.ts";
+import { backupRootsOf } from "../files/backup-roots.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { StartEnvironment } from "../node-environment.ts";
 import { createRestoredImages } from "./restored-images.ts";
@@ -49,7 +51,8 @@ export function startBackups(
     throw new BlixardError("NODE_UNREACHABLE", `node ${id} has no address that other nodes can reach`);
   }
 
-  const [archive, repository] = [createArchive({ clock, tasks: telemetry.tasks }), createBackupRepository(store)];
+  const archive = withinRoots(createArchive({ clock, tasks: telemetry.tasks }), backupRootsOf(config));
+  const repository = createBackupRepository(store);
   const environment: BackupEnvironment = { clusterId, nodeId, cache, repository, archive, nodes, clock, telemetry };
   const catalog = createBackupCatalog(environment, stopping.signal);
   const newOperationId = randomUUID;

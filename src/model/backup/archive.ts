@@ -18,6 +18,8 @@ export type TargetLocation =
 
 export interface TargetAccess {
   readonly location: TargetLocation;
+  /** A place records the project that has made it a target, and refuses all others. */
+  readonly project: string;
   /** Content of the key file, in base64. Undefined: the target is not encrypted. */
   readonly key: Secret | undefined;
 }

@@ -13,8 +13,8 @@ export function createNodeBackupHandler({
   localBackups,
 }: NodeBackupHandlerOptions): ServiceImpl<typeof NodeBackupService> {
   return {
-    async checkTarget({ target }, { signal }) {
-      await localBackups.checkTarget(parseSpec(backupTargetKind, target), signal);
+    async checkTarget({ target, targetProject }, { signal }) {
+      await localBackups.checkTarget(parseSpec(backupTargetKind, target), targetProject, signal);
       return {};
     },
     async *runTransfer(transfer, { signal }) {

@@ -8,6 +8,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { VmState } from "#gen/api/blixard/v1/vm_pb.ts";
 import { KEY_TEXT } from "#test/support/archive-scene.ts";
+import { newTargetFolder } from "#test/support/backup-root.ts";
 import { importDemoImage } from "#test/support/demo-image.ts";
 import type { SignalScene, SignalStep } from "./signal-scene.ts";
 
@@ -36,7 +37,7 @@ async function createVms({ cluster, watch, blixard, vmWhen }: SignalScene): Prom
 async function scheduleBackups({ cluster, blixard }: SignalScene): Promise<void> {
   const { directory } = cluster.machine(1).node;
   await writeFile(join(directory, "key"), KEY_TEXT);
-  await blixard("backup target create nas", join(directory, "backups"), "--key-file", join(directory, "key"));
+  await blixard("backup target create nas", newTargetFolder(), "--key-file", join(directory, "key"));
   await blixard("backup policy create often --select app=web --target nas --schedule", "* * * * *");
 }
 

@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { mkdir, readdir, symlink } from "node:fs/promises";
+import { join } from "node:path";
+import { test } from "node:test";
+import { archive } from "#test/support/archive-contract.ts";
+import { call, folderTarget, temporaryFolder } from "#test/support/archive-scene.ts";
+import { withinRoots } from "./within-roots.ts";
+
+test("a folder target lies below a root, and never in the node's data directory", async (context) => {
+  const base = await temporaryFolder(context);
+  const [root, dataDirectory] = [join(base, "mnt"), join(base, "data")];
+  await Promise.all([mkdir(root), mkdir(dataDirectory)]);
+  await symlink(dataDirectory, join(root, "link"));
+  const prepare = (path: string, ...roots: string[]) =>
+    withinRoots(archive, { roots, dataDirectory }).prepare(folderTarget(path), call);
+  await assert.rejects(prepare(`${root}-2`, root), /is not below a root/);
+  await assert.rejects(prepare(join(root, "a")), /is not below a root/);
+  await assert.rejects(prepare(join(root, "link", "a"), root), /is a symbolic link/);
+  for (const wide of ["/", base, dataDirectory, join(dataDirectory, "trust")])
+    await assert.rejects(prepare(join(dataDirectory, "trust", "a"), root, wide), /overlaps the node's data directory/);
+  assert.deepEqual([(await readdir(base)).toSorted(), await readdir(dataDirectory)], [["data", "mnt"], []]);
+  assert.deepEqual(await prepare(join(root, "a"), base, root), { isNew: true });
+});
+
+test("a target is not used any more when its root is taken away", async (context) => {
+  const target = folderTarget(await temporaryFolder(context));
+  await archive.prepare(target, call);
+  const limited = withinRoots(archive, { roots: ["/mnt"], dataDirectory: "/var/lib/blixard" });
+  for (const work of [() => limited.list(target, call), () => limited.prune(target, call)])
+    await assert.rejects(work, { code: "BACKUP_TARGET_REFUSED", hint: /^Use a folder below \/mnt\./ });
+});
+
+test("of two targets that are created in each other at the same time, at most one succeeds", async (context) => {
+  const root = await temporaryFolder(context);
+  const { prepare } = withinRoots(archive, { roots: [root], dataDirectory: "/var/lib/blixard" });
+  const results = await Promise.allSettled(["a", "a/b"].map((path) => prepare(folderTarget(join(root, path)), call)));
+  assert.ok(results.some(({ status }) => status === "rejected"));
+});
