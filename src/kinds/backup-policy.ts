@@ -17,6 +17,8 @@ import { backupTargetKind } from "./backup-target.ts";
 import { lastResult, minuteText, msOf, newest, timeOf } from "./backup-view.ts";
 import { defineKind, type Kind, type KindView, type ObjectOf } from "./kind.ts";
 
+const KEEP_FIELDS = ["keepLast", "keepHourly", "keepDaily", "keepWeekly", "keepMonthly"] as const;
+const CHECKS = ["none", "data", "boot"] as const;
 const keep = { minimum: 0, maximum: 1000, default: 0, otherwise: "" };
 const keepOne = (period: string, title: string) =>
   integerField({ ...keep, title, summary: `Keep the newest backup of each of the last N ${period} that have one` });
@@ -72,21 +74,29 @@ export const backupPolicyKind: Kind<BackupPolicy> = defineKind({
     verify: choiceField({
       title: "Verify",
       summary: "After each backup, read all its data, or boot a copy of the VM in a sealed network",
-      choices: ["none", "data", "boot"],
+      choices: CHECKS,
       default: "none",
     }),
   },
   required: ["target", "schedule"],
-  changeable: [
-    ...(["select", "schedule", "timeZone", "verify"] as const),
-    ...(["keepLast", "keepHourly", "keepDaily", "keepWeekly", "keepMonthly"] as const),
-  ],
+  changeable: ["select", "schedule", "timeZone", "verify", ...KEEP_FIELDS],
   normalize(spec) {
     const complete = { ...spec, timeZone: spec.timeZone || "UTC" };
     checkSchedule(complete);
     return complete;
   },
   uses: ({ target }) => [{ kind: backupTargetKind.name, name: target, field: "spec.target" }],
+  weakensBackups(before, after) {
+    if (after.select.some((term) => !before.select.includes(term))) return "select";
+    // A faster schedule pushes older backups out of `keepLast`, and another zone changes which ones are of the same day.
+    const timing = (["schedule", "timeZone"] as const).find((name) => before[name] !== after[name]);
+    if (timing !== undefined) return timing;
+    const strengthOf = ({ verify }: BackupPolicySpec): number => CHECKS.findIndex((each) => each === verify);
+    if (strengthOf(after) < strengthOf(before)) return "verify";
+    const keepsAll = (spec: BackupPolicySpec): boolean => KEEP_FIELDS.every((name) => spec[name] === 0);
+    if (keepsAll(after)) return undefined;
+    return KEEP_FIELDS.find((name) => (keepsAll(before) ? after[name] > 0 : after[name] < before[name]));
+  },
   status(policy, view) {
     const vms = selectedVms(view, policy).toArray();
     const jobs = vms.map((vm) => backupJobsOf(view, policy, vm));

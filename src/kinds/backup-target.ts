@@ -13,6 +13,7 @@ import { minuteText, newest } from "./backup-view.ts";
 import { defineKind, type Kind } from "./kind.ts";
 
 const S3_URL = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/([\w./-]*))?$/;
+const CONNECTION = ["s3Endpoint", "region", "accessKeyId", "secretAccessKey"] as const;
 const BINARY = "base64:";
 const NEW_KEY = "`blixard backup key create backup.key` makes one.";
 const credential = { maximumLength: 256, pattern: /^[!-~]+$/, expectation: "text without spaces" };
@@ -81,7 +82,7 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     }),
   },
   required: ["url"],
-  changeable: ["s3Endpoint", "region", "accessKeyId", "secretAccessKey"],
+  changeable: CONNECTION,
   secret: ["key", "accessKeyId", "secretAccessKey"],
   fromEnvironment: (spec, environment) =>
     spec.url.startsWith("s3:")
@@ -105,6 +106,8 @@ export const backupTargetKind: Kind<BackupTarget> = defineKind({
     ...(url.startsWith("/") ? [{ right: "backup-targets", field: "spec.url", value: url } as const] : []),
     ...(s3Endpoint === "" ? [] : [{ right: "backup-targets", field: "spec.s3Endpoint", value: s3Endpoint } as const]),
   ],
+  // Each can lead to another place, or make all backups fail.
+  weakensBackups: (before, after) => CONNECTION.find((name) => before[name] !== after[name]),
   status({ metadata }, { backups }) {
     const inside = backups.inTargets.get(metadata.id);
     const { readTime, problem = "", unreadable = [] } = backups.listings.get(metadata.id) ?? {};
@@ -175,7 +178,7 @@ function checkFolder(spec: BackupTargetSpec): void {
   if (!hasPlainParts(spec.url.slice(1))) {
     throw invalid("spec.url", "this is not the plain path of a folder", "Write it like /mnt/backups.");
   }
-  const given = (["s3Endpoint", "region", "accessKeyId", "secretAccessKey"] as const).find((name) => spec[name] !== "");
+  const given = CONNECTION.find((name) => spec[name] !== "");
   if (given !== undefined) throw invalid(`spec.${given}`, "a folder has no such setting", "Leave it out.");
 }
 

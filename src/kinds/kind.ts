@@ -136,6 +136,11 @@ interface KindRules<T extends KindMessage> {
   /** What it takes from the hosts. A caller needs the rights for those that a creation or a change adds. */
   powers?(spec: SpecOf<T>): readonly Power[];
   /**
+   * The field by which a change endangers backups, if any. It needs the right `delete-backups`, and so does deleting an
+   * object of this kind.
+   */
+  weakensBackups?(before: SpecOf<T>, after: SpecOf<T>): string | undefined;
+  /**
    * Chooses the part `assigned`, for a creation and for each update, in which `object` has the earlier choice. What it
    * uses exists in the view. If another request claims the same value first, it is called again with a newer view.
    * @throws BlixardError to refuse the request

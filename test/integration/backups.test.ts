@@ -39,7 +39,7 @@ async function withBackups(
     const settings = JSON.stringify({ spec: { image: "demo", ...spec }, image: {} });
     await archive.write(accessOf(target, "shop"), { description, settings, parts: [] }, call);
   }
-  return { ...scene, ada: await scene.logIn("ada", "--role operator --project shop") };
+  return { ...scene, ada: await scene.logIn("ada", "--role operator --project shop --allow delete-backups") };
 }
 
 test("a key is private, is never overwritten, and a target refuses another one", async (context) => {

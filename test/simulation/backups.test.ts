@@ -274,6 +274,68 @@ test("a test boots a sealed copy that no policy selects, and a guest that does n
   assert.deepEqual(scene.names(), ["db"]);
 });
 
+test("an operator cannot make a backup expire: not by a failed test, new backups, or a second policy", async (context) => {
+  const scene = await start(context);
+  const { backups } = scene.target;
+  await scene.createVm("db", { ...withData, bootTimeoutMs: 5000 });
+  await scene.addPolicy({ schedule: "*/10 * * * *", keepLast: 3 });
+  await scene.until("two backups", () => backups.size === 2, 25 * MINUTE_MS);
+  await scene.until("the end of all jobs", () => scene.view().backups.activeJobs.size === 0);
+  const kept = [...backups.keys()];
+
+  const job = await scene.testBackup(kept[0] ?? "");
+  await scene.halfDone(job);
+  const copy = scene.vm(job.restore?.name ?? "");
+  const { host } = scene.memberOf(copy.status.nodeId);
+  host.silentVmIds.add(copy.intent.id);
+  await scene.until("its start", () => host.runningVmIds.has(copy.intent.id));
+  await scene.cluster.pass(500);
+  host.endGuest(copy.intent.id, "panic");
+  assert.equal(await scene.result(job), "VM_FAILED");
+
+  for (let count = 0; count < 4; count++) await scene.result(await scene.backUp("db"));
+  await scene.add(backupPolicyKind, "second", { target: "nas", schedule: "* * * * *", keepLast: 1 });
+  await scene.cluster.pass(3 * MINUTE_MS);
+  await scene.request(({ admission }, common) => admission.changeVm("delete", { ...common, vm: "db", force: true }));
+  const prune = await scene.request((node, common) => requestsOf(node).prune({ ...common, name: "nas" }));
+  assert.equal(await scene.result(prune), "succeeded");
+  assert.deepEqual(
+    kept.filter((id) => !backups.has(id)),
+    [],
+  );
+});
+
+test("an operator cannot cancel the job of a policy", async (context) => {
+  const scene = await start(context);
+  await scene.createVm("db");
+  await scene.addPolicy({});
+  await scene.until("its job", () => scene.view().backups.activeJobs.size > 0);
+  const [name = ""] = scene.view().backups.activeJobs.keys();
+  const principal = { kind: "user", name: "ada", role: "operator" } as const;
+  const cancel = scene.request((node, common) => requestsOf(node).cancel({ ...common, name, principal }));
+  await assert.rejects(cancel, { code: "PERMISSION_DENIED" });
+});
+
+test("a restore fails if the settings on a target without encryption grant more than it has shown", async (context) => {
+  const scene = await start(context);
+  await scene.createVm("db", { ...withData, network: { kind: "user" } });
+  const made = await scene.backUp("db");
+  await scene.result(made);
+  const stored = scene.target.backups.get(made.backupId) ?? assert.fail();
+  const { spec, ...rest } = JSON.parse(stored.settings) as { spec: object };
+  const changed = JSON.stringify({ ...rest, spec: { ...spec, network: { user: { egress: true } } } });
+  // The request reads the settings first, and its job reads them again.
+  const settings = () => (scene.view().backups.activeJobs.size === 0 ? stored.settings : changed);
+  scene.target.backups.set(
+    made.backupId,
+    Object.defineProperty({ ...stored }, "settings", { get: settings, enumerable: true }),
+  );
+  const job = await scene.restore("db", "db-2");
+  assert.equal(await scene.result(job), "VM_STATE_CONFLICT");
+  assert.match(scene.job(job).message, /would now also give the VM egress/);
+  assert.deepEqual(scene.names(), ["db"]);
+});
+
 test("missed runs become one, nothing expires while the target is full, and the metrics say so", async (context) => {
   const scene = await start(context);
   const { cluster, target } = scene;

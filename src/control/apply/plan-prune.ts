@@ -13,6 +13,7 @@ import { invalid } from "#model/names.ts";
 import { type ProjectObject, qualifiedName } from "#model/project.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
+import { requireRightToWeaken } from "../objects/object-admission.ts";
 import { type Planning, type Step, stepFor, type Target } from "./steps.ts";
 import { dataOf, isEmpty, volumeKind } from "#kinds/volume.ts";
 import { isBeingDeleted, requireUnprotected } from "#model/vm/vm-intent.ts";
@@ -159,6 +160,7 @@ export function planDeletion(
   const found = view.object(kind, object.project, object.name);
   // Refuses what is protected.
   if (found !== undefined) kind.remains?.(found, create(ChangeSchema));
+  if (found !== undefined) requireRightToWeaken(kind, planning.principal, found, undefined);
   const volume = kind.name === volumeKind.name ? view.object(volumeKind, object.project, object.name) : undefined;
   const lostDisks = volume === undefined || isEmpty(dataOf(volume)) ? [] : [object.name];
   if (lostDisks.length > 0 && !deleteDisks) throw wouldLoseData(`${describeObject(object)} with its data`);

@@ -27,6 +27,7 @@ import { costOf, differingFields, findRootChange, hasDataOnRoot } from "#model/v
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { createPortClaims, publisherOfService } from "../scheduler/port-claims.ts";
+import { requireSamePolicies } from "../backup/guard-backups.ts";
 import { stateConflict } from "../vm/operation-legality.ts";
 import { planSettings, planVmUpdate } from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";
@@ -128,6 +129,7 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
     const { replaceRootDisk, timeMs } = planning;
     if (changed.length > 0) {
       requireHostAccess(planning, values, before.spec);
+      requireSamePolicies(view, planning.principal, intent, values.labels);
       claimAddress(target, intent, settings);
       claimVolumes(target, intent, settings);
       if (image === undefined) planSettings(withoutVolumeDisks(intent), settings, { replaceRootDisk, timeMs });

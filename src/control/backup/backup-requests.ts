@@ -13,7 +13,7 @@ import { BlixardError, toBlixardError } from "#base/errors.ts";
 import { atMost } from "#base/waiting.ts";
 import { accessOf } from "#kinds/backup-target.ts";
 import { type BackupJobKind, hasEnded, msOf } from "#kinds/backup-view.ts";
-import { allRights, hasRight } from "#model/access/principal.ts";
+import { allRights, hasRight, requireRight } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
@@ -33,6 +33,7 @@ import {
   listUnreadable,
 } from "./find-backup.ts";
 import { checkRestore, readSettings, testOf } from "./plan-restore.ts";
+import { describeGrants } from "./restore-grants.ts";
 import { failureOf } from "./run-job.ts";
 
 type InProject = Request & { readonly project: string; readonly signal: AbortSignal };
@@ -74,7 +75,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
     request: InProject,
     content: object,
     plan: (jobId: string) => Promise<JobFields>,
-    check?: (job: BackupJob) => Promise<void>,
+    complete?: (job: BackupJob) => Promise<BackupJob>,
   ): Promise<BackupJob> {
     const { project, signal } = request;
     const { job } = await admit(options, request, signal, {
@@ -88,8 +89,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
           if (current !== undefined) throw operationIdReused(operation.operationId, `begin job ${id}`);
           requireRoom(view(), project);
           const planned = newJob({ ...(await plan(id)), id, project, kind, created: changeOf(operation) });
-          await check?.(planned);
-          return planned;
+          return (await complete?.(planned)) ?? planned;
         };
         return repository.request({ what: `begin a job to ${kind}`, operation, jobId: id }, planJob, { signal });
       },
@@ -136,10 +136,12 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
     return archive.get(accessOf(findTarget(view(), project, target).spec, project), id, { signal });
   }
 
-  async function checkRestoreJob(job: BackupJob, signal: AbortSignal): Promise<void> {
+  async function checkRestoreJob(job: BackupJob, signal: AbortSignal): Promise<BackupJob> {
     const { restore } = job;
-    const stored = await read(job, job.backupId, signal);
-    if (restore !== undefined) checkRestore(view(), { ...job, restore }, readSettings(stored));
+    if (restore === undefined) return job;
+    const settings = readSettings(await read(job, job.backupId, signal));
+    checkRestore(view(), { ...job, restore }, settings);
+    return { ...job, restore: { ...restore, grants: describeGrants(view(), { ...job, restore }, settings) } };
   }
 
   return {
@@ -170,6 +172,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
       }),
     delete: ({ name, target, ...request }) =>
       submit("delete", request, { name, target }, async () => {
+        if (request.principal !== undefined) requireRight(request.principal, "delete-backups", "name");
         const backup = await find({ ...request, backup: create(BackupReferenceSchema, { name, target }) }).catch(
           // A damaged backup is not listed, and stops all pruning until it is deleted.
           (error: unknown) =>
@@ -201,6 +204,8 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
           const failure = failureOf(new BlixardError("CANCELLED", `${operation.caller} has cancelled the job`));
           const plan = async (current: BackupJob | undefined): Promise<BackupJob> => {
             if (current?.project !== project) throw jobNotFound(name, project);
+            if (current.policy !== "" && request.principal !== undefined)
+              requireRight(request.principal, "delete-backups", "name", "cancel the jobs of a backup policy");
             return hasEnded(current) || current.failure !== undefined ? current : { ...current, failure };
           };
           return repository.request({ what: `cancel job ${name}`, operation, jobId: name }, plan, { signal });

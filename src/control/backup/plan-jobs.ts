@@ -131,7 +131,7 @@ export function planExpiredBackups(view: KindView, { metadata }: ObjectOf<Backup
 }
 
 function retained({ id, time, dataCheck, bootCheck }: Backup): RetainedBackup {
-  const checks = [dataCheck, bootCheck].filter((check) => check !== undefined);
+  const checks = [dataCheck, bootCheck].flatMap((check) => (check === undefined || check.advisory ? [] : [check]));
   const result = checks.some(({ failure }) => failure !== "") ? "failed" : "passed";
   return { id, timeMs: msOf(time), verified: checks.length === 0 ? undefined : result };
 }

@@ -6,6 +6,7 @@
  */
 import { create } from "@bufbuild/protobuf";
 import {
+  type Backup,
   type BackupFailure,
   BackupFailureSchema,
   type BackupJob,
@@ -97,8 +98,14 @@ async function recordFailure(run: JobRun, error: unknown): Promise<void> {
     time: timeOf(run.clock.now()),
     failure: message.slice(0, MAXIMUM_TEXT_LENGTH),
   });
-  const verdict = code === "BACKUP_DAMAGED" ? { dataCheck: check } : code === "VM_FAILED" && { bootCheck: check };
-  const backup: JobChange["backup"] = verdict ? (listed) => listed && { ...listed, ...verdict } : undefined;
+  const judge = (listed: Backup): Backup => {
+    if (code === "BACKUP_DAMAGED") return { ...listed, dataCheck: check };
+    // An operator can end the guest of a test, and could so make any backup expire.
+    const hasFailed = listed.bootCheck !== undefined && listed.bootCheck.failure !== "" && !listed.bootCheck.advisory;
+    return { ...listed, bootCheck: { ...check, advisory: run.job.policy === "" && !hasFailed } };
+  };
+  const isVerdict = code === "BACKUP_DAMAGED" || code === "VM_FAILED";
+  const backup: JobChange["backup"] = isVerdict ? (listed) => listed && judge(listed) : undefined;
   await changeJob(run, { job: (job) => ({ ...job, failure: job.failure ?? failureOf(error) }), backup });
 }
 

@@ -41,17 +41,19 @@ import {
   readSettings,
   type RestoreJob,
 } from "./plan-restore.ts";
+import { requireShownGrants } from "./restore-grants.ts";
 import { createVolumes, removeVolumes } from "./restored-volumes.ts";
 
 export async function restoreVm(run: JobRun): Promise<void> {
   const { restore, backupId, targetId } = jobOf(run);
   await createWithDisks(run);
   const time = minuteText(run.cache.snapshot().backups.inTargets.get(targetId)?.get(backupId)?.time);
+  const grants = restore.grants.length === 0 ? "" : `, with ${restore.grants.join("; ")}`;
   const release = (vm: VmIntent): VmIntent => ({
     ...(restore.stopped ? vm : started(run, vm)),
     restoreJobId: undefined,
   });
-  await succeed(run, `VM ${restore.name} is restored from backup ${backupId}${time && ` of ${time}`}`, {
+  await succeed(run, `VM ${restore.name} is restored from backup ${backupId}${time && ` of ${time}`}${grants}`, {
     vm: { id: vmIdOfJob(run), change: release },
   });
 }
@@ -127,6 +129,7 @@ async function createVm(run: JobRun): Promise<void> {
     });
   }
   const job = jobOf(run);
+  requireShownGrants(cache.snapshot(), job, settings);
   const { name, exists } = planImage(cache.snapshot(), job, settings);
   if (!exists) {
     const image = { project, name, operationId: operationOf(run, "image"), access, backup, image: settings.image };

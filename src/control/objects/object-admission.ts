@@ -4,8 +4,9 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { type Change, ChangeSchema } from "#gen/api/blixard/v1/object_pb.ts";
 import { objectAdmit } from "#gen/telemetry/spans.ts";
 import { type Requester, requirePowers } from "#model/access/host-access.ts";
+import { type Principal, requireRight } from "#model/access/principal.ts";
 import { isObjectId, parseObjectName } from "#model/names.ts";
-import type { Kind, KindMessage, ObjectOf } from "#kinds/kind.ts";
+import { type Kind, type KindMessage, nounOf, type ObjectOf } from "#kinds/kind.ts";
 import { describeObject } from "#kinds/object-errors.ts";
 import {
   findObject,
@@ -151,7 +152,23 @@ export function checkPowers<T extends KindMessage>(
 ): ObjectPlan<T> {
   const powersOf = (object: ObjectOf<T> | undefined) => (object && kind.powers?.(object.spec)) ?? [];
   requirePowers(requester, powersOf(plan.after), powersOf(plan.before));
+  if (requester.principal !== undefined && plan.before !== undefined)
+    requireRightToWeaken(kind, requester.principal, plan.before, plan.after);
   return plan;
+}
+
+/** @param after undefined for a deletion. @throws BlixardError PERMISSION_DENIED */
+export function requireRightToWeaken<T extends KindMessage>(
+  kind: Kind<T>,
+  principal: Principal,
+  before: ObjectOf<T>,
+  after: ObjectOf<T> | undefined,
+): void {
+  if (kind.weakensBackups === undefined) return;
+  const object = `${nounOf(kind.name)} ${before.metadata.name}`;
+  if (after === undefined) return requireRight(principal, "delete-backups", "name", `delete ${object}`);
+  const field = kind.weakensBackups(before.spec, after.spec);
+  if (field !== undefined) requireRight(principal, "delete-backups", `spec.${field}`, `make this change to ${object}`);
 }
 
 /** Without baggage, which belongs to its caller and is not shown to others. */

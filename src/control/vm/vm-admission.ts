@@ -27,6 +27,7 @@ import {
 } from "#store/repositories/vm-repository.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
 import { type AdmissionOptions, admit } from "../admission.ts";
+import { requireSamePolicies } from "../backup/guard-backups.ts";
 import type { Request } from "../request.ts";
 import { type ChangeKind, checkOperation, refuseWhileRestored, stateConflict } from "./operation-legality.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
@@ -164,6 +165,7 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
       if (image === undefined) throw imageNotFound(name, "spec.image");
       const values = isWhole ? parseNewVmSpec({ spec }, image) : mergeVmChanges(current, input, image);
       requireHostAccess({ principal: input.principal, view: cache.snapshot() }, values, wantedSettings(current).spec);
+      requireSamePolicies(cache.snapshot(), input.principal, current, values.labels);
       const wanted = { values, image, replaceRootDisk, timeMs: clock.now() };
       const { secretReferences = current.secretReferences } = input;
       return { ...planVmUpdate(cache.snapshot(), viewOf(current), wanted), secretReferences };

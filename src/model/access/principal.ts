@@ -7,13 +7,14 @@ export const userRoles = ["viewer", "operator", "admin"] as const;
 /** Each role includes the permissions of the ones before it. */
 export type UserRole = (typeof userRoles)[number];
 
-/** What reaches beyond a project, with the role in the whole cluster that includes it. */
+/** What reaches beyond a project or endangers its backups, with the role in the whole cluster that includes it. */
 const rightRules = {
   "host-bridges": { role: "operator", what: "connect to bridges of hosts" },
   "host-ports": { role: "operator", what: "use ports and addresses of hosts" },
   "private-ranges": { role: "operator", what: "let guests reach private ranges of addresses" },
   "nested-guests": { role: "admin", what: "let guests run guests of their own" },
   "backup-targets": { role: "admin", what: "name folders of hosts and addresses for backups" },
+  "delete-backups": { role: "admin", what: "delete backups" },
   nodes: { role: "admin", what: "manage nodes" },
 } as const;
 export type Right = keyof typeof rightRules;
@@ -80,11 +81,17 @@ export function hasRight(principal: Principal, right: Right): boolean {
 }
 
 /** @param field of the request, which needs the right. @throws BlixardError PERMISSION_DENIED */
-export function requireRight(principal: Principal, right: Right, field: string): void {
+export function requireRight(
+  principal: Principal,
+  right: Right,
+  field: string,
+  what: string = rightRules[right].what,
+): void {
   if (hasRight(principal, right)) return;
-  throw new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not ${rightRules[right].what}`, {
+  const why = right === "delete-backups" ? "Backups must outlast a stolen login" : "All projects share the hosts";
+  throw new BlixardError("PERMISSION_DENIED", `${describePrincipal(principal)} may not ${what}`, {
     field,
-    hint: `All projects share the hosts, so this needs the right ${right}. An admin can give it: \`blixard access create NAME --role ROLE --project PROJECT --allow ${right}\`.`,
+    hint: `${why}, so this needs the right ${right}. An admin can give it: \`blixard access create NAME --role ROLE --project PROJECT --allow ${right}\`.`,
   });
 }
 

@@ -23,7 +23,7 @@ export const scopeOptions = {
   project: repeated("NAME", "Give the role only in this project (default: in the whole cluster).", anyText, {
     complete: { kind: "project" },
   }),
-  allow: repeated("RIGHT", `Give a right that reaches beyond projects: ${allRights.join(", ")}.`, anyText, {
+  allow: repeated("RIGHT", `Give one of these rights: ${allRights.join(", ")}.`, anyText, {
     values: allRights,
   }),
 };

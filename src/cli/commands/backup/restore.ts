@@ -3,6 +3,7 @@ import { BackupService } from "#gen/api/blixard/v1/backup_pb.ts";
 import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
 import { networkToMessage } from "#wire/vm-network-codec.ts";
 import { anyText, defineCommand, flag, option } from "../../command.ts";
+import { printable } from "../../output/text.ts";
 import { mergeNetworks } from "../../vm/vm-draft.ts";
 import { networkOf } from "../../vm/vm-options.ts";
 import { waitForVm } from "../../vm/wait-for-vm.ts";
@@ -43,6 +44,15 @@ export const backupRestore = defineCommand({
     const request = { backup: referenceOf(backup, options), name, stopped, network, anywhere, operationId };
     const backups = await context.node.client(BackupService);
     const begun = await waitForAnswer(context, backup, (call) => backups.restoreBackup(request, call));
+    const grants = begun.restore?.grants ?? [];
+    if (grants.length > 0) {
+      const lines = [
+        `warning: target ${begun.target} is not encrypted, so others may have changed this backup. The VM gets:`,
+        ...grants.map((grant) => `  ${grant}`),
+        `If you do not expect this, run \`blixard backup job cancel ${begun.id}\`, or delete the VM.`,
+      ];
+      await context.io.stderr.write(`${lines.map(printable).join("\n")}\n`);
+    }
     if (!options.wait) return printJob(context, begun);
     const limit = startLimit(options.timeout);
     const job = await followJob(context, limit, begun);

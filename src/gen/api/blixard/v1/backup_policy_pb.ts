@@ -320,6 +320,7 @@ export const WatchBackupPoliciesResponseSchema: GenMessage<WatchBackupPoliciesRe
 
 /**
  * A backup policy backs up the VMs that it selects on a schedule, tests the backups, and deletes old ones.
+ * Weakening or deleting one needs the right "delete-backups".
  *
  * @generated from service blixard.v1.BackupPolicyService
  */

@@ -305,6 +305,7 @@ export const WatchBackupTargetsResponseSchema: GenMessage<WatchBackupTargetsResp
 /**
  * A backup target is a folder or a prefix of an S3 bucket. Creating or changing one checks it from every node. Deleting
  * one leaves its backups where they are. A folder or an S3 endpoint needs the right "backup-targets".
+ * Changing the spec of a target, or deleting it, needs the right "delete-backups".
  *
  * @generated from service blixard.v1.BackupTargetService
  */

@@ -1,0 +1,23 @@
+/** Somebody who deploys must not be able to destroy the backups, or to end them without notice. Pure. */
+import { backupPolicyKind } from "#kinds/backup-policy.ts";
+import type { KindView } from "#kinds/kind.ts";
+import { type Principal, requireRight } from "#model/access/principal.ts";
+import { readSelector } from "#model/network/network-texts.ts";
+import { selects } from "#model/network/plan-connection.ts";
+import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
+
+/** New labels must not take a VM out of a policy. @throws BlixardError PERMISSION_DENIED */
+export function requireSamePolicies(
+  view: KindView,
+  principal: Principal | undefined,
+  { name, project, spec }: VmIntent,
+  labels: VmSpec["labels"],
+): void {
+  if (principal === undefined) return;
+  for (const policy of view.objects(backupPolicyKind, { project })) {
+    const selector = readSelector(policy.spec.select);
+    if (!selects(selector, spec.labels) || selects(selector, labels)) continue;
+    const what = `take VM ${name} out of backup policy ${policy.metadata.name}`;
+    requireRight(principal, "delete-backups", "spec.labels", what);
+  }
+}
