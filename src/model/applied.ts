@@ -4,6 +4,14 @@ import { describe, hasControlCharacter, invalid } from "./names.ts";
 const MAXIMUM_LENGTH = 300;
 const MAXIMUM_REFERENCES = 257;
 
+/** Where an apply had the secrets of a VM from. */
+export interface SecretReferences {
+  /** Who has applied the file. Only their exports repeat the references. */
+  readonly author: string;
+  /** As in `VmDeclaration`. */
+  readonly byField: Readonly<Record<string, string>>;
+}
+
 /** Whether the whole text stands for a variable or a file. It then contains no secret. */
 export function isSecretReference(text: string): boolean {
   return text.length <= MAXIMUM_LENGTH && /^\$\{(?:env|file):[^}\p{Cc}]+\}$/u.test(text);

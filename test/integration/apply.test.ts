@@ -441,7 +441,7 @@ test("an export writes the references of the applied file, and one that cannot b
   await scene.succeed("vm", "create", "by-hand", "--image", "app", "--env", "PATH=/bin");
   assert.match(
     await refused(scene, await scene.succeed("export")),
-    /shop\.toml:\d+:\d+: environment: the environment variable BY_HAND_PATH is not set/,
+    /shop\.toml:\d+:\d+: environment: the environment variable SECRET_DEFAULT_vm_BY_HAND_env_PATH is not set/,
   );
 });
 
@@ -451,22 +451,13 @@ test("an export of several projects keeps the secrets of VMs with the same name 
   await addImages(scene.api, "shop");
   for (const project of ["default", "shop"])
     await scene.succeed("vm", "create", "db", "--image", "app", "--env", `KEY=${project}`, "--project", project);
-  Object.assign(scene.environment, { DB_KEY: "default", SHOP_DB_KEY: "shop" });
+  Object.assign(scene.environment, { SECRET_DEFAULT_vm_DB_env_KEY: "default", SECRET_SHOP_vm_DB_env_KEY: "shop" });
   assert.equal((await scene.diff(await scene.succeed("export", "--all-projects"))).exitCode, 0);
-});
-
-test("an export warns if it refers to a file outside its folder", async (t) => {
-  const scene = await createApplyScene(t);
-  const key = await scene.write("key", "secret");
-  await applied(scene, vmTable("near", 'environment = ["KEY=${file:./key}"]'));
-  assert.equal((await scene.run("export")).errors, "");
-  await applied(scene, vmTable("far", `environment = ["KEY=\${file:${key}}"]`));
-  assert.match((await scene.run("export")).errors, /^warning: .* sends your file \/.*\/key to a VM/);
 });
 
 test("the name of a variable does not become a reference in an export", async (t) => {
   const scene = await createApplyScene(t);
   await scene.succeed("vm", "create", "db", "--image", "app", "--env", "${env:A}=1");
-  Object.assign(scene.environment, { A: "secret", DB___ENV_A_: "1" });
+  Object.assign(scene.environment, { A: "secret", SECRET_DEFAULT_vm_DB_env___env_A_: "1" });
   assert.equal((await scene.diff(await scene.succeed("export"))).exitCode, 0);
 });

@@ -61,7 +61,12 @@ test("an operator can make a policy stronger, but not weaker", async (context) =
   ];
   for (const change of weaker) assert.match(await ada.fail(`backup policy update nightly ${change}`), DENIED, change);
   assert.match(await ada.fail("backup policy delete nightly"), DENIED);
-  for (const change of ["--keep-last 4 --keep-daily 7", "--verify boot", "--label a=b", "--reset keep-last --reset keep-daily"])
+  for (const change of [
+    "--keep-last 4 --keep-daily 7",
+    "--verify boot",
+    "--label a=b",
+    "--reset keep-last --reset keep-daily",
+  ])
     await ada.run(`backup policy update nightly ${change}`);
   assert.match(await ada.fail("backup policy update nightly --keep-last 1000"), DENIED, "it has kept all");
 });

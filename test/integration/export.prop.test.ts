@@ -77,27 +77,21 @@ async function unlessRefused(work: () => Promise<unknown>): Promise<void> {
 /** Provides them under the names that an export uses. */
 async function provideSecrets(from: ApplyScene, to: ApplyScene): Promise<void> {
   const view = from.api.cache.snapshot();
-  const setVariable = (value: string, ...names: readonly string[]): void => {
-    to.environment[
-      names
-        .join("_")
-        .toUpperCase()
-        .replaceAll(/[^A-Z0-9]/g, "_")
-    ] = value;
+  const setVariable = (value: string, project: string, kind: string, name: string, ...field: readonly string[]) => {
+    const parts = ["SECRET", project.toUpperCase(), kind, name.toUpperCase(), ...field];
+    to.environment[parts.join("_").replaceAll(/\W/g, "_")] = value;
   };
   for (const { intent } of view.vms().toArray()) {
     for (const name of [intent.name, intent.name.replace(/-\d+$/, "")]) {
-      await to.write(`${name}.user-data`, `${intent.spec.userData}\n`);
+      await to.write(`${intent.project}.vm.${name}.user-data`, `${intent.spec.userData}\n`);
       for (const [key = "", ...value] of intent.spec.environment.map((each) => each.split("=")))
-        setVariable(value.join("="), name, key);
+        setVariable(value.join("="), intent.project, "vm", name, "env", key);
     }
   }
   for (const kind of allKinds) {
     for (const { metadata, spec } of view.objects(kind)) {
       for (const field of kind.fields.filter(({ isSecret }) => isSecret)) {
-        // An export of all projects names the project first, except the default one.
-        const project = kind.name === "project" && metadata.name !== "default" ? [metadata.name] : [];
-        const names = [...project, kind.name, metadata.name, field.descriptor.name];
+        const names = [metadata.project, kind.name, metadata.name, field.descriptor.name] as const;
         const value = readField(spec, field);
         if (typeof value === "object") value.forEach((each, index) => setVariable(each, ...names, `${index + 1}`));
         else setVariable(String(value), ...names);

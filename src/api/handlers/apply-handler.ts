@@ -75,7 +75,12 @@ export function createApplyHandler(options: ApplyHandlerOptions): ServiceImpl<ty
         .toArray();
       if (names.length === 0) throw projectNotFound(project);
       for (const name of names) {
-        const declarations = await exportProject(cache.snapshot(), name, allProjects, createTurns(clock, signal));
+        const declarations = await exportProject(
+          cache.snapshot(),
+          name,
+          principalOf(values),
+          createTurns(clock, signal),
+        );
         for (let start = 0; start < declarations.length; start += DECLARATIONS_PER_MESSAGE) {
           yield { declarations: declarations.slice(start, start + DECLARATIONS_PER_MESSAGE) };
         }

@@ -3,12 +3,12 @@ import { create } from "@bufbuild/protobuf";
 import { type Declaration, DeclarationSchema } from "#gen/api/blixard/v1/apply_pb.ts";
 import { flatMapInTurns, type Turns } from "#base/turns.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import type { Kind, ObjectOf } from "#kinds/kind.ts";
+import { type Kind, nameOf, type ObjectName, type ObjectOf } from "#kinds/kind.ts";
 import { isSet, readField } from "#kinds/spec.ts";
+import { describePrincipal, type Principal } from "#model/access/principal.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import { templateFields } from "#model/image/template.ts";
 import { parseNewVmSpec } from "#model/image/vm-from-image.ts";
-import { DEFAULT_PROJECT } from "#model/project.ts";
 import type { VmIntent, VmSpec } from "#model/vm/vm.ts";
 import type { VmFieldName } from "#model/vm/vm-fields.ts";
 import { isBeingDeleted, wantedSettings } from "#model/vm/vm-intent.ts";
@@ -18,14 +18,16 @@ import type { StoreView } from "#store/cache/store-view.ts";
 import { vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { declareObject } from "./plan-objects.ts";
 
-/** @param isOneOfMany VMs of other projects in the same file may have the same names, and must not share secrets */
+/**
+ * The reader's apply sends the variables and files that the export names to the project. So nobody else may choose those
+ * names: they are the reader's own, or have a form that no other secret has.
+ */
 export async function exportProject(
   view: StoreView,
   project: string,
-  isOneOfMany: boolean,
+  reader: Principal,
   turns: Turns,
 ): Promise<readonly Declaration[]> {
-  const prefix = isOneOfMany && project !== DEFAULT_PROJECT ? `${project}.` : "";
   const vms = view.vmsByName(project).map(({ intent }) => ({ ...intent, ...wantedSettings(intent) }));
   const kept = vms.filter((intent) => !isBeingDeleted(intent) && !intent.restoreJobId).toArray();
   const imageOf = (vm: VmIntent): ImageManifest | undefined => view.images.get(imageOfVm(vm))?.value;
@@ -36,25 +38,24 @@ export async function exportProject(
     ...allKinds.flatMap((kind) =>
       view
         .objects(kind, { project })
-        .flatMap((object) => exportObject(kind, object, prefix))
+        .flatMap((object) => exportObject(kind, object))
         .toArray(),
     ),
-    ...[...images.values()]
-      .toSorted((a, b) => (a.name < b.name ? -1 : 1))
-      .map((image) => exportImage(project, image, prefix)),
-    ...(await flatMapInTurns(inSeries(kept), turns, (series) => exportVms(series, imageOf(series.first), prefix))),
+    ...[...images.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1)).map((image) => exportImage(project, image)),
+    ...(await flatMapInTurns(inSeries(kept), turns, (series) => exportVms(series, imageOf(series.first), reader))),
   ];
 }
 
-/** Never only the name of a variable, because the caller's `PATH` or `HOME` would then be taken for a secret. */
-function variableFor(...names: readonly string[]): string {
-  return `\${env:${names
-    .join("_")
-    .toUpperCase()
-    .replaceAll(/[^A-Z0-9]/g, "_")}}`;
+/**
+ * For example `SECRET_SHOP_vm_DB_env_PASSWORD`. Users choose only the parts in upper case and the end, so no choice of
+ * names gives the variable of another object, or one such as `AWS_SECRET_ACCESS_KEY`.
+ */
+function variableFor({ project, kind, name }: ObjectName, field: string): string {
+  const parts = ["SECRET", project.toUpperCase(), kind, name.toUpperCase(), field];
+  return `\${env:${parts.join("_").replaceAll(/\W/g, "_")}}`;
 }
 
-function exportObject(kind: Kind, object: ObjectOf, prefix: string): readonly Declaration[] {
+function exportObject(kind: Kind, object: ObjectOf): readonly Declaration[] {
   const { spec, metadata } = object;
   const isDefault = kind.fields.every((field) => !isSet(spec, field)) && Object.keys(metadata.labels).length === 0;
   if (metadata.name === kind.builtIn && isDefault) return [];
@@ -62,26 +63,29 @@ function exportObject(kind: Kind, object: ObjectOf, prefix: string): readonly De
     declareObject(kind, object, (each) => {
       const value = readField(spec, each);
       if (!isSet(spec, each)) return undefined;
-      const name = [prefix + kind.name, metadata.name, each.descriptor.name];
+      const [owner, field] = [nameOf(kind, object), each.descriptor.name];
       if (each.isSecret)
         return Array.isArray(value)
-          ? value.map((_, index) => variableFor(...name, `${index + 1}`))
-          : variableFor(...name);
+          ? value.map((_, index) => variableFor(owner, `${field}_${index + 1}`))
+          : variableFor(owner, field);
       const mayBeLeftOut = !each.isRequired && !each.descriptor.proto.proto3Optional;
       return mayBeLeftOut && value === each.field.default ? undefined : value;
     }),
   ];
 }
 
-function exportImage(project: string, { name, source, guest }: ImageManifest, prefix: string): Declaration {
-  if (guest === undefined)
-    return create(DeclarationSchema, { name, project, content: { case: "image", value: { ...source } } });
+function exportImage(project: string, { name, source, guest }: ImageManifest): Declaration {
+  if (guest === undefined) {
+    // Its importer has chosen the paths. With a digest, an apply sends only content that the importer already has.
+    const value = { ...source, ...(source?.digest === "" && { disk: "", kernel: "", initrd: "" }) };
+    return create(DeclarationSchema, { name, project, content: { case: "image", value } });
+  }
   const chosen = differingFields(parseVmSpecValues({ image: guest.spec.image }), guest.spec);
   const fields = guest.fromImage ? ["image" as const, ...chosen.filter((field) => templateFields.includes(field))] : [];
   return create(DeclarationSchema, {
     name,
     project,
-    content: { case: "template", value: { spec: specWith(prefix + name, guest.spec, fields) } },
+    content: { case: "template", value: { spec: specWith({ kind: "template", project, name }, guest.spec, fields) } },
   });
 }
 
@@ -115,7 +119,7 @@ function inSeries(vms: readonly VmIntent[]): readonly Series[] {
   });
 }
 
-function exportVms({ name, count, first }: Series, image: ImageManifest | undefined, prefix: string): Declaration {
+function exportVms({ name, count, first }: Series, image: ImageManifest | undefined, reader: Principal): Declaration {
   const { spec, project, imageDiskBytes, isNodeLossDefault, secretReferences } = first;
   const defaults = decideVmSpec(parseNewVmSpec({ spec: { image: spec.image } }, image), {
     imageHasDisk: imageDiskBytes > 0,
@@ -126,8 +130,9 @@ function exportVms({ name, count, first }: Series, image: ImageManifest | undefi
     ...differingFields(defaults, spec).filter((field) => field !== "onNodeLoss"),
     ...(isNodeLossDefault || spec.diskCopies > 1 ? [] : ["onNodeLoss" as const]),
   ];
+  const own = secretReferences?.author === describePrincipal(reader) ? secretReferences.byField : {};
   const value = {
-    spec: specWith(prefix + name, spec, fields, secretReferences),
+    spec: specWith({ kind: "vm", project, name }, spec, fields, own),
     template,
     count,
     stopped: first.desiredState === "stopped",
@@ -137,19 +142,19 @@ function exportVms({ name, count, first }: Series, image: ImageManifest | undefi
 
 /** Only these fields, with references in place of secrets. */
 function specWith(
-  name: string,
+  owner: ObjectName,
   spec: VmSpec,
   fields: readonly VmFieldName[],
   references: Readonly<Record<string, string>> = {},
 ) {
   const safe: VmSpec = {
     ...spec,
-    userData: references["userData"] ?? `\${file:${name}.user-data}`,
+    userData: references["userData"] ?? `\${file:${owner.project}.${owner.kind}.${owner.name}.user-data}`,
     environment: spec.environment.map((variable) => {
       const [key = ""] = variable.split("=", 1);
       // A name that looks like a reference must not be read as one.
       const written = key.replaceAll(/\$\{(?:env|file):[^}]*\}/g, (text) => `$${text}`);
-      return `${written}=${references[`environment.${key}`] ?? variableFor(name, key)}`;
+      return `${written}=${references[`environment.${key}`] ?? variableFor(owner, `env_${key}`)}`;
     }),
   };
   return vmSpecToMessage(Object.fromEntries(fields.map((field) => [field, safe[field]])));

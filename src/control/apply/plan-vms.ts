@@ -13,7 +13,8 @@ import { networkKind } from "#kinds/network.ts";
 import { serviceKind } from "#kinds/service.ts";
 import { linksOfVm, withAddress } from "#kinds/vm-links.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
-import { parseSecretReferences } from "#model/applied.ts";
+import { describePrincipal } from "#model/access/principal.ts";
+import { parseSecretReferences, type SecretReferences } from "#model/applied.ts";
 import { type ImageManifest, imageOfVm } from "#model/image/image.ts";
 import { checkFitsTemplate } from "#model/image/template.ts";
 import { fitToImage, imageNameOf, parseNewVmSpec } from "#model/image/vm-from-image.ts";
@@ -106,13 +107,13 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
     requireQuota(target, undefined, usageOfVm(settings));
     claimAddress(target, undefined, settings);
     claimVolumes(target, undefined, settings);
-    const { template, stopped, secretReferences } = declared;
+    const { template, stopped } = declared;
     const vm = {
       name: target.name,
       spec: input,
       template,
       stopped,
-      secretReferences,
+      secretReferences: referencesOf(planning, declared),
       appliedFrom: planning.appliedFrom,
     };
     return stepFor("create", target, ({ vms }, request, signal) => vms.createVm({ ...request, ...vm }, signal));
@@ -142,7 +143,7 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
       const named = { ...request, vm: intent.id };
       const whole = { spec: { ...input, image: values.image }, removedLabels: [], isWhole: true, replaceRootDisk };
       if (changed.length > 0)
-        await vms.updateVm({ ...named, ...whole, secretReferences: declared.secretReferences }, signal);
+        await vms.updateVm({ ...named, ...whole, secretReferences: referencesOf(planning, declared) }, signal);
       if (wasStopped !== declared.stopped) await vms.changeVm(wasStopped ? "start" : "stop", named, signal);
     };
     return stepFor("update", target, write, {
@@ -167,6 +168,10 @@ export function createVmPlanner(planning: Planning, requireQuota: QuotaCheck): (
     requireOwnPorts(target, wanted.values);
     return vm === undefined ? planCreation(target, wanted) : planChange(target, vm, wanted);
   };
+}
+
+function referencesOf({ principal }: Planning, { secretReferences }: Wanted["declared"]): SecretReferences {
+  return { author: describePrincipal(principal), byField: secretReferences };
 }
 
 function parseWanted(planning: Planning, target: Target, own: ImageManifest | undefined): Wanted {

@@ -3,6 +3,7 @@
  * node (`VmAssignment`), and the observed state (`VmStatus`). Plain values. The messages are in proto/ and are converted
  * by the store and the API.
  */
+import type { SecretReferences } from "../applied.ts";
 import type { TraceContext } from "#base/trace-context.ts";
 import type { VmExit } from "./vm-exit.ts";
 import type { VmSpecValues } from "./vm-fields.ts";
@@ -107,8 +108,8 @@ export interface VmIntent extends VmSettings {
   readonly formerVolumes?: readonly string[] | undefined;
   /** The set of the `blixard apply` that created it. */
   readonly appliedFrom?: string | undefined;
-  /** Where the last apply had its secrets from, as in `VmDeclaration`. */
-  readonly secretReferences?: Readonly<Record<string, string>> | undefined;
+  /** Where the last apply had its secrets from. */
+  readonly secretReferences?: SecretReferences | undefined;
   /**
    * The job that has created it from a backup, until its disks are complete. Meanwhile, users can only delete it. A VM
    * that tests a backup keeps this. The leader deletes every VM whose job has ended.

@@ -55,7 +55,9 @@ export function vmIntentFromMessage(message: VmRecord, decodeSpec: DecodeVmSpec 
     ...(message.formerVolumes.length > 0 && { formerVolumes: message.formerVolumes }),
     ...(message.updateCount > 0 && { updateCount: message.updateCount }),
     ...(message.appliedFrom !== "" && { appliedFrom: message.appliedFrom }),
-    ...(Object.keys(message.secretReferences).length > 0 && { secretReferences: message.secretReferences }),
+    ...((message.secretReferencesAuthor !== "" || Object.keys(message.secretReferences).length > 0) && {
+      secretReferences: { author: message.secretReferencesAuthor, byField: message.secretReferences },
+    }),
     ...(message.restoreJobId !== "" && { restoreJobId: message.restoreJobId }),
     ...(message.networkAddress && { networkAddress: addressFromMessage(message.networkAddress) }),
     ...(message.pending && { pending: settingsFromMessage(message.pending, decodeSpec) }),
@@ -83,7 +85,8 @@ export function vmIntentToMessage(intent: VmIntent): VmRecord {
     formerVolumes: [...(intent.formerVolumes ?? [])],
     updateCount: intent.updateCount ?? 0,
     appliedFrom: intent.appliedFrom ?? "",
-    secretReferences: { ...intent.secretReferences },
+    secretReferences: { ...intent.secretReferences?.byField },
+    secretReferencesAuthor: intent.secretReferences?.author ?? "",
     restoreJobId: intent.restoreJobId ?? "",
     pending:
       intent.pending &&

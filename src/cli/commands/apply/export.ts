@@ -3,7 +3,6 @@ import { ApplyService, type Declaration } from "#gen/api/blixard/v1/apply_pb.ts"
 import { defineCommand, flag } from "../../command.ts";
 import { writeFile } from "../../file/write-file.ts";
 import { connectionOptions } from "../../node-options.ts";
-import { printable } from "../../output/text.ts";
 
 export const exportCommand = defineCommand({
   description:
@@ -20,21 +19,9 @@ export const exportCommand = defineCommand({
     for await (const part of (await node.client(ApplyService)).export({ allProjects }, { signal })) {
       declarations.push(...part.declarations);
     }
-    const lines = writeFile(declarations);
-    await printer.lines(lines);
-    for (const path of findOutsideFiles(lines)) {
-      const warning = `if you apply this export, it sends your file ${path} to a VM. The user who applied that VM chose the path.`;
-      await io.stderr.write(`warning: ${printable(warning)}\n`);
-    }
+    await printer.lines(writeFile(declarations));
     if (declarations.length === 0 && !allProjects) {
       await io.stderr.write("This project has no objects. For others, add --project or --all-projects.\n");
     }
   },
 });
-
-/** Any operator of the project can choose the references, and so ask for the files of an admin. */
-function findOutsideFiles(lines: readonly string[]): ReadonlySet<string> {
-  const paths = lines.flatMap((line) => [...line.matchAll(/(?<!\$)\$\{file:([^}]*)\}/g)].map(([, path = ""]) => path));
-  // The file may be in the home directory, whose hidden folders have keys.
-  return new Set(paths.filter((path) => /^[/~]|(^|\/)\.(?!\/)/.test(path)));
-}

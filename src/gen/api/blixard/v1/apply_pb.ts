@@ -306,8 +306,8 @@ export type VmDeclaration = Message<"blixard.v1.VmDeclaration"> & {
   count: number;
 
   /**
-   * Where the file has its secrets from, so that an export can write the same, for example "${env:PASSWORD}". Keys are
-   * "userData" and "environment.NAME".
+   * Where the file has its secrets from, for example "${env:PASSWORD}". Only the exports of this caller write the
+   * same. Keys are "userData" and "environment.NAME".
    *
    * @generated from field: map<string, string> secret_references = 5;
    */
