@@ -102,13 +102,20 @@ test("another project cannot use a place, also after its target was deleted", as
 });
 
 test("a restore from a target without encryption needs the rights of a create, and shows what it grants", async (context) => {
-  const network = { user: { egress: true, ports: [{ hostAddress: "0.0.0.0", hostPort: 2222, guestPort: 22 }] } };
+  const network = {
+    user: {
+      egress: true,
+      egressRanges: ["10.1.0.0/16"],
+      ports: [{ hostAddress: "0.0.0.0", hostPort: 2222, guestPort: 22 }],
+    },
+  };
   const { ada, owner } = await start(context, { network, commandLine: "init=/secret", labels: { app: "web" } });
   assert.match(await ada.fail("backup restore db"), /right host-ports/);
   const output = await owner.run("backup restore db --project shop -o json");
   assert.deepEqual((JSON.parse(output) as { restore: { grants: string[] } }).restore.grants, [
     "the host's port 0.0.0.0:2222/tcp for its port 22",
     "egress",
+    "egress to the private range 10.1.0.0/16",
     "the labels app=web",
     "a new image from the backup, with its kernel",
     "kernel arguments",

@@ -4,7 +4,7 @@
  */
 import { BlixardError } from "#base/errors.ts";
 import { backupTargetKind } from "#kinds/backup-target.ts";
-import type { VmNetwork } from "#model/vm/vm-network.ts";
+import { egressRangesOf, type VmNetwork } from "#model/vm/vm-network.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { planImage, planSpec, type RestoreJob, type Settings } from "./plan-restore.ts";
 
@@ -53,6 +53,7 @@ function grantsOfNetwork(network: VmNetwork): readonly string[] {
             `the host's port ${hostAddress}:${hostPort || "any"}/${protocol} for its port ${guestPort}`,
         ),
         ...(network.egress ? ["egress"] : []),
+        ...egressRangesOf(network).map((range) => `egress to the private range ${range}`),
       ];
   }
 }
