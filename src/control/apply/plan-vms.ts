@@ -28,7 +28,7 @@ import { costOf, differingFields, findRootChange, hasDataOnRoot } from "#model/v
 import { vmIdOf } from "#store/repositories/vm-repository.ts";
 import { vmSpecInputFromMessage, vmSpecToMessage } from "#wire/vm-spec-codec.ts";
 import { createPortClaims, publisherOfService } from "../scheduler/port-claims.ts";
-import { requireSamePolicies } from "../backup/guard-backups.ts";
+import { requireSamePolicies } from "../vm/keep-policies.ts";
 import { stateConflict } from "../vm/operation-legality.ts";
 import { planSettings, planVmUpdate } from "../vm/plan-vm-update.ts";
 import { checkUserData } from "../vm/user-data.ts";

@@ -27,7 +27,7 @@ import {
 } from "#store/repositories/vm-repository.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
 import { type AdmissionOptions, admit } from "../admission.ts";
-import { requireSamePolicies } from "../backup/guard-backups.ts";
+import { requireSamePolicies } from "./keep-policies.ts";
 import type { Request } from "../request.ts";
 import { type ChangeKind, checkOperation, refuseWhileRestored, stateConflict } from "./operation-legality.ts";
 import { mergeVmChanges, planVmUpdate, startsWithPendingSettings } from "./plan-vm-update.ts";
