@@ -2,10 +2,12 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { nodeTaskFailing, nodeTaskFailures, vmCount, vmOperationDuration } from "#gen/telemetry/metrics.ts";
 import { BlixardError } from "#base/errors.ts";
+import { unlessAborted } from "#base/waiting.ts";
 import { createAgentBench } from "#test/support/agent-bench.ts";
 import { createMachineEvents } from "#runtime/machine-events.ts";
 import { aMachine, anAssignment, createTrace } from "#test/support/agent-fixtures.ts";
 import { aStatus } from "#test/support/store-fixtures.ts";
+import { MAXIMUM_CONCURRENT_LAUNCHES } from "./agent.ts";
 
 describe("an agent", () => {
   test("starts an assigned VM, and reports each state", async (t) => {
@@ -16,6 +18,17 @@ describe("an agent", () => {
     assert.equal(bench.controlPlane.lastReport("vm-1")?.observedGeneration, 1);
     assert.equal(bench.telemetry.value(vmCount, { "blixard.vm.state": "running" }), 1);
     assert.equal(bench.telemetry.value(vmCount, { "blixard.vm.state": "starting" }), 0);
+  });
+
+  test("starts the VM of one project while the launches of another one hang", async (t) => {
+    const bench = createAgentBench(t, {
+      launch: ({ vmId, project }, signal) =>
+        project === "blog" ? Promise.resolve(aMachine({ vmId })) : unlessAborted(new Promise(() => undefined), signal),
+    });
+    const hanging = Array.from({ length: 20 }, (_, index) => anAssignment({ vmId: `vm-${index}`, project: "shop" }));
+    await bench.start(...hanging, anAssignment({ vmId: "own", project: "blog" }));
+    assert.equal(bench.launches.filter(({ project }) => project === "shop").length, MAXIMUM_CONCURRENT_LAUNCHES / 2);
+    assert.ok(bench.launches.some(({ vmId }) => vmId === "own"));
   });
 
   test("keeps its other VMs working after a bug in the work for one, shows the bug, and tries again", async (t) => {

@@ -109,7 +109,8 @@ export interface AgentVm {
 }
 
 /** From image to hypervisor. */
-const MAXIMUM_CONCURRENT_LAUNCHES = 4;
+/** One project gets half. */
+export const MAXIMUM_CONCURRENT_LAUNCHES = 8;
 const WATCH_RETRY = { initialMs: 200, maximumMs: 5000 };
 
 export function createAgent(options: AgentOptions): Agent {

@@ -66,6 +66,8 @@ export interface TemplateInput {
 }
 
 export interface ImageHeaderInput {
+  /** What the quota of the project leaves. Undefined: no limit. */
+  readonly roomBytes?: number | undefined;
   readonly project: string;
   readonly name?: string | undefined;
   readonly files?: readonly {

@@ -35,7 +35,7 @@ const SILENT_HEARTBEATS = 24;
 const CANCEL_GRACE_MS = 5_000;
 const MAXIMUM_LINE_BYTES = 128 * 2 ** 20;
 /** Their callers limit the long calls: write, restore and prune. */
-const MAXIMUM_SHORT_CALLS = 4;
+export const MAXIMUM_SHORT_CALLS = 8;
 const PASSED_ON = /^(?:PATH|NODE_EXTRA_CA_CERTS|NODE_COMPILE_CACHE|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i;
 
 export function createArchive({ clock, tasks, entry = workerEntry() }: ArchiveOptions): Archive {
@@ -57,7 +57,8 @@ export function createArchive({ clock, tasks, entry = workerEntry() }: ArchiveOp
     }
   }
 
-  const short: typeof long = (target, task, call) => shortCalls.run(call.signal, () => long(target, task, call));
+  const short: typeof long = (target, task, call) =>
+    shortCalls.run(call.signal, () => long(target, task, call), target.project);
 
   return {
     prepare: (target, call) => short(target, { method: "prepare" }, call),

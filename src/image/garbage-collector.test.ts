@@ -105,3 +105,19 @@ test("an import whose name was refused leaves no files", async (context) => {
   imported[Symbol.dispose]();
   await waitFor("nothing is left", async () => (await listFiles(fixture.directory)).length === 0);
 });
+
+test("an import keeps a chunk that it needs while a sweep is already running", async (context) => {
+  const fixture = await startImageStore(context);
+  const kernel = aKernel(4096);
+  const old = await importImage(fixture, { name: "old", kernel });
+  await fixture.images.collectGarbage();
+  fixture.manifests.splice(0);
+  const listed = Promise.withResolvers<[]>();
+  fixture.store.listManifests = () => listed.promise;
+  const removed = fixture.images.remove(old);
+  const imported = await importImage(fixture, { name: "new", kernel });
+  fixture.store.listManifests = async () => fixture.manifests;
+  listed.resolve([]);
+  await removed;
+  assert.deepEqual(await readFile((await fixture.images.materialize(imported, never)).kernelPath ?? ""), kernel);
+});

@@ -1,56 +1,89 @@
 /**
- * Decides when unreferenced chunks and files can be removed. An import takes a hold from its first chunk until its
- * manifest is stored. If there is no hold, chunks without a manifest are no longer needed.
- *
- *   held ──request──► held, wanted ──last release──► sweeping ──► idle
+ * Decides when unreferenced chunks and files can be removed. An import holds what it stores until its manifest is
+ * stored. A sweep removes the rest, also while imports run: otherwise, one slow import would keep all that refused ones
+ * have left.
  */
 import type { RunningTask, Tasks } from "#base/tasks.ts";
 
+/** Dispose of it when a manifest protects the content, or nobody needs it. */
+export interface Hold extends Disposable {
+  /** Call it before looking for the content. Waits if a sweep is removing it. @param names checksums, or keys of images */
+  add(names: Iterable<string>): Promise<void>;
+}
+
 export interface GarbageCollector {
-  /** Prevents removals until the result is disposed of. Waits while a sweep runs. */
-  hold(): Promise<Disposable>;
-  /** Sweeps now, or after the last hold has ended. In that case, the result has ended already. */
+  hold(): Hold;
+  /** Sweeps now, or after the current sweep. */
   request(): RunningTask;
   /** Waits for the current sweep and starts no new one. */
   stop(): Promise<void>;
 }
 
-export function createGarbageCollector(sweep: () => Promise<void>, tasks: Tasks): GarbageCollector {
-  let holds = 0;
+/** @param isHeld ask it last: after `false`, new holds of that name wait for the end of the sweep */
+export type Sweep = (isHeld: (name: string) => boolean) => Promise<void>;
+
+interface RunningSweep {
+  /** Also those that have ended since it began, because it may have read the manifests before theirs was stored. */
+  readonly holds: Set<ReadonlySet<string>>;
+  readonly removed: Set<string>;
+  readonly ended: Promise<void>;
+}
+
+export function createGarbageCollector(sweep: Sweep, tasks: Tasks): GarbageCollector {
+  const holds = new Set<ReadonlySet<string>>();
+  let requests = 0;
   let wanted = false;
   let stopped = false;
+  let current: RunningSweep | undefined;
+  /** The current sweep and those that follow it. */
   let running: Promise<void> | undefined;
 
-  function sweepIfPossible(): void {
-    if (running !== undefined || !wanted || holds > 0 || stopped) return;
+  function sweepIfWanted(): void {
+    if (running !== undefined || !wanted || stopped) return;
     wanted = false;
+    const seen = { holds: new Set(holds), removed: new Set<string>() };
+    const isHeld = (name: string): boolean => {
+      if (seen.holds.values().some((names) => names.has(name))) return true;
+      seen.removed.add(name);
+      return false;
+    };
     // After a failure, the next sweep frees the space.
     const task = { name: "image_cleanup", warning: "could not remove image data that is no longer needed" } as const;
-    running = tasks.run(task, sweep).ended.then(() => {
-      running = undefined;
-      sweepIfPossible();
+    current = { ...seen, ended: tasks.run(task, () => sweep(isHeld)).ended };
+    running = current.ended.then(() => {
+      [running, current] = [undefined, undefined];
+      sweepIfWanted();
       return running;
     });
   }
 
+  function sweepSoon(): RunningTask {
+    wanted = true;
+    sweepIfWanted();
+    return { ended: running ?? Promise.resolve() };
+  }
+
   return {
-    async hold() {
-      while (running !== undefined) await running;
-      holds++;
-      let held = true;
+    hold() {
+      const held = new Set<string>();
+      holds.add(held);
+      current?.holds.add(held);
+      const requestsBefore = requests;
       return {
+        async add(names) {
+          const added = new Set(names);
+          for (const name of added) held.add(name);
+          if (current?.removed.isDisjointFrom(added) === false) await current.ended;
+        },
         [Symbol.dispose]() {
-          if (!held) return;
-          held = false;
-          holds--;
-          sweepIfPossible();
+          // An image may have been deleted while this held its content.
+          if (holds.delete(held) && requests > requestsBefore) sweepSoon();
         },
       };
     },
     request() {
-      wanted = true;
-      sweepIfPossible();
-      return { ended: running ?? Promise.resolve() };
+      requests++;
+      return sweepSoon();
     },
     async stop() {
       stopped = true;

@@ -14,6 +14,8 @@ export interface ImageHeaderInput {
   readonly commandLine?: string | undefined;
   readonly guestAgent?: boolean | undefined;
   readonly operationId: string;
+  /** What the quota of the project leaves. No step of the import stores more. Default: no limit. */
+  readonly roomBytes?: number | undefined;
 }
 
 export interface ImageFileInput {
@@ -34,6 +36,7 @@ export interface ImageHeader {
   readonly commandLine: string;
   readonly guestAgent: boolean;
   readonly operationId: string;
+  readonly roomBytes?: number | undefined;
 }
 
 export interface AnnouncedFile {
@@ -83,6 +86,7 @@ export function parseImageHeader(input: ImageHeaderInput): ImageHeader {
     commandLine: parseCommandLine(input.commandLine ?? "", files),
     guestAgent: input.guestAgent ?? false,
     operationId: input.operationId,
+    ...(input.roomBytes !== undefined && { roomBytes: input.roomBytes }),
   };
 }
 

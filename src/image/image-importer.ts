@@ -6,13 +6,15 @@ import { imageImportDuration, imageImportIo } from "#gen/telemetry/metrics.ts";
 import { imageImport } from "#gen/telemetry/spans.ts";
 import type { Clock } from "#base/clock.ts";
 import { BlixardError, toBlixardError, withContext } from "#base/errors.ts";
+import { createShares } from "#base/shares.ts";
 import type { ImageFile, ImageManifest, SavedGuest } from "#model/image/image.ts";
+import { inProject } from "#model/project.ts";
 import type { Telemetry } from "#telemetry/port.ts";
-import type { GarbageCollector } from "./garbage-collector.ts";
+import type { GarbageCollector, Hold } from "./garbage-collector.ts";
 import type { ImageAssembler } from "./image-assembler.ts";
 import type { ImageHeader } from "./image-header.ts";
 import type { ImageReceiver } from "./image-receiver.ts";
-import type { KeptManifests } from "./kept-manifests.ts";
+import { type KeptManifests, namesOfImage } from "./kept-manifests.ts";
 import { digestOfImage } from "./manifest.ts";
 
 export interface TemplateInput {
@@ -51,21 +53,23 @@ export interface ImageImporter {
 export function createImageImporter(options: ImageImporterOptions): ImageImporter {
   const { receiver, assembler, collector, kept, telemetry, clock, maximumImports } = options;
   const importedBytes = telemetry.metrics.bind(imageImportIo, {});
-  let imports = 0;
+  const imports = createShares(maximumImports);
 
   async function receive(
     header: ImageHeader,
     data: AsyncIterable<Uint8Array>,
+    hold: Hold,
     signal: AbortSignal,
   ): Promise<ImageManifest> {
-    const { project, name, operationId, commandLine, guestAgent } = header;
-    const files = await receiver.receive(header.files, data, signal);
+    const { project, name, operationId, commandLine, guestAgent, roomBytes } = header;
+    const files = await receiver.receive(header.files, data, { hold, roomBytes, signal });
     return describe({ project, name, operationId, files, commandLine, guestAgent });
   }
 
   async function receiveTemplate(
     { project, name, operationId, base, guest, files }: TemplateInput,
     data: AsyncIterable<Uint8Array>,
+    hold: Hold,
     signal: AbortSignal,
   ): Promise<ImageManifest> {
     const { commandLine, guestAgent } = base;
@@ -78,7 +82,7 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
         isSaved: true,
       })),
       data,
-      signal,
+      { hold, signal },
     );
     const inherited = base.files.filter(({ role }) => role === "kernel" || role === "initrd");
     const manifest = describe({
@@ -90,6 +94,7 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
       guestAgent,
       guest,
     });
+    await hold.add(namesOfImage(manifest));
     await assembler.assemble(manifest, signal);
     return manifest;
   }
@@ -100,44 +105,47 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
 
   /** Removes parts of the import that no manifest needs. */
   function release(hold: Disposable): void {
-    collector.request();
     hold[Symbol.dispose]();
+    collector.request();
   }
 
   /** Limits concurrent imports, because each needs disk and memory. */
   async function measureImport(
-    header: Pick<ImageHeader, "name">,
+    header: Pick<ImageHeader, "project" | "name">,
     work: () => Promise<ImageManifest>,
   ): Promise<ImageManifest> {
-    if (imports >= maximumImports) {
-      throw new BlixardError("TOO_MANY_REQUESTS", `${imports} images are being imported already`, {
-        hint: "Try again when one of them is done.",
-      });
+    using slot = imports.take(header.project);
+    if (slot === undefined) {
+      throw new BlixardError(
+        "TOO_MANY_REQUESTS",
+        `the server has no room for another import${inProject(header.project)}`,
+        {
+          hint: "Try again when one of the running imports is done.",
+        },
+      );
     }
     const startMs = clock.monotonicMs();
     let failure: BlixardError | undefined;
-    imports++;
     try {
       return await work();
     } catch (error) {
       failure = toBlixardError(error);
       throw withContext(error, `cannot import image "${header.name}"`);
     } finally {
-      imports--;
       const attributes = failure === undefined ? {} : { "error.type": failure.code };
       telemetry.metrics.bind(imageImportDuration, attributes).record((clock.monotonicMs() - startMs) / 1000);
     }
   }
 
   async function importOnce(
-    header: Pick<ImageHeader, "name" | "operationId">,
-    work: () => Promise<ImageManifest>,
+    header: Pick<ImageHeader, "project" | "name" | "operationId">,
+    work: (hold: Hold) => Promise<ImageManifest>,
   ): Promise<ImportedImage> {
-    const hold = await collector.hold();
+    const hold = collector.hold();
     try {
       const attributes = { "blixard.image.name": header.name, "blixard.operation.id": header.operationId };
       const manifest = await telemetry.tracing.span(imageImport, { attributes }, async (span) => {
-        const received = await measureImport(header, work);
+        const received = await measureImport(header, () => work(hold));
         span.setAttributes({
           "blixard.image.digest": received.digest,
           "blixard.image.size": sizeOf(received),
@@ -145,6 +153,7 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
         });
         return received;
       });
+      await hold.add(namesOfImage(manifest));
       await kept.keep(manifest);
       importedBytes.add(sizeOf(manifest));
       return { manifest, discard: () => kept.forget(manifest), [Symbol.dispose]: () => release(hold) };
@@ -155,8 +164,9 @@ export function createImageImporter(options: ImageImporterOptions): ImageImporte
   }
 
   return {
-    import: (header, data, signal) => importOnce(header, () => receive(header, data, signal)),
-    importTemplate: (template, data, signal) => importOnce(template, () => receiveTemplate(template, data, signal)),
+    import: (header, data, signal) => importOnce(header, (hold) => receive(header, data, hold, signal)),
+    importTemplate: (template, data, signal) =>
+      importOnce(template, (hold) => receiveTemplate(template, data, hold, signal)),
   };
 }
 

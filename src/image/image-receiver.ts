@@ -10,25 +10,36 @@ import { approximateSize } from "#base/quantity.ts";
 import { createByteReader, type ByteReader } from "./formats/byte-reader.ts";
 import { readAnnounced } from "./convert/announced-bytes.ts";
 import { allocateChunkSpace, type ChunkStore } from "./chunk-store.ts";
+import type { Hold } from "./garbage-collector.ts";
+import { TooMuchData } from "./convert/too-much-data.ts";
 import type { FileStore } from "./file-store.ts";
 import { type AnnouncedFile, MAXIMUM_FILE_BYTES } from "./image-header.ts";
 import { createGuestReader } from "./formats/guest-reader.ts";
 import { inspectBoot } from "./formats/inspect-boot.ts";
 import { type FileFacts, incompleteDisk, inspectFile } from "./formats/inspect-file.ts";
 import { CHUNK_SIZE_BYTES } from "./manifest.ts";
-import { openDisk, type OpenDiskOptions } from "./convert/open-disk.ts";
+import { openDisk } from "./convert/open-disk.ts";
+import type { ConvertOptions } from "./convert/convert-disk.ts";
 import { findLastCluster, type ReadFileAt } from "./formats/qcow2-extent.ts";
 
+export interface Reception {
+  /** Gets every chunk. */
+  readonly hold: Hold;
+  /** As in `ImageHeaderInput`. */
+  readonly roomBytes?: number | undefined;
+  readonly signal: AbortSignal;
+}
+
 export interface ImageReceiver {
-  /** @throws BlixardError IMAGE_INVALID, DISK_FULL, CANCELLED */
+  /** @throws BlixardError IMAGE_INVALID, QUOTA_EXCEEDED, DISK_FULL, CANCELLED */
   receive(
     announced: readonly AnnouncedFile[],
     data: AsyncIterable<Uint8Array>,
-    signal: AbortSignal,
+    reception: Reception,
   ): Promise<ImageFile[]>;
 }
 
-export interface ImageReceiverOptions extends OpenDiskOptions {
+export interface ImageReceiverOptions extends Omit<ConvertOptions, "maximumBytes"> {
   readonly chunks: ChunkStore;
   readonly files: FileStore;
 }
@@ -50,14 +61,20 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
     announced: AnnouncedFile,
     startsAlone: boolean,
     reader: ByteReader,
-    signal: AbortSignal,
+    reception: Reception,
   ): Promise<ImageFile> {
+    const { roomBytes = Number.POSITIVE_INFINITY, signal } = reception;
+    const maximumBytes = Math.min(roomBytes, MAXIMUM_FILE_BYTES[announced.role]);
     const sent = createByteReader(readAnnounced(reader, announced), signal);
     let content = sent;
     try {
       const { role, isSaved = false, containerImage } = announced;
-      if (role === "disk" && !isSaved) content = await openDisk(sent, { ...options, containerImage }, signal);
-      return await storeFile(announced, startsAlone, content, content === sent ? announced.sizeBytes : undefined);
+      if (role === "disk" && !isSaved)
+        content = await openDisk(sent, { ...options, containerImage, maximumBytes }, signal);
+      const sizeBytes = content === sent ? announced.sizeBytes : undefined;
+      return await storeFile(announced, startsAlone, content, sizeBytes, reception);
+    } catch (error) {
+      throw error instanceof TooMuchData && maximumBytes === roomBytes ? noRoom(announced.role, roomBytes) : error;
     } finally {
       content.close();
       sent.close();
@@ -70,6 +87,7 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
     startsAlone: boolean,
     content: ByteReader,
     sizeBytes: number | undefined,
+    { hold, roomBytes = Number.POSITIVE_INFINITY }: Reception,
   ): Promise<ImageFile> {
     using first = allocateChunkSpace();
     using later = allocateChunkSpace();
@@ -89,8 +107,10 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
       }
       storedBytes += chunk.length;
       requireAllowedSize(role, storedBytes);
+      if (storedBytes > roomBytes) throw noRoom(role, roomBytes);
       sum.update(chunk);
       const sha256 = hash("sha256", chunk, "hex");
+      await hold.add([sha256]);
       if ((await chunks.put(sha256, chunk)) === "replaced") replaced = true;
       chunkSha256.push(sha256);
     }
@@ -122,12 +142,15 @@ export function createImageReceiver(options: ImageReceiverOptions): ImageReceive
   }
 
   return {
-    async receive(announced, data, signal) {
+    async receive(announced, data, { hold, roomBytes = Number.POSITIVE_INFINITY, signal }) {
       const reader = createByteReader(data, signal);
       const received: ImageFile[] = [];
       try {
         const startsAlone = !announced.some(({ role }) => role === "kernel");
-        for (const file of announced) received.push(await receiveFile(file, startsAlone, reader, signal));
+        for (const file of announced) {
+          const leftBytes = received.reduce((left, { sizeBytes }) => left - sizeBytes, roomBytes);
+          received.push(await receiveFile(file, startsAlone, reader, { hold, roomBytes: leftBytes, signal }));
+        }
         if ((await reader.read(1)) === undefined) return received;
       } catch (error) {
         throw signal.aborted ? new BlixardError("CANCELLED", "the import was cancelled", { cause: error }) : error;
@@ -188,5 +211,13 @@ function requireAllowedSize(role: ImageFileRole, sizeBytes: number): void {
     "IMAGE_INVALID",
     `the ${role} has more than ${approximateSize(MAXIMUM_FILE_BYTES[role])} when it is decompressed`,
     { hint: "Convert it to qcow2 first, and give the VM a disk of its own for data." },
+  );
+}
+
+function noRoom(role: ImageFileRole, roomBytes: number): BlixardError {
+  return new BlixardError(
+    "QUOTA_EXCEEDED",
+    `the ${role} unpacks to more than the ${approximateSize(roomBytes)} that the project's quota for disk space leaves`,
+    { hint: "Delete something, or ask an admin to raise the quota. `blixard project list` shows it." },
   );
 }

@@ -24,12 +24,12 @@ import { toStorageError } from "#process/storage-error.ts";
 import { imageStorageUsage } from "#gen/telemetry/metrics.ts";
 import { type ChunkStore, createChunkStore } from "./chunk-store.ts";
 import { createFileStore, type FileStore } from "./file-store.ts";
-import { createGarbageCollector } from "./garbage-collector.ts";
+import { createGarbageCollector, type Sweep } from "./garbage-collector.ts";
 import { type ImageHeaderInput, parseImageHeader } from "./image-header.ts";
 import { createImageAssembler } from "./image-assembler.ts";
 import { createImageImporter, type ImportedImage, sizeOf, type TemplateInput } from "./image-importer.ts";
 import { createImageReceiver } from "./image-receiver.ts";
-import { createKeptManifests, type KeptManifests, keyOfImage } from "./kept-manifests.ts";
+import { createKeptManifests, type KeptManifests, keyOfImage, namesOfImage } from "./kept-manifests.ts";
 
 export interface ImageStore {
   /** Creates the directories and removes incomplete files. Call this first. */
@@ -38,7 +38,7 @@ export interface ImageStore {
    * Stores the files of an image, which follow each other in the order of the header. Dispose of the result when the
    * manifest is in the store, or will not be; until then, nothing of it is removed.
    * @throws BlixardError INVALID_ARGUMENT (the header), IMAGE_INVALID (the content), DISK_FULL, TOO_MANY_REQUESTS,
-   * CANCELLED; then nothing is kept
+   * QUOTA_EXCEEDED, CANCELLED; then nothing is kept
    */
   import(header: ImageHeaderInput, data: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<ImportedImage>;
   /** Keeps a saved guest as an image, and makes it whole on this node. @throws BlixardError as `import` */
@@ -54,8 +54,7 @@ export interface ImageStore {
    */
   replicate(manifest: ImageManifest, signal: AbortSignal): Promise<void>;
   /**
-   * Call this after the manifest was deleted from the store. Removes everything that no other image needs, now or after
-   * current imports.
+   * Call this after the manifest was deleted from the store. Removes everything that no other image or import needs.
    */
   remove(image: ImageReference): Promise<void>;
   /** Manifests of the images whose content is here, including those that the store does not know. */
@@ -80,13 +79,13 @@ export interface ImageStoreOptions extends StoredImages {
   readonly isRoot: boolean;
   readonly telemetry: Telemetry;
   readonly clock: Clock;
-  /** Default 4. */
+  /** Of all projects together. Default 8. */
   readonly maximumImports?: number;
   /** For tests: opens files for writing. */
   readonly open?: OpenFile;
 }
 
-const DEFAULT_MAXIMUM_IMPORTS = 4;
+export const DEFAULT_MAXIMUM_IMPORTS = 8;
 
 export function createImageStore(options: ImageStoreOptions): ImageStore {
   const { directory, telemetry, clock } = options;
@@ -103,7 +102,7 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
   const kept = createKeptManifests(join(directory, "manifests"), durableFiles);
   const { fetchChunk } = options;
   const assembler = createImageAssembler({ makeDirectories, chunks, files, fetchChunk, telemetry, clock });
-  const sweep = (): Promise<void> => removeUnneeded({ ...options, kept, chunks, files });
+  const sweep: Sweep = (isHeld) => removeUnneeded({ ...options, kept, chunks, files }, isHeld);
   const collector = createGarbageCollector(sweep, telemetry.tasks);
   const maximumImports = options.maximumImports ?? DEFAULT_MAXIMUM_IMPORTS;
   const importer = createImageImporter({ receiver, assembler, collector, kept, telemetry, clock, maximumImports });
@@ -143,7 +142,8 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
     importTemplate: importer.importTemplate,
 
     async materialize(manifest, signal) {
-      using _hold = await collector.hold();
+      using hold = collector.hold();
+      await hold.add(namesOfImage(manifest));
       const attributes = {
         "blixard.image.digest": manifest.digest,
         "blixard.image.name": manifest.name,
@@ -158,7 +158,8 @@ export function createImageStore(options: ImageStoreOptions): ImageStore {
     },
 
     async replicate(manifest, signal) {
-      using _hold = await collector.hold();
+      using hold = collector.hold();
+      await hold.add(namesOfImage(manifest));
       await assembler.fetchMissing(manifest, signal);
       await kept.keep(manifest);
     },
@@ -223,7 +224,7 @@ interface RemoveUnneededOptions extends StoredImages {
   readonly telemetry: Pick<Telemetry, "logger">;
 }
 
-async function removeUnneeded(options: RemoveUnneededOptions): Promise<void> {
+async function removeUnneeded(options: RemoveUnneededOptions, isHeld: (name: string) => boolean): Promise<void> {
   const {
     kept,
     chunks,
@@ -236,7 +237,7 @@ async function removeUnneeded(options: RemoveUnneededOptions): Promise<void> {
   const storedKeys = new Set(stored.map(keyOfImage));
   for (const image of (await kept.list()).manifests) {
     const key = keyOfImage(image);
-    if (deleted.has(key) && !storedKeys.has(key)) await kept.forget(image);
+    if (deleted.has(key) && !storedKeys.has(key) && !isHeld(key)) await kept.forget(image);
   }
   const { manifests, damaged } = await kept.list();
   const unknown = damaged.find((key) => !storedKeys.has(key) && !deleted.has(key));
@@ -249,8 +250,8 @@ async function removeUnneeded(options: RemoveUnneededOptions): Promise<void> {
   const referenced = [...stored, ...manifests].flatMap((manifest) => manifest.files);
   const fileSums = new Set(referenced.map((file) => file.sha256));
   const chunkSums = new Set(referenced.flatMap((file) => file.chunkSha256));
-  const removed = await files.removeUnless((sha256) => fileSums.has(sha256));
-  const removedChunks = await chunks.removeUnless((sha256) => chunkSums.has(sha256));
+  const removed = await files.removeUnless((sha256) => fileSums.has(sha256) || isHeld(sha256));
+  const removedChunks = await chunks.removeUnless((sha256) => chunkSums.has(sha256) || isHeld(sha256));
   if (removed.count + removedChunks.count === 0) return;
   logger.info(`removed ${removedChunks.count} chunks and ${removed.count} files that no image needs`);
 }

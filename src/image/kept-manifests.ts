@@ -31,6 +31,11 @@ export function keyOfImage(image: ImageReference): string {
   return `${image.digest.replace("sha256:", "")}.${qualifiedName(image).replace("/", "~")}`;
 }
 
+/** What a hold on the image must name: its copy here, its files and their chunks. */
+export function namesOfImage(image: ImageManifest): readonly string[] {
+  return [keyOfImage(image), ...image.files.flatMap(({ sha256, chunkSha256 }) => [sha256, ...chunkSha256])];
+}
+
 export function createKeptManifests(directory: string, files: DurableFiles): KeptManifests {
   const pathOf = (image: ImageReference): string => join(directory, `${keyOfImage(image)}.json`);
 

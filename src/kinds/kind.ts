@@ -10,7 +10,7 @@ import type { DescField, DescMessage, DescMethod, DescService, Message, MessageI
 import type { GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Change, Metadata, ObjectReference } from "#gen/api/blixard/v1/object_pb.ts";
 import type { Power } from "#model/access/host-access.ts";
-import type { Usage } from "#model/quota.ts";
+import type { Holdings, Usage } from "#model/quota.ts";
 import type { Node } from "#model/cluster/node.ts";
 import type { Vm } from "#model/vm/vm.ts";
 import type {
@@ -97,6 +97,7 @@ export interface KindView {
   vm(vmId: string): Vm | undefined;
   /** What counts towards the quotas of the project. */
   usageOf(project: string): Usage;
+  holdingOf(project: string, holding: keyof Holdings): number;
   /** IDs of placed VMs with published ports whose numbers are fixed. */
   readonly publishingVmIds: ReadonlySet<string>;
   node(nodeId: string): Node | undefined;

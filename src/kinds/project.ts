@@ -4,7 +4,7 @@ import { approximateSize } from "#base/quantity.ts";
 import { invalid } from "#model/names.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { choiceField, integerField, sizeField, textField, wordsField } from "#model/vm/vm-field-kinds.ts";
-import type { Quotas } from "#model/quota.ts";
+import { defaultQuotas, type HoldingQuotas, type Quotas } from "#model/quota.ts";
 import { defineKind } from "./kind.ts";
 
 const MEBIBYTE = 1024 ** 2;
@@ -35,6 +35,32 @@ export const projectKind = defineKind({
       title: "Max disk",
       summary: "Maximum size of all disks, images and templates together",
     }),
+    maxKeptBytes: sizeField({
+      ...sizeQuota,
+      title: "Max kept",
+      summary: "Maximum size of snapshots, older disks, the trash and the memory of suspended guests together",
+      otherwise: "as much as the maximum for disks",
+    }),
+    maxBackupBytes: sizeField({
+      ...sizeQuota,
+      title: "Max backups",
+      summary: "Maximum size of the disks in all backups together",
+      option: "max-backups",
+    }),
+    maxObjects: integerField({
+      ...quota,
+      title: "Max objects",
+      summary: "Maximum number of images, volumes, networks and other objects",
+      otherwise: String(defaultQuotas.objectCount),
+      maximum: 1_000_000,
+    }),
+    maxRecordBytes: sizeField({
+      ...sizeQuota,
+      title: "Max records",
+      summary: "Maximum size of the project's records in the cluster's store",
+      otherwise: approximateSize(defaultQuotas.recordBytes),
+      option: "max-records",
+    }),
     // Nodes connect to it from the hosts' network, so only the cluster's administrators may change a project.
     otlpEndpoint: textField({
       title: "OTLP endpoint",
@@ -61,7 +87,19 @@ export const projectKind = defineKind({
       expectation: "NAME=VALUE in ASCII, with a name that HTTP and gRPC do not set themselves",
     }),
   },
-  changeable: ["maxVms", "maxVcpus", "maxMemoryBytes", "maxDiskBytes", "otlpEndpoint", "otlpProtocol", "otlpHeaders"],
+  changeable: [
+    "maxVms",
+    "maxVcpus",
+    "maxMemoryBytes",
+    "maxDiskBytes",
+    "maxKeptBytes",
+    "maxBackupBytes",
+    "maxObjects",
+    "maxRecordBytes",
+    "otlpEndpoint",
+    "otlpProtocol",
+    "otlpHeaders",
+  ],
   secret: ["otlpHeaders"],
   normalize(spec) {
     if (spec.otlpEndpoint === "" || URL.canParse(spec.otlpEndpoint)) return spec;
@@ -75,7 +113,21 @@ export const projectKind = defineKind({
   },
   status({ metadata }, view) {
     const { vmCount, vcpus, memoryBytes, diskBytes } = view.usageOf(metadata.name);
-    return { vms: vmCount, vcpus, memoryBytes: BigInt(memoryBytes), diskBytes: BigInt(diskBytes) };
+    const held = (holding: keyof HoldingQuotas): number => view.holdingOf(metadata.name, holding);
+    return {
+      ...{ vms: vmCount, vcpus, memoryBytes: BigInt(memoryBytes), diskBytes: BigInt(diskBytes) },
+      ...{ keptBytes: BigInt(held("keptBytes")), backupBytes: BigInt(held("backupBytes")) },
+      ...{ objects: held("objectCount"), recordBytes: BigInt(held("recordBytes")) },
+    };
+  },
+  details({ spec, status }) {
+    const { keptBytes, backupBytes, objectCount, recordBytes } = holdingQuotasOf(spec);
+    return [
+      ["Kept", usageText(status?.keptBytes, keptBytes, approximateSize)],
+      ["Backups", usageText(status?.backupBytes, backupBytes, approximateSize)],
+      ["Objects", usageText(status?.objects, objectCount, String)],
+      ["Records", usageText(status?.recordBytes, recordBytes, approximateSize)],
+    ];
   },
   columns: [
     { title: "VMs", text: ({ spec, status }) => usageText(status?.vms, spec.maxVms, String) },
@@ -91,6 +143,16 @@ export const projectKind = defineKind({
 export function quotasOf({ maxVms, maxVcpus, maxMemoryBytes, maxDiskBytes }: ProjectSpec): Quotas {
   const [memoryBytes, diskBytes] = [maxMemoryBytes, maxDiskBytes].map((max) => (max === undefined ? max : Number(max)));
   return { vmCount: maxVms, vcpus: maxVcpus, memoryBytes, diskBytes };
+}
+
+export function holdingQuotasOf(spec: ProjectSpec): HoldingQuotas {
+  const numberOf = (max: bigint | undefined): number | undefined => (max === undefined ? max : Number(max));
+  return {
+    keptBytes: numberOf(spec.maxKeptBytes ?? spec.maxDiskBytes),
+    backupBytes: numberOf(spec.maxBackupBytes),
+    objectCount: spec.maxObjects ?? defaultQuotas.objectCount,
+    recordBytes: numberOf(spec.maxRecordBytes) ?? defaultQuotas.recordBytes,
+  };
 }
 
 type Amount = number | bigint | undefined;

@@ -4,7 +4,9 @@ import { approximateSize } from "#base/quantity.ts";
 import type { VmShare } from "./cluster/node.ts";
 import { resourcesOf } from "./cluster/vm-resources.ts";
 import type { ImageManifest } from "./image/image.ts";
-import type { VmIntent, VmSettings } from "./vm/vm.ts";
+import { olderDisksOf } from "./vm/older-disks.ts";
+import type { Vm, VmIntent, VmSettings } from "./vm/vm.ts";
+import { isSuspended } from "./vm/vm-intent.ts";
 import { volumeDisksOf } from "./vm/vm-volumes.ts";
 
 export type Usage = VmShare;
@@ -14,6 +16,16 @@ export type Quotas = Readonly<Record<Resource, number | undefined>>;
 
 export const noUsage: Usage = { vmCount: 0, vcpus: 0, memoryBytes: 0, diskBytes: 0 };
 
+/**
+ * What a project holds beside its `Usage`. Failovers, deletions and policies add to it, and are never refused. So its
+ * quotas only refuse what users ask for, and a project can be above them.
+ */
+export type Holdings = Readonly<Record<"keptBytes" | "backupBytes" | "objectCount" | "recordBytes", number>>;
+export type HoldingQuotas = Readonly<Record<keyof Holdings, number | undefined>>;
+
+/** The store has one size for all projects, so these hold without a quota. */
+export const defaultQuotas = { objectCount: 1_000, recordBytes: 256 * 2 ** 20 } as const;
+
 const resources = {
   vmCount: { noun: "VMs", option: "--max-vms", format: String },
   vcpus: { noun: "vCPUs", option: "--max-vcpus", format: String },
@@ -21,6 +33,25 @@ const resources = {
   diskBytes: { noun: "disk space", option: "--max-disk", format: approximateSize },
 } as const;
 const resourceNames = Object.keys(resources) as readonly Resource[];
+
+const holdings = {
+  keptBytes: {
+    ...{ noun: "snapshots, kept disks and saved memory", option: "--max-kept", format: approximateSize },
+    advice: "Delete a snapshot, resume a suspended VM, or empty the trash with `blixard trash purge NAME`.",
+  },
+  backupBytes: {
+    ...{ noun: "backups", option: "--max-backups", format: approximateSize },
+    advice: "Delete a backup, or let a policy keep fewer.",
+  },
+  objectCount: {
+    ...{ noun: "objects", option: "--max-objects", format: String },
+    advice: "Delete an image, a volume, a network or another object.",
+  },
+  recordBytes: {
+    ...{ noun: "records in the store", option: "--max-records", format: approximateSize },
+    advice: "Delete VMs or objects, and empty the trash. Labels and user data take the most room.",
+  },
+} as const;
 
 function combine(left: Usage, right: Usage, operation: (left: number, right: number) => number): Usage {
   return {
@@ -63,6 +94,22 @@ export function usageOfVm(vm: Pick<VmIntent, "spec" | "imageDiskBytes" | "pendin
   return vm.pending === undefined ? usageOf(vm) : combine(usageOf(vm), usageOf(vm.pending), Math.max);
 }
 
+/** Each snapshot and each set of older disks can become as large as the disks that the guest sees. */
+export function keptBytesOfVm(vm: Vm): number {
+  const { intent, placement, status } = vm;
+  const hasMemory = status.hasSavedMemory || isSuspended(vm);
+  return (
+    status.snapshots.length * bytesOfSnapshot(intent) +
+    olderDisksOf(placement).length * resourcesOf(intent).diskBytes +
+    (hasMemory ? intent.spec.memoryBytes : 0)
+  );
+}
+
+/** Every copy of the disks has it. */
+export function bytesOfSnapshot(intent: VmIntent): number {
+  return resourcesOf(intent).diskBytes * intent.spec.diskCopies;
+}
+
 /** Its files count once, however many nodes have them. */
 export function usageOfImage({ files }: Pick<ImageManifest, "files">): Usage {
   return { ...noUsage, diskBytes: files.reduce((bytes, file) => bytes + file.sizeBytes, 0) };
@@ -90,13 +137,16 @@ export interface Growth {
   readonly title: string;
   /** Of that VM or object, if it may come from the trash. */
   readonly id?: string;
+  /** It creates or changes something, so the quotas for objects and records apply. Not so a stop or a deletion. */
+  readonly addsRecords?: boolean;
   readonly usage: Usage;
 }
 
 /** @param before undefined for a new VM */
 export function growthOfVm(before: VmIntent | undefined, after: VmIntent): Growth {
   const usage = growthOf(before === undefined ? noUsage : usageOfVm(before), usageOfVm(after));
-  return { project: after.project, title: `VM ${after.name}`, id: after.id, usage };
+  const addsRecords = before === undefined || before.updateCount !== after.updateCount;
+  return { project: after.project, title: `VM ${after.name}`, id: after.id, usage, addsRecords };
 }
 
 const HOLDERS_NAMED = 5;
@@ -123,5 +173,20 @@ export function quotaExceeded(growth: Growth, resource: Resource, limit: number,
     {
       hint: `Delete or shrink something; stopped VMs count too. Or an admin raises the quota: \`blixard project update ${project} ${option} VALUE\`.`,
     },
+  );
+}
+
+/** @param more what the request adds. 0: it is refused only because the project is above its quota already */
+export function holdingExceeded(
+  { project, title }: Pick<Growth, "project" | "title">,
+  holding: keyof Holdings,
+  { held, more, limit }: { readonly held: number; readonly more: number; readonly limit: number },
+): BlixardError {
+  const { noun, option, format, advice } = holdings[holding];
+  const problem = more === 0 ? "gets no more disk space, because of" : `needs ${format(more)} more, which exceeds`;
+  return new BlixardError(
+    "QUOTA_EXCEEDED",
+    `${title} ${problem} the quota of project ${project} for ${noun}: it has ${format(held)}, and may have ${format(limit)}`,
+    { hint: `${advice} Or an admin raises the quota: \`blixard project update ${project} ${option} VALUE\`.` },
   );
 }

@@ -285,3 +285,23 @@ test("files that end with zeros keep their size, whatever the host's mke2fs.conf
   assert.doesNotMatch(await look("stats -h"), /inline_data/);
   assert.equal((await look("cat /data")).length, content.length);
 });
+
+test("a container image is refused before it unpacks to more than the project's quota leaves", async (context) => {
+  if (!hasRoot(context)) return;
+  const large = layer(app, { name: "zeros", content: "0".repeat(2 ** 21) });
+  const folders = layer(app, ...Array.from({ length: 300 }, (_, index) => ({ name: `${index}/a/b`, content: "" })));
+  // Without tools, the refusal shows that nothing was unpacked.
+  const store = await openImageStore(join(directory, "no-tools"), {
+    tools: { ...imageTools.tools, path: "", cacheDir: directory },
+  });
+  context.after(() => store.stop());
+  for (const archive of [archiveOfLayers([large]), archiveOfLayers([folders])]) {
+    const header = {
+      name: "app",
+      files: [{ role: "disk", sizeBytes: archive.length }],
+      operationId: "op",
+      roomBytes: 2 ** 20,
+    };
+    await assert.rejects(store.import(header, Readable.from([archive]), never), { code: "QUOTA_EXCEEDED" });
+  }
+});

@@ -114,7 +114,7 @@ test("a project cannot fill its nodes through the trash, but it can always delet
   await run("volume create next --size 1GiB");
   await fill("next");
   await run("volume delete next");
-  await refuse("volume create third --size 1GiB", /trash of project default holds 2 GiB.*blixard trash purge/s);
+  await refuse("volume create third --size 1GiB", /gets no more disk space.*it has 2 GiB.*blixard trash purge/s);
   await run("trash restore data");
   await run("volume delete data --purge");
   await run("volume create third --size 1GiB");

@@ -27,8 +27,8 @@ interface Running {
   absence?: AbortController;
 }
 
-/** Each reads and compresses as fast as it can, beside the guests. */
-const MAXIMUM_TRANSFERS = 2;
+/** Each reads and compresses as fast as it can, beside the guests. One project gets half. */
+export const MAXIMUM_TRANSFERS = 4;
 /** Longer than an election, or a restart of the only server. */
 const ABSENCE_MS = 300_000;
 
@@ -52,7 +52,7 @@ export function createNodeBackups(environment: TransferEnvironment): RunningBack
       for (const caller of running.callers) caller.wake();
     };
     running.ended = (transfer.job?.kind === "backup" ? slots.reads : slots.writes)
-      .run(signal, () => transferDisks(environment, transfer, report, signal))
+      .run(signal, () => transferDisks(environment, transfer, report, signal), transfer.job?.project)
       .then(
         (backup) => report({ isComplete: true, backup }),
         (error: unknown) => {

@@ -15,7 +15,7 @@ export interface LaunchGate {
    * @param launch must leave nothing behind when its signal is aborted
    * @throws the reason of `signal`, else what `launch` throws
    */
-  run<T>(signal: AbortSignal, launch: (signal: AbortSignal) => Promise<T>): Promise<T>;
+  run<T>(signal: AbortSignal, launch: (signal: AbortSignal) => Promise<T>, project?: string): Promise<T>;
   /** Resolves when no launch is in progress. */
   close(): Promise<void>;
   open(): void;
@@ -41,13 +41,13 @@ export function createLaunchGate(slots: Slots): LaunchGate {
   }
 
   return {
-    async run(signal, launch) {
+    async run(signal, launch, project) {
       for (;;) {
         await unlessAborted(opened.promise, signal);
         const closed = closing.signal;
         const either = AbortSignal.any([signal, closed]);
         try {
-          return await slots.run(either, () => attempt(either, launch));
+          return await slots.run(either, () => attempt(either, launch), project);
         } catch (error) {
           if (signal.aborted) throw error;
           if (closed.aborted) continue;

@@ -59,7 +59,7 @@ export async function launchMachine(
     const request = { vmId, vmName, instanceId, spec, image: files, trace: boot, forgetsMemory, hasDisks, arriving };
     return runtime.launch({ ...request, project, rootResetTimeMs, copy, commonCpu: assignment.commonCpu }, both);
   };
-  return tracing.run(boot, () => launches.run(signal, launch));
+  return tracing.run(boot, () => launches.run(signal, launch, project));
 }
 
 /** A machine for a guest that another node sends. */

@@ -11,7 +11,7 @@ import { imageNotFound } from "#model/not-found.ts";
 import type { ProjectSelection } from "#model/access/principal.ts";
 import { type ProjectObject, qualifiedName, SHARED } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
-import { findQuotas } from "#store/cache/check-quota.ts";
+import { checkImport } from "#store/cache/check-quota.ts";
 import { lookUpImage } from "#store/cache/find.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
@@ -49,13 +49,18 @@ export function createImageHandler(options: ImageHandlerOptions): ServiceImpl<ty
       const input = requests[Symbol.asyncIterator]();
       const { project, header } = await readHeader(input);
       const operationId = parseOperationId(header.operationId, "header.operationId") ?? options.newOperationId();
-      // The upload may take an hour. The size is only known after it, so only the transaction checks the quota.
-      findQuotas(cache.snapshot(), project);
+      const announced = headerInputOf(project, header, operationId);
+      const sentBytes = header.files.reduce((sum, { sizeBytes }) => sum + Number(sizeBytes), 0);
+      const roomBytes = checkImport(
+        cache.snapshot(),
+        { project, name: parseImageName(header.name, "header.name") },
+        sentBytes,
+      );
       const origin = {
         source: parseImageSource(header.source, "header.source"),
         appliedFrom: parseOrigin(header.appliedFrom, "header.appliedFrom"),
       };
-      const imported = await images.import(headerInputOf(project, header, operationId), piecesOf(input), signal);
+      const imported = await images.import({ ...announced, roomBytes }, piecesOf(input), signal);
       const written = await registerImage(imported, clock, () => manifests.create({ ...imported.manifest, ...origin }));
       const { image, created, repeated, revision } = written;
       await readBack(cache, clock, revision, signal);

@@ -9,6 +9,7 @@ import { parseImageName, parseOperationId, parseVmReference } from "#model/names
 import { templateNotFound } from "#model/not-found.ts";
 import { qualifiedName, SHARED } from "#model/project.ts";
 import type { ImageRepository } from "#store/repositories/image-repository.ts";
+import { checkImport } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
 import type { WatchCache } from "#store/cache/watch-cache.ts";
 import { templateToMessage } from "#wire/template-codec.ts";
@@ -71,6 +72,11 @@ export function createTemplateHandler(options: TemplateHandlerOptions): ServiceI
         });
       }
       await using saved = await machines.saveGuest(id, signal);
+      checkImport(
+        cache.snapshot(),
+        { project, name },
+        saved.files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+      );
       const guest = { ...saved.guest, spec, fromImage: request.fromImage };
       const imported = await images.importTemplate(
         { project, name, operationId, base, guest, files: saved.files },

@@ -28,6 +28,7 @@ import { type Candidates, searchVms, summarizeVms } from "./search-vms.ts";
 import { candidatesOf, parseVmFilter, type VmFilter, vmsInOrder } from "./vm-filter.ts";
 import { watchVms, type VmWatchEvent } from "./watch-vms.ts";
 import type { OlderDisksRequests } from "#control/disks/older-disks-requests.ts";
+import { createSnapshotQuota } from "#control/disks/snapshot-quota.ts";
 import type { RequestScrub } from "#control/disks/scrub-requests.ts";
 
 export interface VmHandlerOptions {
@@ -87,14 +88,19 @@ export function createVmHandler({
       return { vm: vmToMessage(await admission.changeVm(kind, input, context.signal)) };
     };
 
+  const withinQuota = createSnapshotQuota(cache, clock);
   /** The node of the VM has its snapshots. */
   const changeSnapshots =
     (kind: SnapshotChange["kind"]) =>
-    async (request: VmRequest & { readonly name: string; readonly operationId: string }) => {
+    async (
+      request: VmRequest & { readonly name: string; readonly operationId: string },
+      { signal }: HandlerContext,
+    ) => {
       const name = parseSnapshotName(request.name);
       const operationId = parseOperationId(request.operationId) ?? newOperationId();
-      const { id } = find(request).intent;
-      return { snapshot: vmSnapshotToMessage(await machines.changeSnapshots(id, { kind, name, operationId })) };
+      const [{ intent }, wanted] = [find(request), { kind, name, operationId }];
+      const send = () => machines.changeSnapshots(intent.id, wanted);
+      return { snapshot: vmSnapshotToMessage(await withinQuota(intent, wanted, send, signal)) };
     };
 
   return {

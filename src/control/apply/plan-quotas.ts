@@ -1,5 +1,5 @@
 /** Checks an apply as a whole against the quotas, so that it does not end halfway. Changes nothing. */
-import { projectKind, quotasOf } from "#kinds/project.ts";
+import { projectKind } from "#kinds/project.ts";
 import { addUsage, growthOf, growthOnly, noUsage, type Usage } from "#model/quota.ts";
 import { checkQuota } from "#store/cache/check-quota.ts";
 import type { Planning, Target } from "./steps.ts";
@@ -15,7 +15,7 @@ export function createQuotaCheck({ view, planned }: Planning): QuotaCheck {
     // The same apply may change the quotas, before it writes anything else.
     const spec = planned.object(projectKind, project, project)?.spec;
     const title = `with ${kind === "vm" ? "VM" : kind} ${name}, the apply`;
-    if (spec !== undefined) checkQuota(view, { project, title, usage }, quotasOf(spec));
+    if (spec !== undefined) checkQuota(view, { project, title, usage }, spec);
     growths.set(project, usage);
   };
 }

@@ -16,6 +16,9 @@ import { type BackupJobKind, hasEnded, msOf } from "#kinds/backup-view.ts";
 import { allRights, hasRight, requireRight } from "#model/access/principal.ts";
 import { describe, invalid, isObjectId, parseVmName } from "#model/names.ts";
 import { projectOption } from "#model/project.ts";
+import { resourcesOf } from "#model/cluster/vm-resources.ts";
+import type { VmIntent } from "#model/vm/vm.ts";
+import { checkHolding } from "#store/cache/check-quota.ts";
 import type { StoreView } from "#store/cache/store-view.ts";
 import { operationIdReused } from "#store/writes/operations.ts";
 import { admit } from "../admission.ts";
@@ -64,7 +67,9 @@ type JobFields = Omit<Parameters<typeof newJob>[0], "kind">;
 /** A list may be out of date if it says so. A restore must not choose from such a list, so it waits. */
 const LIST_PATIENCE_MS = 15_000;
 /** Of users, in each project. Policies have at most one for each VM. */
-const MAXIMUM_ACTIVE_JOBS = 200;
+export const MAXIMUM_ACTIVE_JOBS = 200;
+/** About the size of the record of a job. */
+const JOB_BYTES = 512;
 
 export function createBackupRequests(options: BackupRequestsOptions): BackupRequests {
   const { archive, cache, catalog, clock, repository } = options;
@@ -88,6 +93,9 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
         const planJob = async (current: BackupJob | undefined): Promise<BackupJob> => {
           if (current !== undefined) throw operationIdReused(operation.operationId, `begin job ${id}`);
           requireRoom(view(), project);
+          // Deleting frees room, and a restore is refused by the quotas of what it creates.
+          if (kind === "backup" || kind === "verify" || kind === "test")
+            checkHolding(view(), { project, title: `a job to ${kind}` }, "recordBytes", JOB_BYTES);
           const planned = newJob({ ...(await plan(id)), id, project, kind, created: changeOf(operation) });
           return (await complete?.(planned)) ?? planned;
         };
@@ -149,6 +157,7 @@ export function createBackupRequests(options: BackupRequestsOptions): BackupRequ
       submit("backup", request, { vm: request.vm, target: request.target }, async () => {
         const { intent } = findVmWithDisks(view(), request.vm, request.project);
         refuseWhileRestored("back up", intent);
+        requireBackupRoom(view(), intent);
         const { metadata } = findTarget(view(), request.project, request.target);
         return { vm: intent.name, vmId: intent.id, target: metadata.name, targetId: metadata.id };
       }),
@@ -232,6 +241,15 @@ function requireRoom(view: StoreView, project: string): void {
   throw new BlixardError("TOO_MANY_REQUESTS", `${MAXIMUM_ACTIVE_JOBS} backup jobs have not ended yet`, {
     hint: "Wait for some of them. `blixard backup job list` shows them.",
   });
+}
+
+/** Backups that are not written yet count too. Policies never ask, so a quota ends nobody's protection. */
+function requireBackupRoom(view: StoreView, vm: VmIntent): void {
+  const { project, name } = vm;
+  const begun = view.backups.activeJobs.values().filter((job) => job.project === project && job.kind === "backup");
+  const vms = [vm, ...begun.flatMap(({ vmId }) => [view.vm(vmId)?.intent].filter((each) => each !== undefined))];
+  const bytes = vms.reduce((sum, each) => sum + resourcesOf(each).diskBytes, 0);
+  checkHolding(view, { project, title: `a backup of VM ${name}` }, "backupBytes", bytes);
 }
 
 export function jobNotFound(id: string, project: string): BlixardError {

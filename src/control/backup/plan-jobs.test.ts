@@ -4,7 +4,7 @@ import { BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import { timeOf } from "#kinds/backup-view.ts";
 import type { KindView } from "#kinds/kind.ts";
 import { newJob } from "./backup-environment.ts";
-import { planRunningJobs } from "./plan-jobs.ts";
+import { jobLimits, planRunningJobs } from "./plan-jobs.ts";
 
 const MINUTE_MS = 60_000;
 
@@ -28,4 +28,19 @@ test("a target that is never idle gets a pause for its prune, which never holds 
   assert.equal(runningAfter(121, long, prune, next), "long prune next");
   const others = [aJob("manual", "backup", { policy: "" }), aJob("elsewhere", "backup", { targetId: "other" })];
   assert.equal(runningAfter(61, prune, ...others), "prune manual elsewhere");
+});
+
+test("a project whose jobs never end leaves half of the slots to the others", () => {
+  for (const [kind, limit] of [
+    ["backup", jobLimits.backupsOnNode],
+    ["restore", jobLimits.restores],
+    ["test", jobLimits.tests],
+    ["verify", jobLimits.upkeep],
+  ] as const) {
+    const jobsOf = (project: string, count: number) =>
+      Array.from({ length: count }, (_, index) => ({ ...aJob(`${project}-${index}`, kind), project }));
+    const backups = { activeJobs: new Map([...jobsOf("shop", 200), ...jobsOf("blog", 1)].map((job) => [job.id, job])) };
+    const running = planRunningJobs({ backups, vm: () => undefined } as unknown as KindView, new Set(), 0);
+    assert.deepEqual([running.length, running.at(-1)?.project], [limit / 2 + 1, "blog"], kind);
+  }
 });

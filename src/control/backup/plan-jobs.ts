@@ -1,4 +1,5 @@
 /** Decides which backups are due, which jobs may run, and what can be forgotten or deleted. Pure. */
+import { isWithinShare } from "#base/shares.ts";
 import { type Backup, type BackupJob, BackupJobState } from "#gen/api/blixard/v1/backup_pb.ts";
 import type { BackupPolicy } from "#gen/api/blixard/v1/backup_policy_pb.ts";
 import type { BackupTarget } from "#gen/api/blixard/v1/backup_target_pb.ts";
@@ -21,15 +22,16 @@ export function planDueVms(view: KindView, policy: ObjectOf<BackupPolicy>, nowMs
   return { runMs, vms: vms.toArray() };
 }
 
-const limits = {
-  backups: 64,
-  backupsOnNode: 2,
-  restores: 16,
+/** Of all projects together. Each gets its share (`base/shares.ts`), because a slow target can hold a job for hours. */
+export const jobLimits = {
+  backups: 128,
+  backupsOnNode: 4,
+  restores: 32,
   /** Each needs the resources of its VM. */
-  tests: 2,
+  tests: 4,
   /** The leader does these itself. */
-  upkeep: 2,
-};
+  upkeep: 4,
+} as const;
 
 /**
  * A prune frees nothing while a backup writes to its target. So a policy's prune waits this long for a quiet moment.
@@ -69,9 +71,11 @@ export function planRunningJobs(view: KindView, begun: ReadonlySet<string>, nowM
       // It only removes what it has created, which may have to wait for a lost node.
       if (job.failure !== undefined || job.restore?.passed !== undefined) return true;
       const needs = Object.entries(needsOf(view, kind, job));
-      const mustWait = waitsForTarget(job) || needs.some(([what, limit]) => (used.get(what) ?? 0) >= limit);
-      if (mustWait && !hasBegun(job)) return false;
-      for (const [what] of needs) used.set(what, (used.get(what) ?? 0) + 1);
+      const hasRoom = ([what, limit]: [string, number]): boolean =>
+        isWithinShare(used.get(`${what} of ${job.project}`) ?? 0, limit - (used.get(what) ?? 0));
+      if (!hasBegun(job) && (waitsForTarget(job) || !needs.every(hasRoom))) return false;
+      for (const key of needs.flatMap(([what]) => [what, `${what} of ${job.project}`]))
+        used.set(key, (used.get(key) ?? 0) + 1);
       return true;
     });
 }
@@ -81,17 +85,17 @@ function needsOf(view: KindView, kind: BackupJobKind, job: BackupJob): Readonly<
   switch (kind) {
     case "backup": {
       const nodeId = view.vm(job.vmId)?.placement?.nodeId;
-      return { backups: limits.backups, [`node ${nodeId}`]: limits.backupsOnNode, [`vm ${job.vmId}`]: 1 };
+      return { backups: jobLimits.backups, [`node ${nodeId}`]: jobLimits.backupsOnNode, [`vm ${job.vmId}`]: 1 };
     }
     case "restore":
-      return { restores: limits.restores };
+      return { restores: jobLimits.restores };
     case "test":
-      return { tests: limits.tests };
+      return { tests: jobLimits.tests };
     case "verify":
-      return { upkeep: limits.upkeep };
+      return { upkeep: jobLimits.upkeep };
     case "delete":
     case "prune":
-      return { upkeep: limits.upkeep, [`target ${job.targetId}`]: 1 };
+      return { upkeep: jobLimits.upkeep, [`target ${job.targetId}`]: 1 };
   }
 }
 

@@ -4,6 +4,7 @@ import { createTurns } from "#base/turns.ts";
 import { createMemoryKeyValueStore } from "#test/support/memory-store/memory-key-value-store.ts";
 import { createImageRepository } from "#store/repositories/image-repository.ts";
 import {
+  changeOnce,
   createOperationRepository,
   OPERATION_RETENTION_MS,
   type OperationRepository,
@@ -67,9 +68,9 @@ test("an operation is kept for a week, and then deleted", async () => {
 test("operations are kept although the clock is wrong by a month for some minutes", async () => {
   const limits: number[] = [];
   const { clock, live } = await createBench({
-    removeBefore: async (_term, timeMs) => {
-      limits.push(timeMs);
-      return { removed: 0, remainingBytes: 0 };
+    removeBefore: async (_term, timeMsOf) => {
+      limits.push(timeMsOf("shop"));
+      return { removed: 0, remainingBytes: new Map() };
     },
   });
   const startMs = clock.now();
@@ -88,10 +89,10 @@ test("operations are kept although the clock is wrong by a month for some minute
 test("a client with endless operations cannot fill the store; after it stops, all operations are kept again", async () => {
   let times: number[] = [];
   const { clock, telemetry, live } = await createBench({
-    async removeBefore(_term, timeMs) {
+    async removeBefore(_term, timeMsOf) {
       const before = times.length;
-      times = times.filter((time) => time >= timeMs);
-      return { removed: before - times.length, remainingBytes: times.length * 1000 };
+      times = times.filter((time) => time >= timeMsOf("shop"));
+      return { removed: before - times.length, remainingBytes: new Map([["shop", times.length * 1000]]) };
     },
   });
   await live(HOUR_MS, 15_000, () => times.push(...Array<number>(20).fill(clock.now())));
@@ -101,4 +102,29 @@ test("a client with endless operations cannot fill the store; after it stops, al
   times = [clock.now()];
   await live(OPERATION_RETENTION_MS - HOUR_MS, HOUR_MS);
   assert.equal(times.length, 1);
+});
+
+test("a project with too many operations does not shorten the time in which others can repeat theirs", async () => {
+  const { store, clock, live } = await createBench();
+  /** Resolves with whether the request had an effect. */
+  async function request(project: string, operationId: string, what = ""): Promise<boolean> {
+    let isDone = false;
+    const operation = { project, operationId, requestDigest: "", timeMs: clock.now() };
+    await changeOnce(store, {
+      what,
+      operation,
+      async attempt({ compare, record }) {
+        const { succeeded, revision } = await store.transact({ compare: [compare], success: [record] });
+        isDone = succeeded;
+        return succeeded ? revision : undefined;
+      },
+    });
+    return isDone;
+  }
+  for (const project of ["default", "blog"]) await request(project, "old");
+  await live(HOUR_MS, PERIOD_MS);
+  for (let count = 0; count < 20; count++) await request("shop", `flood-${count}`, "x".repeat(100_000));
+  await live(HOUR_MS, 60_000);
+  const repeated = [await request("default", "old"), await request("blog", "old"), await request("shop", "flood-0")];
+  assert.deepEqual(repeated, [false, false, true]);
 });

@@ -1,8 +1,9 @@
 /**
- * Deletes old records of operations. If too many arrive, the oldest are deleted earlier, so that a busy client cannot
- * fill the store.
+ * Deletes old records of operations. If too many arrive, the project that has most loses its oldest ones earlier. So a
+ * busy client can neither fill the store, nor shorten the time in which others can repeat their requests.
  */
 import type { Clock } from "#base/clock.ts";
+import { largestOf } from "#base/shares.ts";
 import { OPERATION_RETENTION_MS, type OperationRepository } from "#store/writes/operations.ts";
 import type { Logger } from "#telemetry/port.ts";
 import { nothingDone, outcomeOf, type Reconciler } from "./reconciler.ts";
@@ -18,11 +19,13 @@ export interface OperationReconcilerOptions {
 const PERIOD_MS = 600_000;
 /** More than NTP corrects without setting the clock. */
 const CLOCK_CHANGE_MS = 60_000;
-const DEFAULT_MAXIMUM_BYTES = 2 ** 30;
+export const MAXIMUM_OPERATION_BYTES = 2 ** 30;
 
 export function createOperationReconciler(options: OperationReconcilerOptions): Reconciler {
-  const { operations, clock, logger, maximumBytes = DEFAULT_MAXIMUM_BYTES } = options;
-  let retentionMs = OPERATION_RETENTION_MS;
+  const { operations, clock, logger, maximumBytes = MAXIMUM_OPERATION_BYTES } = options;
+  /** Of the projects for which it is shorter than usual. */
+  const retentions = new Map<string, number>();
+  const retentionOf = (project: string): number => retentions.get(project) ?? OPERATION_RETENTION_MS;
   let nextSweepMs = 0;
   /** Difference between both clocks at the last pass. */
   let offsetMs: number | undefined;
@@ -40,18 +43,27 @@ export function createOperationReconciler(options: OperationReconcilerOptions): 
     async reconcile({ term }) {
       waitForClock();
       if (clock.monotonicMs() < nextSweepMs) return nothingDone;
-      const { removed, remainingBytes } = await operations.removeBefore(term, clock.now() - retentionMs);
-      const next = planRetentionMs(retentionMs, remainingBytes / maximumBytes);
-      if (next < retentionMs) {
-        const hours = (next / 3_600_000).toPrecision(2);
-        logger.warn(`too many stored operations: retries are only recognized for ${hours} h`);
+      const nowMs = clock.now();
+      const { removed, remainingBytes } = await operations.removeBefore(
+        term,
+        (project) => nowMs - retentionOf(project),
+      );
+      const fill = remainingBytes.values().reduce((sum, bytes) => sum + bytes, 0) / maximumBytes;
+      const [largest = ""] = largestOf(remainingBytes, ([, bytes]) => bytes) ?? [];
+      for (const project of fill > 1 ? [largest] : [...retentions.keys()]) {
+        const next = planRetentionMs(retentionOf(project), fill);
+        if (next < OPERATION_RETENTION_MS) retentions.set(project, next);
+        else retentions.delete(project);
       }
-      retentionMs = next;
-      nextSweepMs = remainingBytes > maximumBytes ? 0 : clock.monotonicMs() + PERIOD_MS;
+      if (fill > 1) {
+        const hours = (retentionOf(largest) / 3_600_000).toPrecision(2);
+        logger.warn(`too many stored operations: retries in project ${largest} are only recognized for ${hours} h`);
+      }
+      nextSweepMs = fill > 1 ? 0 : clock.monotonicMs() + PERIOD_MS;
       return outcomeOf(undefined, { removed });
     },
     termEnded() {
-      retentionMs = OPERATION_RETENTION_MS;
+      retentions.clear();
       offsetMs = undefined;
     },
   };

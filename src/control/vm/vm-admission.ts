@@ -10,7 +10,7 @@ import { parseImageName, parseVmName, parseVmReference } from "#model/names.ts";
 import { imageNotFound, templateNotFound } from "#model/not-found.ts";
 import { imageNameOf, type NewVmSpecInput, parseNewVmSpec } from "#model/image/vm-from-image.ts";
 import type { VmChanges } from "#model/vm/vm-update.ts";
-import { wantedSettings, withPendingSettings } from "#model/vm/vm-intent.ts";
+import { isSuspended, wantedSettings, withPendingSettings } from "#model/vm/vm-intent.ts";
 import type { Vm, VmIntent, VmOperation, VmOperationKind } from "#model/vm/vm.ts";
 import { joinVm } from "#model/cluster/join-vm.ts";
 import { requireHostAccess } from "#model/access/host-access.ts";
@@ -26,6 +26,7 @@ import {
   type VmWritten,
 } from "#store/repositories/vm-repository.ts";
 import type { ActiveSpan } from "#telemetry/port.ts";
+import { checkHolding } from "#store/cache/check-quota.ts";
 import { type AdmissionOptions, admit } from "../admission.ts";
 import { requireSamePolicies } from "./keep-policies.ts";
 import type { Request } from "../request.ts";
@@ -132,6 +133,10 @@ export function createVmAdmission(options: VmAdmissionOptions): VmAdmission {
       if (input.onlyIf?.(current) === false)
         throw new BlixardError("VM_STATE_CONFLICT", `VM ${current.name} has changed`);
       checkOperation(kind, vm, input.fromDisk);
+      if (kind === "suspend" && !isSuspended(vm)) {
+        const request = { project: current.project, title: `the memory of VM ${current.name}` };
+        checkHolding(cache.snapshot(), request, "keptBytes", current.spec.memoryBytes);
+      }
       return startsWithPendingSettings(cache.snapshot(), kind, vm) ? withPendingSettings(next, current) : next;
     };
     return operate(kind, input, {}, signal, async (reference, operation, found) => {

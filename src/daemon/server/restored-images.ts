@@ -8,8 +8,7 @@ import { registerImage } from "#api/handlers/register-image.ts";
 import type { Archive } from "#backup/archive.ts";
 import type { RestoredImages } from "#control/backup/backup-environment.ts";
 import { parseImageHeader } from "#image/image-header.ts";
-import { noUsage } from "#model/quota.ts";
-import { checkQuota } from "#store/cache/check-quota.ts";
+import { checkImport } from "#store/cache/check-quota.ts";
 import { readBack } from "#store/cache/read-back.ts";
 
 export interface RestoredImagesOptions extends Omit<ImageHandlerOptions, "listCatalog"> {
@@ -38,7 +37,7 @@ export function createRestoredImages(options: RestoredImagesOptions): RestoredIm
       // Both refuse again later, but only after the files have taken their room.
       parseImageHeader(header);
       const diskBytes = files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-      checkQuota(cache.snapshot(), { project, title: `image ${name}`, usage: { ...noUsage, diskBytes } });
+      const roomBytes = checkImport(cache.snapshot(), { project, name }, diskBytes);
       await using folder = await mkdtempDisposable(join(options.temporaryDirectory, "restore-"));
       const pathOf = (role: string): string => join(folder.path, role);
       const parts = files.map(({ role }) => ({
@@ -49,7 +48,7 @@ export function createRestoredImages(options: RestoredImagesOptions): RestoredIm
       const data = (async function* (): AsyncGenerator<Uint8Array> {
         for (const { role } of files) yield* createReadStream(pathOf(role), { highWaterMark: 2 ** 20 });
       })();
-      const imported = await images.import(header, data, call.signal);
+      const imported = await images.import({ ...header, roomBytes }, data, call.signal);
       const { revision } = await registerImage(imported, clock, () => manifests.create(imported.manifest));
       await readBack(cache, clock, revision, call.signal);
     },

@@ -22,7 +22,7 @@ import {
 import { describe } from "#model/names.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import type { ByteReader } from "../formats/byte-reader.ts";
-import { tooLargeImage } from "./container-layers.ts";
+import { TooMuchData } from "./too-much-data.ts";
 import { readTar } from "../formats/tar-reader.ts";
 
 /** Checksums of files in the directory. */
@@ -58,7 +58,7 @@ export async function storeContainerArchive(
   for await (const { name, linkName, type, unpackedBytes, content } of readTar(source)) {
     const path = posix.normalize(name);
     remainingBytes -= unpackedBytes;
-    if (remainingBytes < 0) throw tooLargeImage();
+    if (remainingBytes < 0) throw new TooMuchData("container image");
     if (type === "0" || type === "7") files.set(path, await storeFile(directory, content));
     // Docker and podman use links for layers that occur twice.
     if (type === "1") links.set(path, posix.normalize(linkName));

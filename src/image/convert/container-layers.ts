@@ -11,6 +11,7 @@ import { toStorageError } from "#process/storage-error.ts";
 import { type ByteReader, createByteReader, remainingOf } from "../formats/byte-reader.ts";
 import type { Confined } from "./confine.ts";
 import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
+import { TooMuchData } from "./too-much-data.ts";
 import { readTar } from "../formats/tar-reader.ts";
 
 export interface LayerOptions extends Confined {
@@ -28,6 +29,8 @@ export interface PreparedLayer {
 const MAXIMUM_FILES = 2_000_000;
 /** The time that umoci needs grows with the square of the depth. */
 const MAXIMUM_DEPTH = 200;
+/** A directory or a small file takes this much of the disk. */
+const BLOCK_BYTES = 4_096;
 
 /**
  * @param names of the layers in the directory; a layer may occur several times
@@ -73,7 +76,7 @@ async function storeChecked(
   async function* copied(): AsyncGenerator<Uint8Array, void> {
     for await (const piece of layer) {
       remainingBytes -= piece.length;
-      if (remainingBytes < 0) throw tooLargeImage();
+      if (remainingBytes < 0) throw new TooMuchData("container image");
       hash.update(piece);
       await file.writeFile(piece).catch((error: unknown) => {
         throw toStorageError(error);
@@ -97,9 +100,10 @@ async function requireBounded(layer: ByteReader, budget: Budget): Promise<void> 
     if (path.length > MAXIMUM_DEPTH) throw invalidOciImage(`a layer has a path with ${path.length} parts`);
     // A single entry may create many directories.
     const shared = path.findIndex((part, index) => part !== previous[index]);
-    budget.files -= Math.max(1, path.length - Math.max(0, shared));
-    budget.bytes -= unpackedBytes;
-    if (budget.bytes < 0) throw tooLargeImage();
+    const files = Math.max(1, path.length - Math.max(0, shared));
+    budget.files -= files;
+    budget.bytes -= Math.max(unpackedBytes, files * BLOCK_BYTES);
+    if (budget.bytes < 0) throw new TooMuchData("container image");
     if (budget.files < 0) {
       throw new BlixardError("IMAGE_INVALID", `the container image has more than ${MAXIMUM_FILES} files`, {
         hint: "Remove the files that the program does not need.",
@@ -107,10 +111,4 @@ async function requireBounded(layer: ByteReader, budget: Budget): Promise<void> 
     }
     previous = path;
   }
-}
-
-export function tooLargeImage(): BlixardError {
-  return new BlixardError("IMAGE_INVALID", "the container image has more data than an image may have", {
-    hint: "Use at most 64 GiB, and give the VM a disk of its own for data.",
-  });
 }

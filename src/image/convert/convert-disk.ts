@@ -7,6 +7,7 @@ import { open, rm } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { BlixardError } from "#base/errors.ts";
+import { pause } from "#base/waiting.ts";
 import type { OpenFile } from "#process/durable-file.ts";
 import { toStorageError } from "#process/storage-error.ts";
 import { messageOf } from "#process/tool-failure.ts";
@@ -14,6 +15,7 @@ import { type ByteReader, remainingOf } from "../formats/byte-reader.ts";
 import { confine, confinedUser } from "./confine.ts";
 import { hasMagic } from "../formats/file-signatures.ts";
 import { runTool, type ToolOptions } from "./run-tool.ts";
+import { TooMuchData } from "./too-much-data.ts";
 import { type DiskRefusal, needsParent, refuseVmdk } from "../formats/vmdk-header.ts";
 
 /** `format`: as qemu-img calls it. */
@@ -49,7 +51,7 @@ export function recognizeForeignDisk(start: Buffer): ForeignFormat["format"] | u
 
 export interface ConvertOptions extends ToolOptions {
   readonly temporaryDirectory: string;
-  /** Maximum size of the source in bytes. */
+  /** Maximum size of the source, and of what each step makes of it. */
   readonly maximumBytes: number;
   /** Selects one of several images in a container archive. */
   readonly containerImage?: string | undefined;
@@ -58,6 +60,7 @@ export interface ConvertOptions extends ToolOptions {
 }
 
 const TIMEOUT_MS = 3_600_000;
+const SIZE_CHECK_MS = 50;
 
 /** @throws BlixardError IMAGE_INVALID; errors of `source` and `runTool`; the signal's reason */
 export async function* convertDisk(
@@ -86,10 +89,36 @@ export async function* toQcow2(
   if (user !== undefined) await original.chown(user.uid, user.gid);
   const converted = await openNameless(options);
   try {
-    await runQemuImg(format, [original.fd, converted.fd], options, signal);
+    await whileSmall(converted, options, signal, (until) =>
+      runQemuImg(format, [original.fd, converted.fd], options, until),
+    );
     yield* converted.createReadStream({ start: 0, autoClose: false }) as AsyncIterable<Buffer>;
   } finally {
     await converted.close();
+  }
+}
+
+/** Ends the work when its file is too large. A compressed disk can grow a thousandfold, which no header shows. */
+async function whileSmall(
+  file: FileHandle,
+  { clock, maximumBytes }: ConvertOptions,
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const ended = new AbortController();
+  const watch = async (): Promise<void> => {
+    while (await pause(clock, SIZE_CHECK_MS, ended.signal)) {
+      if ((await file.stat()).size > maximumBytes) throw new TooMuchData("disk");
+    }
+  };
+  const watching = watch().catch((error: unknown) => ended.abort(error));
+  try {
+    await work(AbortSignal.any([signal, ended.signal]));
+  } catch (error) {
+    throw ended.signal.aborted ? ended.signal.reason : error;
+  } finally {
+    ended.abort();
+    await watching;
   }
 }
 
@@ -113,7 +142,7 @@ export async function spool(source: ByteReader, file: FileHandle, maximumBytes: 
   let bytes = 0;
   for await (const piece of remainingOf(source)) {
     bytes += piece.length;
-    if (bytes > maximumBytes) throw tooLarge();
+    if (bytes > maximumBytes) throw new TooMuchData("disk");
     try {
       await file.writeFile(piece);
     } catch (error) {
@@ -135,16 +164,10 @@ async function runQemuImg(
   const run = { tool: "qemu-img", args, confine, extra: [original, converted], timeoutMs: TIMEOUT_MS };
   const rejection = await runTool(run, options, signal);
   if (rejection === undefined) return;
-  if (rejection.signal === "SIGXFSZ" || /File too large/.test(rejection.stderr)) throw tooLarge();
+  if (rejection.signal === "SIGXFSZ" || /File too large/.test(rejection.stderr)) throw new TooMuchData("disk");
   const cause = new BlixardError("INTERNAL", messageOf("qemu-img", rejection));
   throw new BlixardError("IMAGE_INVALID", `the ${format} disk cannot be read`, {
     cause,
     hint: `Download or copy it again. \`qemu-img check -f ${format} FILE\` says whether it is whole.`,
-  });
-}
-
-function tooLarge(): BlixardError {
-  return new BlixardError("IMAGE_INVALID", "the disk has more data than an image may have", {
-    hint: "Use at most 64 GiB, and give the VM a disk of its own for data.",
   });
 }

@@ -8,11 +8,8 @@ import { type ByteReader, createByteReader } from "../formats/byte-reader.ts";
 import { convertDisk, type ConvertOptions, FOREIGN_HEADER_BYTES, recognizeForeignDisk } from "./convert-disk.ts";
 import { convertOciArchive } from "./convert-oci.ts";
 import { COMPRESSION_START_BYTES, decompress, recognizeCompression } from "./decompress.ts";
-import { MAXIMUM_FILE_BYTES } from "../image-header.ts";
 import { hasMagic } from "../formats/file-signatures.ts";
 import { damagedMap, damagedTar, readTar, type TarEntry } from "../formats/tar-reader.ts";
-
-export type OpenDiskOptions = Omit<ConvertOptions, "maximumBytes">;
 
 /**
  * Returns the reader itself if no conversion is necessary.
@@ -20,7 +17,7 @@ export type OpenDiskOptions = Omit<ConvertOptions, "maximumBytes">;
  */
 export async function openDisk(
   sent: ByteReader,
-  options: OpenDiskOptions,
+  options: ConvertOptions,
   signal: AbortSignal,
   isArchived = false,
 ): Promise<ByteReader> {
@@ -28,15 +25,14 @@ export async function openDisk(
   const disk = compression === undefined ? sent : createByteReader(decompress(compression, sent, options), signal);
   try {
     const start = await disk.peek(FOREIGN_HEADER_BYTES);
-    const convertOptions = { ...options, maximumBytes: MAXIMUM_FILE_BYTES.disk };
-    if (isOciArchive(start)) return createByteReader(convertOciArchive(disk, convertOptions, signal), signal);
+    if (isOciArchive(start)) return createByteReader(convertOciArchive(disk, options, signal), signal);
     if (isTarArchive(start) && !isArchived) {
       const archived = createByteReader(readArchivedDisk(disk, signal), signal);
       return await openDisk(archived, options, signal, true);
     }
     const format = recognizeForeignDisk(start);
     if (format === undefined) return disk;
-    return createByteReader(convertDisk(format, disk, convertOptions, signal), signal);
+    return createByteReader(convertDisk(format, disk, options, signal), signal);
   } catch (error) {
     disk.close();
     throw error;

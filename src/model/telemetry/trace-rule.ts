@@ -17,7 +17,8 @@ export interface TraceRule {
 }
 
 export const traceRuleLimits = {
-  rules: 100,
+  /** Of all projects together. One gets half. */
+  rules: 200,
   minimumDurationMs: 1_000,
   maximumDurationMs: 24 * 3_600_000,
 } as const;
@@ -37,8 +38,8 @@ export function parseTraceRuleId(value: string, field = "ruleId"): string {
   throw invalid(field, "this is not the id of a rule", "Give an id that `blixard telemetry trace --list` shows.");
 }
 
-export function tooManyTraceRules(): BlixardError {
-  return new BlixardError("TOO_MANY_REQUESTS", `there are ${traceRuleLimits.rules} rules already`, {
+export function tooManyTraceRules(own: number): BlixardError {
+  return new BlixardError("TOO_MANY_REQUESTS", `there is no room for another rule: the project has ${own} already`, {
     hint: "End one with `blixard telemetry trace --stop RULE_ID`, or wait until one ends.",
   });
 }

@@ -1,18 +1,23 @@
 /** Checks a request against the quotas of its project, as the cache has them. */
-import { BlixardError } from "#base/errors.ts";
-import { approximateSize } from "#base/quantity.ts";
+import type { ProjectSpec } from "#gen/api/blixard/v1/project_pb.ts";
 import { allKinds } from "#kinds/all-kinds.ts";
-import { projectKind, quotasOf } from "#kinds/project.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/project.ts";
 import { projectNotFound } from "#model/not-found.ts";
+import { type ProjectObject, qualifiedName } from "#model/project.ts";
 import {
   findExceeded,
   type Growth,
   type Holder,
+  holdingExceeded,
+  type Holdings,
+  noUsage,
   quotaExceeded,
   type Quotas,
   usageOfImage,
   usageOfVm,
 } from "#model/quota.ts";
+import type { Transaction } from "../kv/key-value-store.ts";
 import type { StoreView } from "./store-view.ts";
 import { trashOf } from "./trash-content.ts";
 
@@ -27,26 +32,77 @@ export function findQuotas(view: StoreView, project: string): Quotas {
  * By itself, this only refuses early. `QuotaGate` makes the result hold under races.
  * @throws BlixardError QUOTA_EXCEEDED, OBJECT_NOT_FOUND
  */
-export function checkQuota(view: StoreView, growth: Growth, quotas = findQuotas(view, growth.project)): void {
+export function checkQuota(view: StoreView, growth: Growth, spec = specOf(view, growth.project)): void {
+  if (spec === undefined) throw projectNotFound(growth.project);
+  const quotas = quotasOf(spec);
   const resource = findExceeded(quotas, view.usageOf(growth.project), growth.usage);
   if (resource !== undefined)
     throw quotaExceeded(growth, resource, quotas[resource] ?? 0, holdersOf(view, growth.project));
-  if (quotas.diskBytes !== undefined && growth.usage.diskBytes > 0) checkTrash(view, growth, quotas.diskBytes);
+  // Otherwise, a project could fill every node by creating and deleting. A restore from the trash only frees room.
+  const isRestored = (): boolean => trashOf(view, growth.project).some(({ item }) => item.id === growth.id);
+  if (growth.usage.diskBytes > 0 && holdingQuotasOf(spec).keptBytes !== undefined && !isRestored())
+    checkHolding(view, growth, "keptBytes", 0, spec);
 }
 
 /**
- * The trash may hold as much again as the quota. Otherwise, a project could fill every node by creating and deleting.
- * Deleting and restoring add nothing, so they are never refused for this.
+ * It has no guard in the store, so requests that arrive at the same moment can exceed the quota together.
+ * @param more what the request adds
+ * @throws BlixardError QUOTA_EXCEEDED
  */
-function checkTrash(view: StoreView, { project, title, id }: Growth, limitBytes: number): void {
-  const items = trashOf(view, project).map(({ item }) => item);
-  const bytes = items.reduce((sum, { sizeBytes, nodeIds }) => sum + Number(sizeBytes) * nodeIds.length, 0);
-  if (bytes <= limitBytes || items.some((item) => item.id === id)) return;
-  throw new BlixardError(
-    "QUOTA_EXCEEDED",
-    `${title} gets no more disk space: the trash of project ${project} holds ${approximateSize(bytes)}, which is more than its quota of ${approximateSize(limitBytes)}`,
-    { hint: "Delete something for good with `blixard trash purge NAME`. `blixard trash list` shows what is there." },
-  );
+export function checkHolding(
+  view: StoreView,
+  request: Pick<Growth, "project" | "title">,
+  holding: keyof Holdings,
+  more: number,
+  spec = specOf(view, request.project),
+): void {
+  const limit = spec && holdingQuotasOf(spec)[holding];
+  if (limit === undefined) return;
+  const held = view.holdingOf(request.project, holding);
+  if (held + more > limit) throw holdingExceeded(request, holding, { held, more, limit });
+}
+
+/** Checks what a transaction adds to the store. @throws BlixardError QUOTA_EXCEEDED */
+export function checkRecords(view: StoreView, growth: Growth, { success }: Transaction): void {
+  const added = success.flatMap((each) => (each.kind === "put" ? view.growthOfRecord(each.key, each.value) : []));
+  for (const holding of ["objectCount", "recordBytes"] as const) {
+    const more = added.reduce((sum, each) => sum + each[holding], 0);
+    if (more > 0) checkHolding(view, growth, holding, more);
+  }
+}
+
+/**
+ * Refuses an import before its files take room. Returns what the quota leaves for them, once they are unpacked. An
+ * image with the same name counts as room, because importing it again adds nothing.
+ * @throws BlixardError QUOTA_EXCEEDED, OBJECT_NOT_FOUND
+ */
+export function checkImport(view: StoreView, image: ProjectObject, sentBytes: number): number | undefined {
+  const { project, name } = image;
+  const existing = view.images.get(qualifiedName(image))?.value;
+  const existingBytes = existing === undefined ? 0 : usageOfImage(existing).diskBytes;
+  const growth = { project, title: `image ${name}`, usage: { ...noUsage, diskBytes: sentBytes - existingBytes } };
+  checkQuota(view, growth);
+  if (existing === undefined) checkHolding(view, growth, "objectCount", 1);
+  const { diskBytes: limit } = findQuotas(view, project);
+  return limit === undefined ? undefined : Math.max(0, limit - view.usageOf(project).diskBytes) + existingBytes;
+}
+
+/** The holdings that are not records. */
+export const dataHoldings = {
+  keptBytes: (view: StoreView, project: string): number =>
+    trashOf(view, project).reduce(
+      (sum, { item }) => sum + Number(item.sizeBytes) * item.nodeIds.length,
+      view.vmKeptBytes.get(project) ?? 0,
+    ),
+  /** With their whole size: which backup stores a chunk that several share changes with every prune. */
+  backupBytes: (view: StoreView, project: string): number =>
+    [...view.objects(backupTargetKind, { project })]
+      .flatMap(({ metadata }) => [...(view.backups.inTargets.get(metadata.id)?.values() ?? [])])
+      .reduce((sum, { sizeBytes }) => sum + Number(sizeBytes), 0),
+};
+
+function specOf(view: StoreView, project: string): ProjectSpec | undefined {
+  return view.object(projectKind, project, project)?.spec;
 }
 
 function* holdersOf(view: StoreView, project: string): Generator<Holder> {

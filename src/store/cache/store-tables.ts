@@ -29,7 +29,8 @@ import { vmIntentCodec } from "../records/vm-codec.ts";
 import { createSharingDecoder } from "./shared-values.ts";
 import type { Leader, SeenMemberReport, StoreView } from "./store-view.ts";
 import { createVmIndex } from "./vm-index.ts";
-import { otherHoldersOf } from "./check-quota.ts";
+import { dataHoldings, otherHoldersOf } from "./check-quota.ts";
+import { createRecordLedger } from "./record-ledger.ts";
 
 /** Objects that a changed record affects. */
 export type Touched =
@@ -129,6 +130,7 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
   const nodeVms = createNodeVms(decode);
   const objectIndex = createObjectIndex();
   const backupIndex = createBackupIndex();
+  const ledger = createRecordLedger(() => view);
   const placements = new Map<string, Versioned<VmPlacement>>();
   const images = new Map<string, Versioned<ImageManifest>>();
   const imageUsers = new Map<string, Set<string>>();
@@ -282,6 +284,11 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
         (sum, { usage }) => addUsage(sum, usage),
         vmIndex.view.vmUsage.get(project) ?? noUsage,
       ),
+    holdingOf: (project, holding) =>
+      holding === "keptBytes" || holding === "backupBytes"
+        ? dataHoldings[holding](view, project)
+        : ledger.totalsOf(project)[holding],
+    growthOfRecord: ledger.growthOfRecord,
     traceRules,
     users,
     nodeKeys,
@@ -293,16 +300,18 @@ export function createStoreTables(monotonicMs: () => number): StoreTables {
     leader: (role) => leaders.get(role),
   };
 
+  function change(text: string, entry: KeyValue | undefined): Touched {
+    const key = parseKey(text);
+    if (key === undefined) return nothing;
+    const [table, [first = "", ...rest]] = [tables[key.kind], key.parts];
+    if (entry === undefined) return ledger.count(key, 0, () => table.delete(first, rest.join("/")));
+    return ledger.count(key, text.length + entry.value.length, () => table.put(first, rest.join("/"), entry));
+  }
+
   return {
     view,
-    put(entry) {
-      const { kind, parts: [first = "", ...rest] = [] } = parseKey(entry.key) ?? {};
-      return kind === undefined ? nothing : tables[kind].put(first, rest.join("/"), entry);
-    },
-    delete(key) {
-      const { kind, parts: [first = "", ...rest] = [] } = parseKey(key) ?? {};
-      return kind === undefined ? nothing : tables[kind].delete(first, rest.join("/"));
-    },
+    put: (entry) => change(entry.key, entry),
+    delete: (key) => change(key, undefined),
     setRevision(next) {
       if (next > revision) revision = next;
       accessRevision ??= revision;

@@ -6,6 +6,7 @@ import type { ImageManifest } from "#model/image/image.ts";
 import type { Node, NodeAllocation, NodeRegistration, VmShare } from "#model/cluster/node.ts";
 import type { NodeHistory } from "#model/cluster/node-history.ts";
 import type { SeenHeartbeat } from "#model/cluster/silence.ts";
+import type { Holdings } from "#model/quota.ts";
 import type { TraceRule } from "#model/telemetry/trace-rule.ts";
 import type { VmPlacement } from "#model/vm/vm-placement.ts";
 import type { Vm, VmAssignment, VmIntent, VmStatus } from "#model/vm/vm.ts";
@@ -77,6 +78,10 @@ export interface StoreView extends KindView {
   vms(): IteratorObject<Vm>;
   /** What the VMs of each project hold, whether they run or not. Projects without VMs are missing. */
   readonly vmUsage: ReadonlyMap<string, VmShare>;
+  /** The sum of `keptBytesOfVm` in each project. */
+  readonly vmKeptBytes: ReadonlyMap<string, number>;
+  /** What a write of this value would add to the records of its project. */
+  growthOfRecord(key: string, value: Uint8Array): Pick<Holdings, "objectCount" | "recordBytes">;
 
   assignment(nodeId: string, vmId: string): Versioned<VmAssignment> | undefined;
   /** IDs of VMs with an assignment to a node on which they are not placed, also of VMs that no longer exist. */

@@ -14,7 +14,7 @@ import { compareStrings, createSortedSet } from "./sorted-set.ts";
 import type { StoreView } from "./store-view.ts";
 import { olderDisksOf } from "#model/vm/older-disks.ts";
 import { DEFAULT_PROJECT, qualifiedName } from "#model/project.ts";
-import { usageOfVm } from "#model/quota.ts";
+import { keptBytesOfVm, usageOfVm } from "#model/quota.ts";
 
 export type VmView = Pick<
   StoreView,
@@ -32,6 +32,7 @@ export type VmView = Pick<
   | "vms"
   | "vmsByName"
   | "vmUsage"
+  | "vmKeptBytes"
   | "allocation"
 >;
 
@@ -64,6 +65,7 @@ export function createVmIndex(): VmIndex {
   const publishing = new Set<string>();
   const allocations = new Map<string, NodeAllocation>();
   const usage = new Map<string, VmShare>();
+  const keptBytes = new Map<string, number>();
   let roomRevision = 0;
 
   function add(vm: Vm): void {
@@ -102,6 +104,16 @@ export function createVmIndex(): VmIndex {
   function noteChange(before: Vm | undefined, after: Vm | undefined): void {
     if (before?.intent !== after?.intent) noteIntent(before?.intent, after?.intent);
     noteMove(before, after);
+    noteKept(before, -1);
+    noteKept(after, 1);
+  }
+
+  function noteKept(vm: Vm | undefined, sign: 1 | -1): void {
+    if (vm === undefined) return;
+    const { project } = vm.intent;
+    const bytes = (keptBytes.get(project) ?? 0) + sign * keptBytesOfVm(vm);
+    if (bytes === 0) keptBytes.delete(project);
+    else keptBytes.set(project, bytes);
   }
 
   function noteIntent(before: VmIntent | undefined, after: VmIntent | undefined): void {
@@ -176,6 +188,7 @@ export function createVmIndex(): VmIndex {
       },
       vms: () => joined.values(),
       vmUsage: usage,
+      vmKeptBytes: keptBytes,
       *vmsByName(project, after = "") {
         for (const named of byName.from({ project, name: after, id: "" })) {
           if (named.project !== project) return;

@@ -118,7 +118,7 @@ export function createImageRepository(store: KeyValueStore, withinQuota = withou
     const uses = projectUseKeys(image).map((use) => putRecord(use, holderCodec, holder));
     const usage = existing === undefined ? usageOfImage(image) : noUsage;
     const { succeeded, revision } = await withinQuota(
-      { project: image.project, title: `${holder.kind} ${image.name}`, usage },
+      { project: image.project, title: `${holder.kind} ${image.name}`, usage, addsRecords: true },
       {
         compare: [once.compare, unchanged(key, existing), ...conditions],
         success: [

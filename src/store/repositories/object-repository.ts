@@ -120,11 +120,12 @@ export function planObjectWrite<T extends KindMessage>(
   if (after !== undefined && after !== before) success.push(putRecord(objectKey(name), objectCodec(kind), after));
   const usageOf = (each: ObjectOf<T> | undefined): Usage =>
     (each && each.metadata.project !== TRASH && kind.usage?.(each.spec)) || noUsage;
+  const addsRecords = after !== undefined && after.metadata.project !== TRASH;
   const usage = growthOf(usageOf(before), usageOf(after));
   return {
     compare,
     success,
-    growth: { project: name.project, title: `${kind.name} ${name.name}`, id: object.metadata.id, usage },
+    growth: { project: name.project, title: `${kind.name} ${name.name}`, id: object.metadata.id, usage, addsRecords },
   };
 }
 

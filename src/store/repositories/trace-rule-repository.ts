@@ -3,6 +3,7 @@
  * because a new etcd leader renews every lease for its full time.
  */
 import { BlixardError } from "#base/errors.ts";
+import { isWithinShare } from "#base/shares.ts";
 import { tooManyTraceRules, traceRuleLimits, type TraceRule } from "#model/telemetry/trace-rule.ts";
 import { DEFAULT_PROJECT } from "#model/project.ts";
 import { kindPrefix, traceRuleGuardKey, traceRuleKey } from "../kv/keys.ts";
@@ -37,7 +38,8 @@ export function createTraceRuleRepository(store: KeyValueStore): TraceRuleReposi
     const rule = plan();
     const guard = await store.get(traceRuleGuardKey, options);
     const { entries } = await store.range(kindPrefix("trace-rules"), { ...options, limit: traceRuleLimits.rules });
-    if (entries.length >= traceRuleLimits.rules) throw tooManyTraceRules();
+    const own = entries.filter((entry) => traceRuleCodec.decode(entry).value.project === rule.project).length;
+    if (!isWithinShare(own, traceRuleLimits.rules - entries.length)) throw tooManyTraceRules(own);
     const lease = await grant(rule.expireTimeMs - rule.createTimeMs);
     const result = await store.transact(
       {

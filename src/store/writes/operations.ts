@@ -10,10 +10,10 @@
  */
 import { createHash } from "node:crypto";
 import { BlixardError } from "#base/errors.ts";
-import { qualifiedName } from "#model/project.ts";
+import { qualifiedName, splitQualifiedName } from "#model/project.ts";
 import { settle } from "../kv/compare-and-swap.ts";
 import { applyControlWrites } from "./control-batch.ts";
-import { kindPrefix, operationKey } from "../kv/keys.ts";
+import { kindPrefix, operationKey, parseKey } from "../kv/keys.ts";
 import type { CallOptions, Compare, KeyValue, KeyValueStore, StoreOperation } from "../kv/key-value-store.ts";
 import type { LeaderTerm } from "../kv/leader-term.ts";
 import { emptyAnswerCodec, operationCodec } from "../records/operation-codec.ts";
@@ -151,21 +151,22 @@ export function operationIdReused(operationId: string, what: string): BlixardErr
 
 export interface OperationRepository {
   /**
-   * Deletes records of operations before this time.
+   * Deletes the records of each project's operations before its time. Returns the size of the others, by project.
    * @throws BlixardError NOT_LEADER, STORE_*
    */
   removeBefore(
     term: LeaderTerm,
-    timeMs: number,
-  ): Promise<{ readonly removed: number; readonly remainingBytes: number }>;
+    timeMsOf: (project: string) => number,
+  ): Promise<{ readonly removed: number; readonly remainingBytes: ReadonlyMap<string, number> }>;
 }
 
 const PAGE_SIZE = 500;
 
 export function createOperationRepository(store: KeyValueStore): OperationRepository {
   return {
-    async removeBefore(term, timeMs) {
-      let [removed, remainingBytes] = [0, 0];
+    async removeBefore(term, timeMsOf) {
+      const remainingBytes = new Map<string, number>();
+      let removed = 0;
       let startAfter: string | undefined;
       do {
         const { entries } = await store.range(kindPrefix("operations"), {
@@ -173,14 +174,19 @@ export function createOperationRepository(store: KeyValueStore): OperationReposi
           limit: PAGE_SIZE,
           ...(startAfter === undefined ? {} : { startAfter }),
         });
-        const old = entries.filter((entry) => isBefore(entry, timeMs));
+        const old: KeyValue[] = [];
+        for (const entry of entries) {
+          const { project } = splitQualifiedName(parseKey(entry.key)?.parts[0]?.replace("~", "/") ?? "");
+          const bytes = entry.key.length + entry.value.length;
+          if (isBefore(entry, timeMsOf(project))) old.push(entry);
+          else remainingBytes.set(project, (remainingBytes.get(project) ?? 0) + bytes);
+        }
         const deletions = old.map((entry) => ({
           id: entry.key,
           compare: [unchanged(entry.key, entry)],
           operations: [deleteKey(entry.key)],
         }));
         removed += (await applyControlWrites(store, term, deletions)).applied.length;
-        remainingBytes += sizeOf(entries) - sizeOf(old);
         startAfter = entries.length < PAGE_SIZE ? undefined : entries.at(-1)?.key;
       } while (startAfter !== undefined);
       return { removed, remainingBytes };
@@ -195,10 +201,6 @@ function isBefore(entry: KeyValue, timeMs: number): boolean {
     // The content is unreadable, but the key proves that the operation has happened.
     return false;
   }
-}
-
-function sizeOf(entries: readonly KeyValue[]): number {
-  return entries.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
 }
 
 /**

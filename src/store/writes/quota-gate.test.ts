@@ -1,11 +1,13 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
+import { noUsage } from "#model/quota.ts";
+import { createManualClock } from "#test/support/manual-clock.ts";
 import { startProjects } from "#test/support/project-scene.ts";
 import { aCreateVm } from "#test/support/store-fixtures.ts";
 import type { KeyValueStore } from "../kv/key-value-store.ts";
 import { createSystemClock } from "#telemetry/system-clock.ts";
 import { createVmRepository } from "../repositories/vm-repository.ts";
-import { createQuotaGate } from "./quota-gate.ts";
+import { createQuotaGate, writeLimits } from "./quota-gate.ts";
 import { createVmWriter } from "./vm-writer.ts";
 
 /** @param beforeTransaction called before each one of this server reaches the store */
@@ -53,3 +55,22 @@ for (const [what, quotas, command, refusal] of [
     await assert.rejects(create("web"), { code: refusal });
   });
 }
+
+test("large writes of a project wait for its rate, and neither small ones nor other projects do", async (context) => {
+  const { api } = await startProjects(context);
+  const clock = createManualClock();
+  const store = { ...api.store, transact: async () => ({ succeeded: true, revision: 1n, gets: [] }) };
+  const gate = createQuotaGate({ store, cache: api.cache, clock, tracing: api.telemetry.tracing });
+  const write = (project: string, bytes: number) =>
+    gate(
+      { project, title: "", usage: noUsage },
+      { compare: [], success: [{ kind: "put", key: "k", value: new Uint8Array(bytes) }] },
+    );
+  await write("shop", writeLimits.burstBytes);
+  const waiting = write("shop", 2 * writeLimits.bytesPerSecond);
+  await Promise.all([write("shop", writeLimits.freeBytes), write("blog", 2 ** 20)]);
+  await clock.advance(1_000);
+  assert.equal(clock.pending, 1);
+  await clock.advance(1_000);
+  await waiting;
+});

@@ -13,13 +13,14 @@
  */
 import type { Clock } from "#base/clock.ts";
 import { BlixardError } from "#base/errors.ts";
+import { createTokenBucket, type TokenBucket } from "#base/token-bucket.ts";
 import { withDeadline } from "#base/waiting.ts";
 import { useOfProject } from "#kinds/links.ts";
 import { projectNotFound } from "#model/not-found.ts";
 import { SHARED } from "#model/project.ts";
 import { addUsage, findExceeded, grows, type Growth, growthOnly, hasQuota, type Usage } from "#model/quota.ts";
 import type { Tracing } from "#telemetry/port.ts";
-import { checkQuota, findQuotas } from "../cache/check-quota.ts";
+import { checkQuota, checkRecords, findQuotas } from "../cache/check-quota.ts";
 import { readBack } from "../cache/read-back.ts";
 import type { StoreView } from "../cache/store-view.ts";
 import type { WatchCache } from "../cache/watch-cache.ts";
@@ -60,9 +61,36 @@ const CACHE_TIMEOUT_MS = 10_000;
 /** Each lost race means that another server has succeeded, so this is only reached if something is broken. */
 const MAXIMUM_LOST_RACES = 1_000;
 
+/**
+ * The store keeps the old value and the answer of every write for a while, so changing one large object again and again
+ * would fill it. Large writes of a project therefore wait for this rate, on each server. They are never refused.
+ */
+export const writeLimits = { freeBytes: 4 * 1024, burstBytes: 64 * 2 ** 20, bytesPerSecond: 256 * 1024 } as const;
+
+/** The result counts a transaction, and returns a promise if it has to wait. */
+function createWriteRates(clock: Clock) {
+  const { freeBytes, burstBytes, bytesPerSecond } = writeLimits;
+  const rates = new Map<string, TokenBucket>();
+  return (project: string, { success }: Transaction, signal: AbortSignal | undefined): Promise<void> | undefined => {
+    const bytes = success.reduce((sum, each) => sum + (each.kind === "put" ? each.value.length : 0), -freeBytes);
+    if (bytes <= 0) return undefined;
+    const rate = rates.getOrInsertComputed(project, () =>
+      createTokenBucket(burstBytes, bytesPerSecond, () => clock.monotonicMs()),
+    );
+    rate.charge(bytes);
+    if (rate.waitMs() === 0) return undefined;
+    return clock.delay(rate.waitMs(), signal).catch((error: unknown) => {
+      // Otherwise, callers that give up could pile up a debt of hours.
+      rate.charge(-bytes);
+      throw error;
+    });
+  };
+}
+
 export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptions): QuotaGate {
   /** The API limits the number of calls, and so this. */
   const waiting = new Set<Waiting>();
+  const awaitRate = createWriteRates(clock);
   let isSending = false;
 
   async function catchUp(revision: bigint): Promise<StoreView> {
@@ -153,6 +181,9 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
 
   return async (growth, transaction, options) => {
     const { project } = growth;
+    if (growth.addsRecords === true) checkRecords(cache.snapshot(), growth, transaction);
+    const turn = awaitRate(project, transaction, options?.signal);
+    if (turn !== undefined) await turn;
     if (project === SHARED || !grows(growth.usage)) return store.transact(transaction, options);
     for (let race = 0; race < MAXIMUM_LOST_RACES; race++) {
       let view = cache.snapshot();
@@ -163,6 +194,8 @@ export function createQuotaGate({ store, cache, clock, tracing }: QuotaGateOptio
         view = await catchUp(stored.modRevision);
       }
       if (hasQuota(findQuotas(view, project))) return enqueue(growth, transaction, options?.signal);
+      // What the project keeps may have a quota nevertheless.
+      checkQuota(view, growth);
       const result = await transactIf([projectUnchanged(view, project)], transaction, options);
       if (result !== undefined) return result;
     }

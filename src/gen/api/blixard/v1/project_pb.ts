@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file blixard/v1/project.proto.
  */
 export const file_blixard_v1_project: GenFile = /*@__PURE__*/
-  fileDesc("ChhibGl4YXJkL3YxL3Byb2plY3QucHJvdG8SCmJsaXhhcmQudjEigwEKB1Byb2plY3QSJgoIbWV0YWRhdGEYASABKAsyFC5ibGl4YXJkLnYxLk1ldGFkYXRhEiUKBHNwZWMYAiABKAsyFy5ibGl4YXJkLnYxLlByb2plY3RTcGVjEikKBnN0YXR1cxgEIAEoCzIZLmJsaXhhcmQudjEuUHJvamVjdFN0YXR1cyJVCg1Qcm9qZWN0U3RhdHVzEgsKA3ZtcxgBIAEoDRINCgV2Y3B1cxgCIAEoDRIUCgxtZW1vcnlfYnl0ZXMYAyABKAQSEgoKZGlza19ieXRlcxgEIAEoBCL9AQoLUHJvamVjdFNwZWMSFAoHbWF4X3ZtcxgBIAEoDUgAiAEBEhYKCW1heF92Y3B1cxgCIAEoDUgBiAEBEh0KEG1heF9tZW1vcnlfYnl0ZXMYAyABKARIAogBARIbCg5tYXhfZGlza19ieXRlcxgEIAEoBEgDiAEBEhUKDW90bHBfZW5kcG9pbnQYBSABKAkSFQoNb3RscF9wcm90b2NvbBgGIAEoCRIUCgxvdGxwX2hlYWRlcnMYByADKAlCCgoIX21heF92bXNCDAoKX21heF92Y3B1c0ITChFfbWF4X21lbW9yeV9ieXRlc0IRCg9fbWF4X2Rpc2tfYnl0ZXMizgEKFENyZWF0ZVByb2plY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjwKBmxhYmVscxgEIAMoCzIsLmJsaXhhcmQudjEuQ3JlYXRlUHJvamVjdFJlcXVlc3QuTGFiZWxzRW50cnkSJQoEc3BlYxgFIAEoCzIXLmJsaXhhcmQudjEuUHJvamVjdFNwZWMaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKQAgoUVXBkYXRlUHJvamVjdFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSPAoGbGFiZWxzGAQgAygLMiwuYmxpeGFyZC52MS5VcGRhdGVQcm9qZWN0UmVxdWVzdC5MYWJlbHNFbnRyeRIlCgRzcGVjGAUgASgLMhcuYmxpeGFyZC52MS5Qcm9qZWN0U3BlYxIUCgxyZXNldF9maWVsZHMYBiADKAkSFgoOcmVtb3ZlZF9sYWJlbHMYByADKAkSEgoKZ2VuZXJhdGlvbhgIIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIk4KFERlbGV0ZVByb2plY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEhIKCmdlbmVyYXRpb24YBCABKA0iUwoUTGlzdFByb2plY3RzUmVzcG9uc2USIgoFaXRlbXMYASADKAsyEy5ibGl4YXJkLnYxLlByb2plY3QSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIm0KFVdhdGNoUHJvamVjdHNSZXNwb25zZRImCgdjaGFuZ2VkGAEgASgLMhMuYmxpeGFyZC52MS5Qcm9qZWN0SAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50Mo4ECg5Qcm9qZWN0U2VydmljZRJQCg1DcmVhdGVQcm9qZWN0EiAuYmxpeGFyZC52MS5DcmVhdGVQcm9qZWN0UmVxdWVzdBoTLmJsaXhhcmQudjEuUHJvamVjdCII+soYBAgEEAESSQoKR2V0UHJvamVjdBIcLmJsaXhhcmQudjEuR2V0T2JqZWN0UmVxdWVzdBoTLmJsaXhhcmQudjEuUHJvamVjdCII+soYBAgCKAISWgoMTGlzdFByb2plY3RzEh4uYmxpeGFyZC52MS5MaXN0T2JqZWN0c1JlcXVlc3QaIC5ibGl4YXJkLnYxLkxpc3RQcm9qZWN0c1Jlc3BvbnNlIgj6yhgECAIoAhJfCg1XYXRjaFByb2plY3RzEh8uYmxpeGFyZC52MS5XYXRjaE9iamVjdHNSZXF1ZXN0GiEuYmxpeGFyZC52MS5XYXRjaFByb2plY3RzUmVzcG9uc2UiCPrKGAQIAigCMAESUAoNVXBkYXRlUHJvamVjdBIgLmJsaXhhcmQudjEuVXBkYXRlUHJvamVjdFJlcXVlc3QaEy5ibGl4YXJkLnYxLlByb2plY3QiCPrKGAQIBBABElAKDURlbGV0ZVByb2plY3QSIC5ibGl4YXJkLnYxLkRlbGV0ZVByb2plY3RSZXF1ZXN0GhMuYmxpeGFyZC52MS5Qcm9qZWN0Igj6yhgECAQQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_object]);
+  fileDesc("ChhibGl4YXJkL3YxL3Byb2plY3QucHJvdG8SCmJsaXhhcmQudjEigwEKB1Byb2plY3QSJgoIbWV0YWRhdGEYASABKAsyFC5ibGl4YXJkLnYxLk1ldGFkYXRhEiUKBHNwZWMYAiABKAsyFy5ibGl4YXJkLnYxLlByb2plY3RTcGVjEikKBnN0YXR1cxgEIAEoCzIZLmJsaXhhcmQudjEuUHJvamVjdFN0YXR1cyKmAQoNUHJvamVjdFN0YXR1cxILCgN2bXMYASABKA0SDQoFdmNwdXMYAiABKA0SFAoMbWVtb3J5X2J5dGVzGAMgASgEEhIKCmRpc2tfYnl0ZXMYBCABKAQSEgoKa2VwdF9ieXRlcxgFIAEoBBIUCgxiYWNrdXBfYnl0ZXMYBiABKAQSDwoHb2JqZWN0cxgHIAEoDRIUCgxyZWNvcmRfYnl0ZXMYCCABKAQivwMKC1Byb2plY3RTcGVjEhQKB21heF92bXMYASABKA1IAIgBARIWCgltYXhfdmNwdXMYAiABKA1IAYgBARIdChBtYXhfbWVtb3J5X2J5dGVzGAMgASgESAKIAQESGwoObWF4X2Rpc2tfYnl0ZXMYBCABKARIA4gBARIVCg1vdGxwX2VuZHBvaW50GAUgASgJEhUKDW90bHBfcHJvdG9jb2wYBiABKAkSFAoMb3RscF9oZWFkZXJzGAcgAygJEhsKDm1heF9rZXB0X2J5dGVzGAggASgESASIAQESHQoQbWF4X2JhY2t1cF9ieXRlcxgJIAEoBEgFiAEBEhgKC21heF9vYmplY3RzGAogASgNSAaIAQESHQoQbWF4X3JlY29yZF9ieXRlcxgLIAEoBEgHiAEBQgoKCF9tYXhfdm1zQgwKCl9tYXhfdmNwdXNCEwoRX21heF9tZW1vcnlfYnl0ZXNCEQoPX21heF9kaXNrX2J5dGVzQhEKD19tYXhfa2VwdF9ieXRlc0ITChFfbWF4X2JhY2t1cF9ieXRlc0IOCgxfbWF4X29iamVjdHNCEwoRX21heF9yZWNvcmRfYnl0ZXMizgEKFENyZWF0ZVByb2plY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEjwKBmxhYmVscxgEIAMoCzIsLmJsaXhhcmQudjEuQ3JlYXRlUHJvamVjdFJlcXVlc3QuTGFiZWxzRW50cnkSJQoEc3BlYxgFIAEoCzIXLmJsaXhhcmQudjEuUHJvamVjdFNwZWMaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKQAgoUVXBkYXRlUHJvamVjdFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIUCgxvcGVyYXRpb25faWQYAyABKAkSPAoGbGFiZWxzGAQgAygLMiwuYmxpeGFyZC52MS5VcGRhdGVQcm9qZWN0UmVxdWVzdC5MYWJlbHNFbnRyeRIlCgRzcGVjGAUgASgLMhcuYmxpeGFyZC52MS5Qcm9qZWN0U3BlYxIUCgxyZXNldF9maWVsZHMYBiADKAkSFgoOcmVtb3ZlZF9sYWJlbHMYByADKAkSEgoKZ2VuZXJhdGlvbhgIIAEoDRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIk4KFERlbGV0ZVByb2plY3RSZXF1ZXN0EgwKBG5hbWUYASABKAkSFAoMb3BlcmF0aW9uX2lkGAMgASgJEhIKCmdlbmVyYXRpb24YBCABKA0iUwoUTGlzdFByb2plY3RzUmVzcG9uc2USIgoFaXRlbXMYASADKAsyEy5ibGl4YXJkLnYxLlByb2plY3QSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIm0KFVdhdGNoUHJvamVjdHNSZXNwb25zZRImCgdjaGFuZ2VkGAEgASgLMhMuYmxpeGFyZC52MS5Qcm9qZWN0SAASEQoHZGVsZXRlZBgCIAEoCUgAEhAKBnN5bmNlZBgDIAEoCEgAQgcKBWV2ZW50Mo4ECg5Qcm9qZWN0U2VydmljZRJQCg1DcmVhdGVQcm9qZWN0EiAuYmxpeGFyZC52MS5DcmVhdGVQcm9qZWN0UmVxdWVzdBoTLmJsaXhhcmQudjEuUHJvamVjdCII+soYBAgEEAESSQoKR2V0UHJvamVjdBIcLmJsaXhhcmQudjEuR2V0T2JqZWN0UmVxdWVzdBoTLmJsaXhhcmQudjEuUHJvamVjdCII+soYBAgCKAISWgoMTGlzdFByb2plY3RzEh4uYmxpeGFyZC52MS5MaXN0T2JqZWN0c1JlcXVlc3QaIC5ibGl4YXJkLnYxLkxpc3RQcm9qZWN0c1Jlc3BvbnNlIgj6yhgECAIoAhJfCg1XYXRjaFByb2plY3RzEh8uYmxpeGFyZC52MS5XYXRjaE9iamVjdHNSZXF1ZXN0GiEuYmxpeGFyZC52MS5XYXRjaFByb2plY3RzUmVzcG9uc2UiCPrKGAQIAigCMAESUAoNVXBkYXRlUHJvamVjdBIgLmJsaXhhcmQudjEuVXBkYXRlUHJvamVjdFJlcXVlc3QaEy5ibGl4YXJkLnYxLlByb2plY3QiCPrKGAQIBBABElAKDURlbGV0ZVByb2plY3QSIC5ibGl4YXJkLnYxLkRlbGV0ZVByb2plY3RSZXF1ZXN0GhMuYmxpeGFyZC52MS5Qcm9qZWN0Igj6yhgECAQQAWIGcHJvdG8z", [file_blixard_v1_method_rules, file_blixard_v1_object]);
 
 /**
  * @generated from message blixard.v1.Project
@@ -69,6 +69,34 @@ export type ProjectStatus = Message<"blixard.v1.ProjectStatus"> & {
    * @generated from field: uint64 disk_bytes = 4;
    */
   diskBytes: bigint;
+
+  /**
+   * Snapshots, older disks and the trash, each with the size of its disks, and the memory of suspended guests.
+   *
+   * @generated from field: uint64 kept_bytes = 5;
+   */
+  keptBytes: bigint;
+
+  /**
+   * Every backup, with the size of its disks.
+   *
+   * @generated from field: uint64 backup_bytes = 6;
+   */
+  backupBytes: bigint;
+
+  /**
+   * Images, templates and the objects of all kinds. VMs are not among them.
+   *
+   * @generated from field: uint32 objects = 7;
+   */
+  objects: number;
+
+  /**
+   * What the cluster's store holds about the project's VMs, images, objects and backups.
+   *
+   * @generated from field: uint64 record_bytes = 8;
+   */
+  recordBytes: bigint;
 };
 
 /**
@@ -79,7 +107,7 @@ export const ProjectStatusSchema: GenMessage<ProjectStatus> = /*@__PURE__*/
   messageDesc(file_blixard_v1_project, 1);
 
 /**
- * src/kinds/project.ts declares the limits of these fields. An absent quota means no limit.
+ * src/kinds/project.ts declares the limits of these fields. An absent quota means no limit, unless its comment names one.
  *
  * @generated from message blixard.v1.ProjectSpec
  */
@@ -124,6 +152,32 @@ export type ProjectSpec = Message<"blixard.v1.ProjectSpec"> & {
    * @generated from field: repeated string otlp_headers = 7;
    */
   otlpHeaders: string[];
+
+  /**
+   * Absent: as much as `max_disk_bytes`.
+   *
+   * @generated from field: optional uint64 max_kept_bytes = 8;
+   */
+  maxKeptBytes?: bigint | undefined;
+
+  /**
+   * @generated from field: optional uint64 max_backup_bytes = 9;
+   */
+  maxBackupBytes?: bigint | undefined;
+
+  /**
+   * Absent: 1,000.
+   *
+   * @generated from field: optional uint32 max_objects = 10;
+   */
+  maxObjects?: number | undefined;
+
+  /**
+   * Absent: 256 MiB.
+   *
+   * @generated from field: optional uint64 max_record_bytes = 11;
+   */
+  maxRecordBytes?: bigint | undefined;
 };
 
 /**

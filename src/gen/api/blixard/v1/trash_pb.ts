@@ -238,7 +238,7 @@ export const PurgeFromTrashResponseSchema: GenMessage<PurgeFromTrashResponse> = 
 
 /**
  * Deleted volumes, and the persistent disks of deleted VMs, stay on their nodes for a day. Their names are free at once,
- * and they do not count towards quotas. But a project gets no more disk space while its trash holds more than its quota.
+ * and they count only towards `max_kept_bytes`. A project gets no more disk space while it is above that quota.
  *
  * @generated from service blixard.v1.TrashService
  */

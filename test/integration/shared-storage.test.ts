@@ -1,0 +1,222 @@
+/** What one project makes the nodes and the store keep is bounded, and leaves room for everybody else. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { test, type TestContext } from "node:test";
+import { promisify } from "node:util";
+import { gzipSync } from "node:zlib";
+import { create } from "@bufbuild/protobuf";
+import { BackupSchema } from "#gen/api/blixard/v1/backup_pb.ts";
+import { ImageFileRole, ImageService } from "#gen/api/blixard/v1/image_pb.ts";
+import { TelemetryService } from "#gen/api/blixard/v1/telemetry_pb.ts";
+import { VmService } from "#gen/api/blixard/v1/vm_pb.ts";
+import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
+import { backupTargetKind } from "#kinds/backup-target.ts";
+import { NetworkService } from "#gen/api/blixard/v1/network_pb.ts";
+import { defaultQuotas } from "#model/quota.ts";
+import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
+import type { VmStatus } from "#model/vm/vm.ts";
+import { backupKey, placementKey } from "#store/kv/keys.ts";
+import { backupCodec } from "#store/records/backup-codec.ts";
+import { placementCodec } from "#store/records/placement-codec.ts";
+import { createStatusRepository } from "#store/repositories/status-repository.ts";
+import { putRecord } from "#store/writes/transaction-parts.ts";
+import { type ApiFixtureOptions, noMachines } from "#test/support/api-server.ts";
+import { aRawDisk, imageTools } from "#test/support/image-files.ts";
+import { startImageStore } from "#test/support/image-fixture.ts";
+import { type Person, startProjects } from "#test/support/project-scene.ts";
+import { aReportOrder, aStatus } from "#test/support/store-fixtures.ts";
+import { waitFor } from "#test/support/wait-for.ts";
+
+const MEBIBYTE = 2 ** 20;
+
+/** Eve works in the shop, and Bob in the default project. */
+async function start(context: TestContext, quotas: string, options: ApiFixtureOptions = {}) {
+  const scene = await startProjects(context, options);
+  const { store, cache } = scene.api;
+  await scene.owner.run(`project create shop ${quotas}`.trim());
+  await scene.addImage("default", "demo");
+  await scene.owner.run("image share demo");
+  const eve = await scene.logIn("eve", "--role operator --project shop");
+  const bob = await scene.logIn("bob", "--role operator --project default");
+
+  /** Does what the leader and a node would do for the shop's VM `db`. */
+  async function report(status: Partial<VmStatus>, olderEpochs: readonly number[] = []): Promise<void> {
+    const vmId = cache.snapshot().findVm("db", "shop")?.intent.id ?? assert.fail();
+    const olderDisks = olderEpochs.map((epoch) => ({ nodeId: "node-2", epoch, timeMs: 0, reason: "" }));
+    const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
+    const placement = { ...placed, epoch: 9, move: undefined, olderDisks };
+    await store.transact({ compare: [], success: [putRecord(placementKey(vmId), placementCodec, placement)] });
+    const revision = await createStatusRepository(store).report(aStatus({ vmId, epoch: 9, ...status }), aReportOrder());
+    await cache.waitForRevision(revision ?? 0n);
+  }
+  const chunks = async (): Promise<number> => (await readdir(join(scene.api.directory, "images", "chunks"))).length;
+  return { ...scene, eve, bob, report, chunks };
+}
+
+/** @param beforeEnd the last byte waits for it */
+function importDisk(person: Person, name: string, disk: Buffer, beforeEnd?: Promise<void>) {
+  async function* requests() {
+    const files = [{ role: ImageFileRole.DISK, sizeBytes: BigInt(disk.length) }];
+    yield { message: { case: "header" as const, value: { name, files } } };
+    for (let offset = 0; offset < disk.length - 1; offset += MEBIBYTE) {
+      yield {
+        message: { case: "data" as const, value: disk.subarray(offset, Math.min(offset + MEBIBYTE, disk.length - 1)) },
+      };
+    }
+    await beforeEnd;
+    yield { message: { case: "data" as const, value: disk.subarray(-1) } };
+  }
+  return person.client(ImageService).importImage(requests());
+}
+
+test("an import that exceeds the quota is refused before its upload, or as soon as it unpacks to more", async (context) => {
+  const { api, eve } = await start(context, "--max-disk 2MiB");
+  const never = new Promise<void>(() => undefined);
+  await assert.rejects(importDisk(eve, "large", aRawDisk(3 * MEBIBYTE), never), /exceeds the quota of project shop/);
+  const packed = gzipSync(aRawDisk(32 * MEBIBYTE, "text"));
+  await writeFile(join(api.directory, "packed.gz"), packed);
+  assert.match(
+    await eve.fail(`image import packed --disk ${join(api.directory, "packed.gz")}`),
+    /unpacks to more than the 2 MiB/,
+  );
+  const fitting = aRawDisk(2 * MEBIBYTE);
+  for (const _ of ["first", "again, with a full quota"]) await importDisk(eve, "fitting", fitting);
+});
+
+test("a conversion is ended when its result is larger than the quota leaves", async (context) => {
+  const folder = await mkdtemp(join(tmpdir(), "blixard-converter-"));
+  context.after(() => rm(folder, { recursive: true }));
+  const vmdk = join(folder, "disk.vmdk");
+  await promisify(execFile)("qemu-img", ["create", "-f", "vmdk", vmdk, "1M"]);
+  // It stands for a disk that unpacks for an hour.
+  await writeFile(join(folder, "qemu-img"), "#!/bin/sh\nhead -c 3000000 /dev/zero >&4\nexec sleep 3600\n", {
+    mode: 0o755,
+  });
+  await chmod(folder, 0o755);
+  const tools = { ...imageTools.tools, path: `${folder}:${imageTools.tools.path}` };
+  const { images } = await startImageStore(context, { tools });
+  const disk = await readFile(vmdk);
+  const header = { name: "disk", files: [{ role: "disk", sizeBytes: disk.length }], operationId: "op" };
+  const imported = images.import({ ...header, roomBytes: 2 * MEBIBYTE }, Readable.from([disk]), context.signal);
+  await assert.rejects(imported, { code: "QUOTA_EXCEEDED" });
+});
+
+test("a refused import leaves nothing behind, while slow imports of one project hold only its share", async (context) => {
+  const { eve, bob, chunks } = await start(context, "");
+  const ending = Promise.withResolvers<void>();
+  const share = DEFAULT_MAXIMUM_IMPORTS / 2;
+  const slow = Array.from({ length: share }, (_, index) =>
+    importDisk(eve, `slow-${index}`, aRawDisk(4 * MEBIBYTE + 512), ending.promise),
+  );
+  await waitFor("the first chunk of each", async () => (await chunks()) === share);
+  await assert.rejects(importDisk(eve, "more", aRawDisk(4096)), /no room for another import in project shop/);
+  await importDisk(bob, "own", aRawDisk(4096));
+  await assert.rejects(importDisk(bob, "own", aRawDisk(4096)), /already exists/);
+  await waitFor("the refused chunk to be removed", async () => (await chunks()) === share + 1);
+  ending.resolve();
+  await Promise.all(slow);
+  assert.equal(await chunks(), 2 * share + 1);
+});
+
+test("a project without quotas cannot create objects without end", async (context) => {
+  const { eve, bob, owner } = await start(context, "");
+  const add = (person: Person, index: number) => person.client(NetworkService).createNetwork({ name: `net-${index}` });
+  await owner.run("project update shop --max-objects 2");
+  await importDisk(eve, "own", aRawDisk(4096));
+  await add(eve, 0);
+  await assert.rejects(add(eve, 1), /needs 1 more, which exceeds the quota of project shop for objects: it has 2/);
+  await assert.rejects(importDisk(eve, "other", aRawDisk(4096)), /for objects/);
+  assert.match(await eve.run("project get shop"), /^Objects:? +2 of 2$/m);
+  await eve.run("network delete net-0");
+  await add(eve, 1);
+
+  for (let index = 1; index < defaultQuotas.objectCount; index++) await add(bob, index);
+  await assert.rejects(add(bob, 0), /the quota of project default for objects/);
+});
+
+test("a project whose records are full creates and enlarges nothing, but can still stop and delete", async (context) => {
+  const { api, eve, bob, owner } = await start(context, "--max-records 1MiB");
+  const labels = Object.fromEntries(Array.from({ length: 32 }, (_, index) => [`key-${index}`, "x".repeat(63)]));
+  const add = (person: Person, name: string) =>
+    person.client(VmService).createVm({ name, spec: { image: "demo", labels } });
+  let count = 0;
+  await assert.rejects(async () => {
+    while (count < 1_000) await add(eve, `vm-${count++}`);
+  }, /the quota of project shop for records in the store/);
+  assert.ok(api.cache.snapshot().holdingOf("shop", "recordBytes") <= MEBIBYTE);
+  await add(bob, "web");
+
+  await owner.run("project update shop --max-records 0");
+  assert.match(await eve.fail("network create back"), /for records in the store/);
+  assert.match(await eve.fail("vm update vm-0 --vcpus 2"), /for records in the store/);
+  for (const verb of ["stop", "start", "delete"]) await eve.run(`vm ${verb} vm-0`);
+});
+
+test("a project cannot take all trace rules", async (context) => {
+  const { eve, bob } = await start(context, "");
+  for (const person of [eve, bob]) await person.run("vm create web --image demo");
+  const add = (person: Person) =>
+    person.client(TelemetryService).createTraceRule({ vm: "web", duration: { seconds: 600n } });
+  for (let count = 0; count < traceRuleLimits.rules / 2; count++) await add(eve);
+  await assert.rejects(add(eve), /no room for another rule/);
+  await add(bob);
+});
+
+test("snapshots count with the size of their disks, also when many are asked for at once", async (context) => {
+  let snapshots: readonly string[] = [];
+  const machines: ApiFixtureOptions["machines"] = {
+    ...noMachines,
+    async changeSnapshots(_vmId, { kind, name }) {
+      snapshots = [...snapshots.filter((each) => each !== name), ...(kind === "create" ? [name] : [])];
+      // As on a real node, the report follows the answer.
+      report({ snapshots }).catch(assert.ifError);
+      return { name, timeMs: 0, disks: ["data"], guest: "stopped" };
+    },
+  };
+  const { eve, report } = await start(context, "--max-disk 2GiB", { machines });
+  await eve.run("vm create db --image demo --disk name=data,size=1GiB,persistent --on-node-loss hold");
+  await report({});
+  const vms = eve.client(VmService);
+  await Promise.allSettled(["a", "b", "c", "d", "e"].map((name) => vms.createVmSnapshot({ vm: "db", name })));
+  assert.deepEqual(snapshots, ["a", "b"]);
+  assert.match(await eve.fail("vm snapshot create db c"), /snapshot c needs 1 GiB more[^]*--max-kept/);
+  assert.match(await eve.run("project get shop"), /^Kept:? +2 GiB of 2 GiB$/m);
+  await vms.deleteVmSnapshot({ vm: "db", name: "a" });
+  await vms.createVmSnapshot({ vm: "db", name: "c" });
+});
+
+test("older disks and saved memory count, and a project above that quota can still start, stop and delete", async (context) => {
+  const { eve, report } = await start(context, "--max-kept 1GiB");
+  await eve.run("vm create db --image demo --memory 512MiB --disk name=data,size=1GiB,persistent --on-node-loss hold");
+  await report({}, [1]);
+  await assert.rejects(eve.client(VmService).suspendVm({ vm: "db" }), /the memory of VM db needs 512 MiB more/);
+  await report({});
+  await eve.client(VmService).suspendVm({ vm: "db" });
+  await report({ state: "stopped", hasSavedMemory: true }, [1, 2]);
+  assert.match(await eve.run("project get shop"), /^Kept:? +2.5 GiB of 1 GiB$/m);
+  assert.match(await eve.fail("volume create more --size 1GiB"), /gets no more disk space/);
+  const vms = eve.client(VmService);
+  for (const change of [vms.startVm, vms.stopVm, vms.deleteVm]) await change({ vm: "db" });
+});
+
+test("backups count with the size of their disks, and so do those that are not written yet", async (context) => {
+  const { api, eve, owner, report } = await start(context, "--max-backups 2GiB");
+  const credentials = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
+  await owner.run("backup target create nas s3://bucket --no-encryption --project shop", credentials);
+  await eve.run("vm create db --image demo --disk name=data,size=1GiB,persistent --on-node-loss hold");
+  await report({});
+  const targetId = api.cache.snapshot().object(backupTargetKind, "shop", "nas")?.metadata.id ?? assert.fail();
+  const backup = create(BackupSchema, { id: "old", project: "shop", targetId, sizeBytes: 2n ** 30n });
+  const written = await api.store.transact({
+    compare: [],
+    success: [putRecord(backupKey(targetId, "old"), backupCodec, backup)],
+  });
+  await api.cache.waitForRevision(written.revision);
+  assert.match(await eve.run("project get shop"), /^Backups:? +1 GiB of 2 GiB$/m);
+  await eve.run("backup create db");
+  assert.match(await eve.fail("backup create db"), /the quota of project shop for backups[^]*--max-backups/);
+});
