@@ -34,7 +34,7 @@ const SILENT_HEARTBEATS = 24;
 /** To remove its lock. */
 const CANCEL_GRACE_MS = 5_000;
 const MAXIMUM_LINE_BYTES = 128 * 2 ** 20;
-/** Their callers limit the long calls: write, restore and prune. */
+/** Their callers limit the long calls: write, restore and prune. One project gets half of the short ones. */
 export const MAXIMUM_SHORT_CALLS = 8;
 const PASSED_ON = /^(?:PATH|NODE_EXTRA_CA_CERTS|NODE_COMPILE_CACHE|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i;
 

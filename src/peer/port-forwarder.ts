@@ -41,7 +41,7 @@ export interface PortForwarder {
   stop(): Promise<void>;
 }
 
-const defaultLimits: PortCarrierLimits = { connections: 4096, connectionsPerPort: 1024 };
+export const forwardedPortLimits: PortCarrierLimits = { connections: 4096, connectionsPerPort: 1024 };
 /** Delay before retrying a port that was in use, or a broken watch. */
 const RETRY_MS = 5_000;
 
@@ -57,7 +57,7 @@ interface Forward {
 export function createPortForwarder(options: PortForwarderOptions): PortForwarder {
   const { telemetry, clock } = options;
   const { metrics, logger, tasks } = telemetry;
-  const carrier = createPortCarrier(options.peers, { ...defaultLimits, ...options.limits }, telemetry);
+  const carrier = createPortCarrier(options.peers, { ...forwardedPortLimits, ...options.limits }, telemetry);
   const shown = {
     listening: metrics.bind(peerPortCount, { "blixard.peer.port.state": "listening" }),
     unavailable: metrics.bind(peerPortCount, { "blixard.peer.port.state": "unavailable" }),

@@ -46,7 +46,13 @@ async function start(context: TestContext, quotas: string, options: ApiFixtureOp
   /** Does what the leader and a node would do for the shop's VM `db`. */
   async function report(status: Partial<VmStatus>, olderEpochs: readonly number[] = []): Promise<void> {
     const vmId = cache.snapshot().findVm("db", "shop")?.intent.id ?? assert.fail();
-    const olderDisks = olderEpochs.map((epoch) => ({ nodeId: "node-2", epoch, timeMs: 0, reason: "" }));
+    const olderDisks = olderEpochs.map((epoch) => ({
+      nodeId: "node-2",
+      epoch,
+      timeMs: 0,
+      reason: "",
+      isUnknown: false,
+    }));
     const placed = { vmId, nodeId: "node-1", refusals: [], timeMs: 0, attempts: 1, history: [], exits: [] };
     const placement = { ...placed, epoch: 9, move: undefined, olderDisks };
     await store.transact({ compare: [], success: [putRecord(placementKey(vmId), placementCodec, placement)] });

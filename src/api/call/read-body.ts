@@ -26,7 +26,7 @@ export async function* readBody(
   const onIdle = (): void => {
     if (isWaiting) abort.abort(idleFor(idleTimeoutMs));
   };
-  const timer = idleTimeoutMs === undefined ? undefined : setTimeout(onIdle, idleTimeoutMs);
+  const timer = idleTimeoutMs === undefined ? undefined : setTimeout(onIdle, idleTimeoutMs).unref();
   try {
     for (;;) {
       isWaiting = true;

@@ -67,7 +67,7 @@ type JobFields = Omit<Parameters<typeof newJob>[0], "kind">;
 /** A list may be out of date if it says so. A restore must not choose from such a list, so it waits. */
 const LIST_PATIENCE_MS = 15_000;
 /** Of users, in each project. Policies have at most one for each VM. */
-export const MAXIMUM_ACTIVE_JOBS = 200;
+const MAXIMUM_ACTIVE_JOBS = 200;
 /** About the size of the record of a job. */
 const JOB_BYTES = 512;
 

@@ -14,7 +14,7 @@ import {
   networkServiceMemberCount,
 } from "#gen/telemetry/metrics.ts";
 import { addressScope, networkKind, networkOf, vmsIn } from "#kinds/network.ts";
-import { projectKind, quotasOf } from "#kinds/project.ts";
+import { holdingQuotasOf, projectKind, quotasOf } from "#kinds/project.ts";
 import { serviceKind, serviceOf } from "#kinds/service.ts";
 import { addressCountOf } from "#model/network/plan-address.ts";
 import { selects } from "#model/network/plan-connection.ts";
@@ -58,6 +58,13 @@ export function observeCluster({
   });
 }
 
+const holdings = [
+  ["keptBytes", "kept"],
+  ["backupBytes", "backups"],
+  ["objectCount", "objects"],
+  ["recordBytes", "records"],
+] as const;
+
 function observeProjects(observer: Observer, view: StoreView): void {
   for (const { metadata, spec } of view.objects(projectKind)) {
     const attributes = { "blixard.project.name": metadata.name };
@@ -71,6 +78,12 @@ function observeProjects(observer: Observer, view: StoreView): void {
         ...attributes,
         "blixard.project.resource": name,
       });
+    }
+    for (const [holding, name] of holdings) {
+      const quota = holdingQuotasOf(spec)[holding];
+      if (quota === undefined || quota === 0) continue;
+      const utilization = view.holdingOf(metadata.name, holding) / quota;
+      observer.observe(projectQuotaUtilization, utilization, { ...attributes, "blixard.project.resource": name });
     }
   }
 }

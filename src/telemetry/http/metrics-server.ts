@@ -66,7 +66,7 @@ export interface MetricsServer extends AsyncDisposable {
   close(graceMs?: number): Promise<void>;
 }
 
-const DEFAULT_LIMITS: MetricsServerLimits = {
+export const metricsServerLimits: MetricsServerLimits = {
   maximumConnections: 64,
   maximumConnectionsPerClient: 32,
   maximumScrapes: 8,
@@ -86,7 +86,7 @@ type Route = (typeof routes)[number];
 
 /** @throws BlixardError PORT_TAKEN; CONFIG_INVALID if the address or certificates are not valid */
 export async function createMetricsServer(options: MetricsServerOptions): Promise<MetricsServer> {
-  const limits = { ...DEFAULT_LIMITS, ...options.limits };
+  const limits = { ...metricsServerLimits, ...options.limits };
   const { tls } = options;
   const scheme = tls === undefined ? "http" : "https";
   const scraper = createScraper({ ...options, ...limits });

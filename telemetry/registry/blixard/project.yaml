@@ -13,6 +13,10 @@ groups:
             - { id: vcpus, value: vcpus, brief: vCPUs., stability: development }
             - { id: memory, value: memory, brief: Memory., stability: development }
             - { id: disk, value: disk, brief: Disk space., stability: development }
+            - { id: kept, value: kept, brief: "Snapshots, kept disks and saved memory.", stability: development }
+            - { id: backups, value: backups, brief: Backups., stability: development }
+            - { id: objects, value: objects, brief: Number of objects., stability: development }
+            - { id: records, value: records, brief: Records in the store., stability: development }
 
   - id: metric.blixard.project.vm.usage
     type: metric

@@ -1,0 +1,102 @@
+/** The list of shared resources in the security page has the figures of the code, and names tests that exist. */
+import assert from "node:assert/strict";
+import { existsSync, readFileSync } from "node:fs";
+import { test } from "node:test";
+import { MAXIMUM_CONCURRENT_LAUNCHES } from "#agent/agent.ts";
+import { MAXIMUM_TRANSFERS } from "#agent/backup/node-backups.ts";
+import { defaultApiLimits as api } from "#api/api-server.ts";
+import { denialLimits } from "#api/call/audit.ts";
+import { STRANGERS_PART } from "#api/call/call-shares.ts";
+import { guestTrafficLimits } from "#api/call/guest-traffic.ts";
+import { STRANGERS_CONNECTIONS } from "#api/transport/http-connections.ts";
+import { RESETS_PER_SECOND } from "#api/transport/http-front.ts";
+import { MAXIMUM_SHORT_CALLS } from "#backup/worker-archive.ts";
+import { approximateSize as size } from "#base/quantity.ts";
+import { createShares } from "#base/shares.ts";
+import { jobLimits } from "#control/backup/plan-jobs.ts";
+import { MAXIMUM_OPERATION_BYTES } from "#control/loop/operation-reconciler.ts";
+import { serialLogLimits } from "#guardian/serial-log.ts";
+import { DEFAULT_MAXIMUM_IMPORTS } from "#image/image-store.ts";
+import { defaultQuotas } from "#model/quota.ts";
+import { telemetryDefaults } from "#model/telemetry/telemetry-defaults.ts";
+import { traceRuleLimits } from "#model/telemetry/trace-rule.ts";
+import { forwardedPortLimits } from "#peer/port-forwarder.ts";
+import { streamLimits } from "#runtime/qemu/channel/agent-port.ts";
+import { writeLimits } from "#store/writes/quota-gate.ts";
+import { guestTraceLimits } from "#telemetry/guest/guest-traces.ts";
+import { metricsServerLimits } from "#telemetry/http/metrics-server.ts";
+
+const page = new URL("../../docs/explanation/security.md", import.meta.url);
+const [, section = ""] = /^## Shared resources$([^]*?)^## /m.exec(readFileSync(page, "utf8")) ?? [];
+const rows = section
+  .split("\n")
+  .filter((line) => line.startsWith("| ") && !line.startsWith("| resource"))
+  .map((line) => line.slice(2, -2).split(" | "));
+
+/** The most that these holders get. */
+function most(total: number, holdersOf: (count: number) => readonly string[] = () => ["one"]): number {
+  const shares = createShares(total);
+  let count = 0;
+  while (shares.take(...holdersOf(count)) !== undefined) count++;
+  return count;
+}
+
+const slots = (total: number) => [total, most(total)];
+const calls = (total: number) => [
+  total,
+  most(total, (user) => ["project", `${user}`]),
+  most(total),
+  ...slots(total * STRANGERS_PART),
+];
+
+/** By the beginning of a row, in the order of its cells. */
+const figures: Readonly<Record<string, readonly (number | string)[]>> = {
+  "API connections": [api.maximumConnections, api.maximumConnections * STRANGERS_CONNECTIONS],
+  "API calls": calls(api.maximumCalls),
+  "streams and watches": calls(api.maximumStreamingCalls),
+  "cancelled calls": [RESETS_PER_SECOND, RESETS_PER_SECOND],
+  "audit records of denied calls": [denialLimits.burst, denialLimits.perSecond],
+  "output and input": [guestTrafficLimits.projectBytesPerSecond, guestTrafficLimits.callBytesPerSecond].map(size),
+  "commands in a guest": [streamLimits.process],
+  "serial logs": [size(serialLogLimits.capacityBytes)],
+  "traces in memory": [telemetryDefaults.recorder.maximumSpans, size(telemetryDefaults.recorder.maximumBytes)],
+  "traces of guests": [guestTraceLimits.totalBytes, guestTraceLimits.vmBytes].map(size),
+  "metric series of guests": [telemetryDefaults.guests.maximumSeries],
+  "connections to the metrics page": [
+    metricsServerLimits.maximumConnections,
+    metricsServerLimits.maximumConnectionsPerClient,
+  ],
+  imports: slots(DEFAULT_MAXIMUM_IMPORTS),
+  launches: slots(MAXIMUM_CONCURRENT_LAUNCHES),
+  backups: slots(jobLimits.backupsOnNode),
+  "transfers of restores": slots(MAXIMUM_TRANSFERS),
+  "workers that read": slots(MAXIMUM_SHORT_CALLS),
+  "objects and images": [defaultQuotas.objectCount],
+  "records of VMs": [size(defaultQuotas.recordBytes)],
+  "large writes": [writeLimits.burstBytes, writeLimits.bytesPerSecond].map(size),
+  "operation IDs": [size(MAXIMUM_OPERATION_BYTES)],
+  "trace rules": slots(traceRuleLimits.rules),
+  "running backups": slots(jobLimits.backups),
+  "running restores": slots(jobLimits.restores),
+  "running tests": slots(jobLimits.tests),
+  "running checks": slots(jobLimits.upkeep),
+  scrapes: [metricsServerLimits.maximumScrapes, metricsServerLimits.maximumScrapesPerClient],
+  "connections to published ports": [forwardedPortLimits.connections, forwardedPortLimits.connectionsPerPort],
+};
+
+const figuresOf = (cells: readonly string[]): readonly string[] =>
+  (cells.join(" ").match(/\d+(?:,\d{3})*(?: [KMG]iB)?/g) ?? []).map((figure) => figure.replaceAll(",", ""));
+
+test("every figure of a share is that of the code, and every share has a test", () => {
+  const unchecked = new Set(rows.filter((row) => row.length > 3 && figuresOf(row.slice(1, -1)).length > 0));
+  for (const [name, expected] of Object.entries(figures)) {
+    const row = rows.find(([resource]) => resource?.startsWith(name)) ?? assert.fail(`there is no row for ${name}`);
+    assert.deepEqual(figuresOf(row.slice(1, -1)), expected.map(String), name);
+    unchecked.delete(row);
+  }
+  assert.deepEqual([...unchecked], []);
+  for (const row of rows.filter(({ length }) => length > 3)) {
+    const paths = [...(row.at(-1) ?? "").matchAll(/\((.*?\.test\.ts)\)/g)].map(([, path = ""]) => new URL(path, page));
+    assert.ok(paths.length > 0 && paths.every(existsSync), String(row[0]));
+  }
+});
